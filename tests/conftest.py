@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 
-from minik8s.kit.time import timeouts
+from minik8s.kit.time import timeout_backport
 from tests import guard
 from tests.long import mark_long_tests
 from tests.thorough import IS_THOROUGH
@@ -22,7 +22,7 @@ settings.register_profile(
     "same", deadline=None, derandomize=not IS_THOROUGH, suppress_health_check=[HealthCheck.too_slow]
 )
 settings.load_profile("same")
-timeouts.fix_asyncio_timeout()  # as every component does
+timeout_backport.fix_asyncio_timeout()  # as every component does
 # Many processes import the same modules: each would compile them again where an image forbids Python to keep them.
 sys.dont_write_bytecode = False
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)

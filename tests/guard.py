@@ -14,7 +14,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from minik8s.cluster.processes.process import Process, find, stop, wait
+from minik8s.cluster.processes.process_identity import Process, find_process, stop_processes, wait_for_exit
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.cluster.teardown import stop_cluster
 
@@ -40,7 +40,7 @@ def marked(run: str) -> list[tuple[Process, str]]:
     mark, found = f"{MARK}={run}\0".encode(), []
     for path in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
-            if mark in (path / "environ").read_bytes() + b"\0" and (process := find(int(path.name))):
+            if mark in (path / "environ").read_bytes() + b"\0" and (process := find_process(int(path.name))):
                 line = (path / "cmdline").read_bytes().replace(b"\0", b" ")
                 found.append((process, line.decode(errors="replace").strip()))
     return found
@@ -48,14 +48,14 @@ def marked(run: str) -> list[tuple[Process, str]]:
 
 def clean(run: str, grace_s: float) -> list[str]:
     """End all processes of a run; the command lines of those that were not ending by themselves."""
-    wait([process for process, _ in marked(run)], grace_s)
+    wait_for_exit([process for process, _ in marked(run)], grace_s)
     left = marked(run)
     for process, line in left:
         if "minik8s.cluster.processes.supervisor" in line:
             with contextlib.suppress(OSError):
                 if read_state(directory := Path(f"/proc/{process.pid}/cwd").readlink()):  # A spare has no cluster.
                     _end_cluster(directory)
-    stop([process for process, _ in marked(run)], grace_s)
+    stop_processes([process for process, _ in marked(run)], grace_s)
     return [line for _, line in left]
 
 

@@ -77,7 +77,7 @@ async def try_the_api() -> None:
     from minik8s.client.client import Client
     from minik8s.control.apiserver.request.users import User
     from minik8s.control.controllers import ALL, expiry
-    from minik8s.control.controllers.shared import kinds
+    from minik8s.control.controllers.shared import builtin_kinds
     from tests.control.apiserver.harness import ADMIN, local_api, running
     from tests.control.controllers.running import manager_of
     from tests.waiting import until
@@ -115,7 +115,7 @@ async def try_the_api() -> None:
         assert "text: Required value" in await refusal("example.com/v1/notes", {"metadata": {"name": "n"}})
         await call("create", "example.com/v1/notes", body={"metadata": {"name": "n"}, "text": "hello"})
         assert (await call("get", "example.com/v1/notes", name="n"))["text"] == "hello"
-        assert "notes" in [kind.plural for kind in kinds.KINDS]
+        assert "notes" in [kind.plural for kind in builtin_kinds.KINDS]
 
         keep = {"example.com/keep-s": "0"}
         await call("create", "/v1/configmaps", body={"metadata": {"name": "brief", "annotations": keep}})
@@ -134,10 +134,10 @@ async def try_the_api() -> None:
 
 def try_the_weight() -> None:
     """A default that the scheduler takes when no file says otherwise."""
-    from minik8s.control.scheduler.config.expansion import POINTS, enabled
+    from minik8s.control.scheduler.config.plugin_expansion import POINTS, enabled_plugins
     from minik8s.control.scheduler.config.schema import Profile
 
-    assert enabled(Profile(), POINTS.get)["score"]["ImageLocality"] == 3
+    assert enabled_plugins(Profile(), POINTS.get)["score"]["ImageLocality"] == 3
 
 
 def try_the_flag(directory: Path) -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.processes.process import find
+from minik8s.cluster.processes.process_identity import find_process
 from tests.e2e.harness import MINIK8S, strays
 from tests.waiting import wait_until
 
@@ -46,9 +46,9 @@ def test_processes_left_by_a_test_run_are_killed(how: str) -> None:
         assert run.stdout is not None
         left = int(run.stdout.readline())
         if how != "end":
-            assert find(left), "it runs until the run ends"
+            assert find_process(left), "it runs until the run ends"
             run.send_signal(signal.Signals[how])
-    wait_until(lambda: find(left) is None, "the end of what was left")
+    wait_until(lambda: find_process(left) is None, "the end of what was left")
 
 
 @pytest.mark.slow

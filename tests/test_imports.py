@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kit.process.python import PYTHON
+from minik8s.kit.process.python_command import PYTHON
 
 PROGRAM = """
 import asyncio, gc, http.client, importlib, logging, os, signal, ssl, sys, threading, types

@@ -21,8 +21,8 @@ from itertools import count, pairwise
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import load
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.kit.crypto.tls import client_context
 
 PATH = "/api/v1/namespaces/default/configmaps"
@@ -181,9 +181,9 @@ def main() -> int:
     parser.add_argument("directory", type=Path)
     parser.add_argument("--per-second", type=float, default=20)
     options = parser.parse_args()
-    cluster = load(options.directory)
+    cluster = load_cluster(options.directory)
     assert cluster is not None, f"no cluster in {options.directory}"
-    identity = Certificates(cluster, options.directory / "pki").admin()
+    identity = ClusterCertificates(cluster, options.directory / "pki").admin_identity()
     work = Load(Api(cluster.api_url, client_context(identity)))
     work.run(options.per_second)
     found = work.check()

@@ -21,8 +21,8 @@ from statistics import median
 
 from tools import Cluster, DemoError, Load, indent, until
 
-from minik8s.cluster.directory.cluster import load
-from minik8s.cluster.faults.faults import ClusterFaults, FaultError
+from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.faults.faults import ClusterFaultInjector, FaultError
 from minik8s.cluster.teardown import stop_cluster
 from minik8s.testing.html_report import write_report
 
@@ -113,9 +113,9 @@ class Demo:
 
     def kill_leaders(self) -> None:
         directory = self.cluster.directory
-        cluster = load(directory)
+        cluster = load_cluster(directory)
         assert cluster is not None
-        faults = ClusterFaults(cluster, directory)
+        faults = ClusterFaultInjector(cluster, directory)
         writes, objects = (
             self.load("store_load.py", directory, "--in-flight", IN_FLIGHT),
             self.load("api_load.py", directory),
@@ -168,9 +168,9 @@ class Demo:
         self.prove_no_failure("requests to the Service meanwhile", requests)
 
     def kill_elected(self) -> None:
-        cluster = load(self.cluster.directory)
+        cluster = load_cluster(self.cluster.directory)
         assert cluster is not None
-        faults = ClusterFaults(cluster, self.cluster.directory)
+        faults = ClusterFaultInjector(cluster, self.cluster.directory)
         with faults.killed("scheduler"), faults.killed("controllers"):
             self.cluster.show("scale", "deployment/web", "--replicas=4")
             took_s = until(lambda: self.ready_replicas() == 4, "four ready replicas")
@@ -188,7 +188,7 @@ class Demo:
 
     def write_report(self, error: str = "") -> None:
         """Write the page of the whole run, if the cluster still runs."""
-        cluster = load(self.cluster.directory)
+        cluster = load_cluster(self.cluster.directory)
         if self.report and cluster:
             failed = [f"{proof.claim}: {proof.measured}" for proof in self.proofs if not (proof.holds or proof.timed)]
             summary = "\n".join([*failed, *filter(None, [error])])

@@ -24,8 +24,8 @@ from pathlib import Path
 import grpc
 import grpc.aio
 
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import load
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.kit.crypto.tls import Identity
 from minik8s.wire.etcd import kv_pb2, rpc_pb2
 
@@ -202,9 +202,9 @@ async def main() -> int:
     parser.add_argument("directory", type=Path)
     parser.add_argument("--in-flight", type=int, default=210)
     options = parser.parse_args()
-    cluster = load(options.directory)
+    cluster = load_cluster(options.directory)
     assert cluster is not None, f"no cluster in {options.directory}"
-    identity = Certificates(cluster, options.directory / "pki").store_client()
+    identity = ClusterCertificates(cluster, options.directory / "pki").store_client_identity()
     work = Load(cluster.store_urls, identity, options.in_flight)
     stop = asyncio.Event()
     asyncio.get_running_loop().add_reader(sys.stdin, stop.set)

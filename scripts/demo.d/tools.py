@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from minik8s.cluster.processes.process import Process, cpu_s, memory_kib
+from minik8s.cluster.processes.process_identity import Process, cpu_s, memory_kib
 from minik8s.cluster.processes.supervisor_state import read_state
 
 HERE = Path(__file__).parent

@@ -11,4 +11,4 @@ SIMULATED_STARTING_S = 5.0
 
 def without_values(secret: dict[str, Any], salt: bytes) -> dict[str, Any]:
     """Returns a Secret with the size and a digest of each value in its place."""
-    return Redactor(salt).secret(secret)
+    return Redactor(salt).redact_secret(secret)

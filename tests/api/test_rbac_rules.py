@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from minik8s.api.rbac_rules import ParsedPolicyRule, compact, missing, of_documents
+from minik8s.api.rbac_rules import ParsedPolicyRule, compact_rules, parse_rule_documents, uncovered_rules
 from minik8s.control.apiserver.authz.bootstrap_policy import parse_rule
 from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.request.users import User
@@ -14,7 +14,7 @@ BOB = User("bob")
 
 
 def rule(text: str) -> ParsedPolicyRule:
-    return of_documents([parse_rule(text)])[0]
+    return parse_rule_documents([parse_rule(text)])[0]
 
 
 def asked(text: str) -> Attributes:
@@ -89,16 +89,18 @@ def test_rule_allows_matching_requests(given, request_, expected):
     ],
 )
 def test_a_rule_covers_another(held, wanted, expected):
-    assert (not missing([rule(held)], [rule(wanted)])) is expected
+    assert (not uncovered_rules([rule(held)], [rule(wanted)])) is expected
 
 
 def test_several_rules_together_cover_what_none_does_alone():
     held = [rule("get pods"), rule("list pods services"), rule("get services")]
-    assert missing(held, [rule("get,list pods services")]) == []
+    assert uncovered_rules(held, [rule("get,list pods services")]) == []
 
 
 def test_missing_permissions_are_listed_by_resource():
-    found = compact(missing([rule("get pods")], [rule("get,list,watch pods services"), rule("get /metrics")]))
+    found = compact_rules(
+        uncovered_rules([rule("get pods")], [rule("get,list,watch pods services"), rule("get /metrics")])
+    )
     assert [str(each) for each in found] == [
         '{APIGroups:[""], Resources:["pods"], Verbs:["list" "watch"]}',
         '{APIGroups:[""], Resources:["services"], Verbs:["get" "list" "watch"]}',
@@ -135,7 +137,7 @@ def test_covered_rules_are_allowed_and_missing_ones_are_listed(seed):
     for _ in range(250):
         held = [random_rule(rng) for _ in range(rng.randint(1, 4))]
         wanted = [random_rule(rng) for _ in range(rng.randint(1, 2))]
-        lacking = missing(held, wanted)
+        lacking = uncovered_rules(held, wanted)
         covered += not lacking
         for request in REQUESTS:
             if any(rule.allows(request) for rule in wanted):

@@ -23,31 +23,31 @@ def secret(name: str = "db", **values: str) -> dict[str, Any]:
 
 def knowing(*secrets: dict[str, Any]) -> Redactor:
     redactor = Redactor(b"salt")
-    redactor.add(secrets)
+    redactor.remember_secret_values(secrets)
     return redactor
 
 
 def test_a_secret_shows_the_sizes_of_its_values_and_whether_they_changed() -> None:
     given = secret(k="pass")
-    shown = knowing().document(given)
+    shown = knowing().redact_document(given)
     assert shown["data"]["k"].startswith("hidden: 4 bytes, ")
-    assert knowing().document(shown) == knowing().secret(given) == shown
-    assert Redactor(b"other").document(given) != shown
-    assert knowing().document(secret(k="word")) != shown
+    assert knowing().redact_document(shown) == knowing().redact_secret(given) == shown
+    assert Redactor(b"other").redact_document(given) != shown
+    assert knowing().redact_document(secret(k="word")) != shown
     assert given == secret(k="pass")
 
 
 def test_versions_of_a_secret_in_its_annotations_are_hidden() -> None:
     given = secret(k="new")
     given["metadata"]["annotations"] = {"kopf.zalando.org/last-handled-configuration": '{"k":"b2xk"}', "a": "b"}
-    annotations = knowing().document(given)["metadata"]["annotations"]
+    annotations = knowing().redact_document(given)["metadata"]["annotations"]
     assert "b2xk" not in str(annotations)
     assert annotations["a"] == "b"
 
 
 def test_a_secret_within_another_object_is_hidden() -> None:
     assert "abc" not in str(
-        knowing().document({"spec": {"templates": [{"kind": "Secret", "stringData": {"k": "abc"}}]}})
+        knowing().redact_document({"spec": {"templates": [{"kind": "Secret", "stringData": {"k": "abc"}}]}})
     )
 
 
@@ -66,14 +66,14 @@ def test_a_secret_within_another_object_is_hidden() -> None:
 def test_a_copy_gets_the_description_of_the_value(copy: str) -> None:
     given = secret(k=VALUE + "\n")
     redactor = knowing(given)
-    hidden = f"[{redactor.document(given)['data']['k']}]"
-    assert redactor.text(f"a {copy}, {copy}.") == f"a {hidden}, {hidden}."
-    assert redactor.document({copy: [copy, 1, None]}) == {hidden: [hidden, 1, None]}
+    hidden = f"[{redactor.redact_document(given)['data']['k']}]"
+    assert redactor.redact_text(f"a {copy}, {copy}.") == f"a {hidden}, {hidden}."
+    assert redactor.redact_document({copy: [copy, 1, None]}) == {hidden: [hidden, 1, None]}
 
 
 @pytest.mark.parametrize("user", ["a:", "ab:", "abc:"])
 def test_a_value_within_a_longer_text_in_base64_is_hidden(user: str) -> None:
-    before, _, after = knowing(secret(k=VALUE)).text(b64(f"{user}{VALUE}!")).partition("[hidden")
+    before, _, after = knowing(secret(k=VALUE)).redact_text(b64(f"{user}{VALUE}!")).partition("[hidden")
     assert len(before) <= 6
     assert len(after.partition("]")[2]) <= 4
 
@@ -88,13 +88,13 @@ def test_a_value_within_a_longer_text_in_base64_is_hidden(user: str) -> None:
     ],
 )
 def test_parts_of_a_value_are_hidden(value: str, text: str, rest: str) -> None:
-    shown = knowing(secret(k=value)).text(text)
+    shown = knowing(secret(k=value)).redact_text(text)
     assert shown.startswith(f"{rest}[hidden: ")
     assert shown.endswith("]")
 
 
 def test_overlapping_values_leave_nothing() -> None:
-    shown = knowing(secret(a="one-two-3", b="two-3-four")).text("one-two-3-four")
+    shown = knowing(secret(a="one-two-3", b="two-3-four")).redact_text("one-two-3-four")
     assert not any(word in shown for word in ("one", "two", "four"))
 
 
@@ -102,12 +102,12 @@ def test_short_and_public_values_do_not_change_other_objects() -> None:
     token = secret("token", namespace="default") | {"type": "kubernetes.io/service-account-token"}
     redactor = knowing(secret("postgres-login", port="5432", user="postgres", place="shopping", word="status"), token)
     pod = {"kind": "Pod", "status": ["postgres:5432", "default", "shopping", "statuses"]}
-    assert redactor.document(pod) == pod
-    assert redactor.text("it is status").startswith("it is [hidden")
+    assert redactor.redact_document(pod) == pod
+    assert redactor.redact_text("it is status").startswith("it is [hidden")
 
 
 def test_a_value_is_found_in_a_text_that_was_redacted_before_it_was_known() -> None:
     redactor = knowing(secret(k="another-value"))
-    assert redactor.text(VALUE) == VALUE
-    redactor.secret(secret(k=VALUE))
-    assert VALUE not in redactor.text(VALUE)
+    assert redactor.redact_text(VALUE) == VALUE
+    redactor.redact_secret(secret(k=VALUE))
+    assert VALUE not in redactor.redact_text(VALUE)

@@ -20,7 +20,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
-from minik8s.kit.crypto.tls import Authority, Identity
+from minik8s.kit.crypto.tls import CertificateAuthority, Identity
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.bench import http1, large
 from tests.bench.h2load import h2load, has_h2load
@@ -51,7 +51,7 @@ class Api:
     def __init__(self, directory: Path, cluster: Cluster, reference: Path | None = None) -> None:
         """`reference` is the folder of a kube-apiserver that runs instead of ours."""
         self._reference = reference
-        self.authority = Authority(directory, "ca")
+        self.authority = CertificateAuthority(directory, "ca")
         self._serving = self.authority.issue("serving", user="kube-apiserver", hosts=["127.0.0.1"])
         self.admin = self.authority.issue("admin", user="kubernetes-admin", groups=["system:masters"])
         self._cluster = cluster

@@ -17,9 +17,11 @@ from tests.conformance.containerd.ours import load_image
 
 def main(home: Path, flags: list[str]) -> None:
     """Until it is told to end."""
-    gate = rootless_namespaces.confine(home / "gate.sock", "127.0.0.1", cgroup=cgroup_delegation.delegated_cgroup())
+    gate = rootless_namespaces.enter_new_namespaces(
+        home / "gate.sock", "127.0.0.1", cgroup=cgroup_delegation.delegated_cgroup()
+    )
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    inner = rootless_namespaces.close(gate, os.open("/proc/self/ns/net", os.O_RDONLY))
+    inner = rootless_namespaces.create_pid_namespace(gate, os.open("/proc/self/ns/net", os.O_RDONLY))
     pid = os.fork()
     if pid == 0:
         inner.enter()

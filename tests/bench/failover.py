@@ -24,9 +24,9 @@ from pathlib import Path
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, MERGE_PATCH, Request
 from minik8s.client.transport_rest import RestTransport
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import load
-from minik8s.cluster.faults.faults import ClusterFaults
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.faults.faults import ClusterFaultInjector
 from minik8s.kit.crypto.tls import client_context
 from tests.bench import reference
 from tests.chaos.cluster import Cluster as Members
@@ -154,10 +154,10 @@ async def ours(directory: Path, victim: str, pause_s: float) -> AsyncIterator[Ta
     cluster = Cluster(directory)
     try:
         cluster.minik8s("up", "--engine=fake", "--nodes=1", f"--kubeconfig={cluster.kubeconfig}", timeout_s=300)
-        record = load(cluster.directory)
+        record = load_cluster(cluster.directory)
         assert record
-        tls = client_context(Certificates(record, cluster.directory / "pki").admin())
-        faults, turns = ClusterFaults(record, cluster.directory), count()
+        tls = client_context(ClusterCertificates(record, cluster.directory / "pki").admin_identity())
+        faults, turns = ClusterFaultInjector(record, cluster.directory), count()
 
         def fault() -> None:
             names = record.apiserver_names

@@ -18,11 +18,11 @@ from minik8s.control.controllers.network.endpointslice import EndpointSliceContr
 from minik8s.control.controllers.shared.context import Config
 from minik8s.control.controllers.workloads.replicaset import ReplicaSetController
 from minik8s.kit.time.clock import LoopClock
-from minik8s.node.policy.allowances import PolicyPeers
+from minik8s.node.policy.allowed_traffic import PolicyPeerResolver
 from minik8s.node.policy.nft import render
-from minik8s.node.proxy.nft_changes import NftChanges
-from minik8s.node.proxy.rules import Renderer
-from minik8s.node.proxy.traffic_policy import HostNodes
+from minik8s.node.proxy.nft_changes import IncrementalNftRenderer
+from minik8s.node.proxy.rules import RuleRenderer
+from minik8s.node.proxy.traffic_policy import ProxyNodeSets
 from tests.bench.large_deployment import EXTRAS, PlainApi, Pods, node
 from tests.sim.store.virtual_loop import run as run_virtual
 
@@ -56,11 +56,13 @@ def policies(count: int) -> dict[str, float]:
 
     pods, rules = list(map(pod, range(count))), list(map(policy, range(count // 6)))
     namespaces = {f"n{number}": {"t": "y"} for number in range(10)}
-    peers = PolicyPeers(pods, namespaces)
+    peers = PolicyPeerResolver(pods, namespaces)
     render(peers, rules, "node-1", "")
     return {
         "a pod changes that no rule of the node refers to": _cpu_ms(lambda _: peers.is_peer(pods[2]), 1000),
-        "a pod of the rules changes": _cpu_ms(lambda _: render(PolicyPeers(pods, namespaces), rules, "node-1", "")),
+        "a pod of the rules changes": _cpu_ms(
+            lambda _: render(PolicyPeerResolver(pods, namespaces), rules, "node-1", "")
+        ),
     }
 
 
@@ -77,12 +79,12 @@ def nftables(count: int) -> dict[str, float]:
         document = {"metadata": meta, "addressType": "IPv4", "ports": [{"port": 80}], "endpoints": endpoints}
         return msgspec.convert(document, EndpointSlice)
 
-    services, host = list(map(service, range(count))), HostNodes()
-    renderer, changes = Renderer(), NftChanges("10.0.0.0/12")
-    changes.script(renderer.render(services, [slice_(number, 10 * number) for number in range(count)], host))
+    services, host = list(map(service, range(count))), ProxyNodeSets()
+    renderer, changes = RuleRenderer(), IncrementalNftRenderer("10.0.0.0/12")
+    changes.update_script(renderer.render(services, [slice_(number, 10 * number) for number in range(count)], host))
 
     def change(number: int) -> None:
-        assert changes.script(renderer.update({"d/s0": (services[0], [slice_(0, number + 1)])}, host))
+        assert changes.update_script(renderer.update({"d/s0": (services[0], [slice_(0, number + 1)])}, host))
 
     return {"an endpoint changes": _cpu_ms(change)}
 

@@ -23,7 +23,7 @@ from typing import Any
 
 import grpc
 
-from minik8s.cluster.addons.gateway_api.definitions import definitions
+from minik8s.cluster.addons.gateway_api.definitions import gateway_api_crds
 from minik8s.node.ingress.reverse_proxy.backends import Endpoint
 from minik8s.testing import Cluster
 from tests.bench import echo
@@ -111,7 +111,7 @@ def _deploy(cluster: Cluster, web: Endpoint, rpc: Endpoint) -> None:
         items = {"apiVersion": "v1", "kind": "List", "items": documents}
         cluster.kubectl("apply", "--server-side", "--filename=-", stdin=json.dumps(items))
 
-    apply(*definitions())
+    apply(*gateway_api_crds())
     cluster.kubectl("wait", "customresourcedefinitions", "--all", "--for=condition=Established")
     apply(
         *_service("web", web),

@@ -104,7 +104,7 @@ async def main(rounds: int, names: Sequence[str], *, masquerade: bool) -> None:
 
             async def is_bridged(runtime: Runtime = runtime) -> bool:
                 await runtime.client.run_sandbox(runtime.sandbox_config("first"))
-                address = (await runtime.client.pod("uid-first")).sandboxes[0].ip
+                address = (await runtime.client.pod_view("uid-first")).sandboxes[0].ip
                 await remove_pods(runtime.client)
                 return address.startswith("10.")
 

@@ -10,7 +10,7 @@ import urllib.request
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from minik8s.kit.crypto.tls import Authority
+from minik8s.kit.crypto.tls import CertificateAuthority
 from tests.ports import free_port
 from tests.waiting import wait_until
 
@@ -41,7 +41,7 @@ def apiserver(programs: Path, directory: Path) -> Iterator[tuple[str, Processes]
 def apiserver_on(store: str, programs: Path, directory: Path) -> Iterator[tuple[str, subprocess.Popen[bytes]]]:
     """Start kube-apiserver on the etcd at the URLs `store`. Returns its URL and its process."""
     port = free_port()
-    accounts = Authority(directory, "ca").issue("accounts", user="accounts")
+    accounts = CertificateAuthority(directory, "ca").issue("accounts", user="accounts")
     (directory / "tokens.csv").write_text(f'{TOKEN},admin,1,"system:masters"\n')
     flags = {
         "etcd-servers": store,

@@ -14,8 +14,8 @@ from pathlib import Path
 from time import perf_counter
 
 from minik8s.cluster.clients.api import ApiClient
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import load
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import load_cluster
 from tests.e2e.machines import FAULT, Machine, connected
 
 _SMALL = ("--stores", "1", "--apiservers", "1", "--nodes", "0", "--wait", "240")
@@ -25,9 +25,9 @@ _PATH = "/api/v1/namespaces/default/configmaps"
 def fill(directory: str, count: int) -> None:
     """Make ConfigMaps, from within the machine."""
     place = Path(directory)
-    cluster = load(place)
+    cluster = load_cluster(place)
     assert cluster is not None
-    api = ApiClient(cluster.api_url, Certificates(cluster, place / "pki").admin())
+    api = ApiClient(cluster.api_url, ClusterCertificates(cluster, place / "pki").admin_identity())
 
     def make(number: int) -> None:
         api.create(_PATH, {"metadata": {"name": f"object-{number}"}, "data": {"a": "b" * 500}})

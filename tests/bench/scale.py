@@ -35,9 +35,9 @@ from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.client.client import Client
 from minik8s.client.transport_rest import RestTransport
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import load
-from minik8s.cluster.processes.process import cpu_s, memory_kib
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.processes.process_identity import cpu_s, memory_kib
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.kit.crypto.tls import client_context
 from tests.bench import reference
@@ -125,9 +125,9 @@ def ours(nodes: int, lifecycle: str = "short") -> Iterator[ControlPlane]:
         try:
             _minik8s(*up, f"--pod-lifecycle={lifecycle}")
             directory = Path(place) / name
-            record, state = load(directory), read_state(directory)
+            record, state = load_cluster(directory), read_state(directory)
             assert record and state
-            admin = Certificates(record, directory / "pki").admin()
+            admin = ClusterCertificates(record, directory / "pki").admin_identity()
             components = {task.name: [task.process.pid] for task in state.tasks if task.process}
             components["supervisor"] = [state.supervisor.pid]
             yield ControlPlane(record.api_url, client_context(admin), "", components)

@@ -18,7 +18,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from minik8s.cluster.processes import supervisor_pool
-from minik8s.cluster.processes.process import children, cpu_s, memory_kib
+from minik8s.cluster.processes.process_identity import child_pids, cpu_s, memory_kib
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.testing import Cluster, kubectl_fork_server
 from tests.bench import reference
@@ -45,7 +45,7 @@ def ours(idle_s: float, *, is_next: bool = False, **size: object) -> Figures:
         if idle_s:
             state = read_state(cluster.directory)
             assert state
-            pids = [state.supervisor.pid, *children(state.supervisor.pid)]
+            pids = [state.supervisor.pid, *child_pids(state.supervisor.pid)]
             used_s = sum(map(cpu_s, pids))
             time.sleep(idle_s)  # Nothing is waited for: what happens meanwhile is the figure.
             found["idle_core_percent"] = 100 * (sum(map(cpu_s, pids)) - used_s) / idle_s

@@ -21,7 +21,7 @@ from contextlib import suppress
 from pathlib import Path
 from time import monotonic
 
-from minik8s.cluster.processes.process import cpu_s, memory_kib
+from minik8s.cluster.processes.process_identity import cpu_s, memory_kib
 
 EXAMPLES = Path(__file__).parents[2] / "docs/examples/sweep"
 _SAMPLE_EVERY_S = 2.0

@@ -7,15 +7,15 @@ import asyncio
 import secrets
 import sys
 
-from minik8s.ui.recorder import Recorder
+from minik8s.ui.recorder import TimelineRecorder
 from minik8s.ui.server import PageServer
-from minik8s.ui.user_api import UserAccess, UserApi
+from minik8s.ui.user_api import UserApiClient, UserApiCredentials
 
 
 async def serve(api_url: str) -> None:
     """Serve the page until the process ends."""
-    api = UserApi(UserAccess(api_url, None, {}))
-    recorder = Recorder(api, "large", "default", None)
+    api = UserApiClient(UserApiCredentials(api_url, None, {}))
+    recorder = TimelineRecorder(api, "large", "default", None)
     server = PageServer(recorder, api, None, secrets.token_urlsafe())
     await server.start(0)
     print(server.url, flush=True)

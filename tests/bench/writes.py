@@ -20,7 +20,7 @@ from typing import Any
 
 from minik8s.api.request import APPLY_PATCH, JSON, MERGE_PATCH, STRATEGIC_MERGE_PATCH, Request
 from minik8s.cli.options.component import COLLECTIONS
-from minik8s.control.apiserver.core import Core
+from minik8s.control.apiserver.core import ApiServerCore
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.storage.store import InProcessStore
 from tests.bench.samples import DEPLOYMENT, POD, STATUS, WIDGET, WIDGETS
@@ -162,7 +162,9 @@ async def measure(wanted: tuple[str, ...], *, rounds: int, count: int) -> dict[s
     }
 
 
-async def _cost_us(core: Core, store: CostedStore, user: User, make: Make, numbers: Iterator[int], count: int) -> float:
+async def _cost_us(
+    core: ApiServerCore, store: CostedStore, user: User, make: Make, numbers: Iterator[int], count: int
+) -> float:
     """Of one request, on average over `count`."""
     handler = core.api.as_user(user)
     requests = iter([make(next(numbers)) for _ in range(count)])
@@ -177,7 +179,7 @@ async def _cost_us(core: Core, store: CostedStore, user: User, make: Make, numbe
     return (time.process_time() - begun_s - store.spent_s) / count * 1e6
 
 
-async def _prepare(core: Core) -> None:
+async def _prepare(core: ApiServerCore) -> None:
     """What the jobs need: accounts, a node, a custom kind, objects to change."""
     admin = core.api.as_user(ADMIN)
 

@@ -16,14 +16,14 @@ from minik8s.store.verify import history as h
 def of_store(records: Iterable[h.Record]) -> Iterator[h.Record]:
     """The history for `minik8s verify`, of calls and watches in any order."""
     found = list(records)
-    calls = sorted((one for one in found if isinstance(one, h.Call)), key=lambda call: call.begin_s)
-    watches = [one for one in found if isinstance(one, h.Watch)]
+    calls = sorted((one for one in found if isinstance(one, h.RecordedCall)), key=lambda call: call.begin_s)
+    watches = [one for one in found if isinstance(one, h.RecordedWatch)]
     numbers = _Numbers(calls, watches)
     last_end_s = 0.0
     for call in calls:
         # No call is open here: what is before and after can be judged one by one.
         if last_end_s and call.begin_s > last_end_s:
-            yield h.EpisodeEnd(0)
+            yield h.QuiescentPoint(0)
         last_end_s = max(last_end_s, call.end_s)
         yield numbers.call(call)
     yield from map(numbers.watch, watches)
@@ -32,7 +32,7 @@ def of_store(records: Iterable[h.Record]) -> Iterator[h.Record]:
 class _Numbers:
     """Revisions of the API ↔ those among the changes that are listed here."""
 
-    def __init__(self, calls: list[h.Call], watches: list[h.Watch]) -> None:
+    def __init__(self, calls: list[h.RecordedCall], watches: list[h.RecordedWatch]) -> None:
         events = {
             event.kv.mod_revision: event for watch in watches for reply in watch.replies for event in reply.events
         }
@@ -57,7 +57,7 @@ class _Numbers:
         """That of the last change up to `revision`; 1 is the empty store."""
         return bisect_right(self._revisions, revision) + 1
 
-    def call(self, call: h.Call) -> h.Call:
+    def call(self, call: h.RecordedCall) -> h.RecordedCall:
         request, answer = call.request, call.answer
         if answer:
             revision = answer.revision
@@ -74,7 +74,7 @@ class _Numbers:
             request = msgspec.structs.replace(request, compare=compare)
         return msgspec.structs.replace(call, request=request, answer=answer)
 
-    def watch(self, watch: h.Watch) -> h.Watch:
+    def watch(self, watch: h.RecordedWatch) -> h.RecordedWatch:
         replies = tuple(
             msgspec.structs.replace(
                 reply, revision=self.number(reply.revision), events=tuple(map(self._event, reply.events))
@@ -89,9 +89,11 @@ class _Numbers:
             return compare
         return msgspec.structs.replace(compare, value=self.number(int(compare.value)))
 
-    def _result(self, result: h.Ranged | h.Deleted | h.Written) -> h.Ranged | h.Deleted | h.Written:
-        if isinstance(result, h.Ranged) and result.kvs is not None:
-            return h.Ranged(tuple(map(self._kv, result.kvs)))
+    def _result(
+        self, result: h.RangeResult | h.DeleteResult | h.PutResult
+    ) -> h.RangeResult | h.DeleteResult | h.PutResult:
+        if isinstance(result, h.RangeResult) and result.kvs is not None:
+            return h.RangeResult(tuple(map(self._kv, result.kvs)))
         return result
 
     def _event(self, event: h.Event) -> h.Event:
@@ -107,5 +109,5 @@ class _Numbers:
         return h.KeyValue(kv.key, kv.value, 0, self.number(kv.mod_revision))
 
 
-def _has_put(call: h.Call) -> bool:
+def _has_put(call: h.RecordedCall) -> bool:
     return isinstance(call.request, h.Txn) and isinstance(call.request.success[0], h.Put)

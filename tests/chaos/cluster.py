@@ -14,7 +14,7 @@ from typing import Any
 
 import grpc
 
-from minik8s.kit.crypto.tls import Authority
+from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.ports import free_port
 from tests.waiting import until
@@ -56,7 +56,7 @@ class Cluster:
         self._scheme = "https" if with_tls else "http"
         self._channels: dict[str, grpc.aio.Channel] = {}
         if with_tls:
-            authority = Authority(directory / "pki")
+            authority = CertificateAuthority(directory / "pki")
             hosts = ["127.0.0.1", "localhost"]
             self._identities = {name: authority.issue(name, user=name, hosts=hosts) for name in self.names}
             self._client = authority.issue("client", user="client")

@@ -10,10 +10,10 @@ import grpc
 
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.raft.config import RaftConfig
-from minik8s.store.raft.disk import FileDisk
+from minik8s.store.raft.disk import FileRaftStorage
 from minik8s.store.raft.node import RaftNode
 from minik8s.store.servers.grpc_server import Server, ServerConfig
-from minik8s.store.services.service import Service, ServiceConfig
+from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2
 from tests.ports import free_port
@@ -27,8 +27,8 @@ class OneReplica:
         self,
         directory: Path,
         *,
-        service: Callable[..., Service] = Service,
-        disk: Callable[[RaftConfig], FileDisk] = FileDisk,
+        service: Callable[..., KvWatchLeaseService] = KvWatchLeaseService,
+        disk: Callable[[RaftConfig], FileRaftStorage] = FileRaftStorage,
     ) -> None:
         self.names = ["s0"]
         self._address = ("127.0.0.1", free_port())

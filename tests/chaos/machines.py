@@ -26,9 +26,9 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.cluster.clients import health
-from minik8s.cluster.directory.cluster import load
+from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.store.verify import history as h
-from minik8s.store.verify.report import Report, verify
+from minik8s.store.verify.report import VerificationReport, verify
 from tests.chaos import answers
 from tests.chaos.answers import Absence, Answers
 from tests.chaos.api_history import of_store
@@ -80,7 +80,7 @@ class Loss:
 class Outcome:
     """A run's verdict."""
 
-    report: Report
+    report: VerificationReport
     losses: list[Loss]
     writes_again_s: dict[int, float]  # by number of the loss
     orders: int
@@ -91,7 +91,7 @@ class Outcome:
     @property
     def is_good(self) -> bool:
         """Whether nothing was lost, and nobody was told what is not true."""
-        return self.report.is_good and not self.lost_orders and not self.unfulfilled
+        return self.report.has_passed and not self.lost_orders and not self.unfulfilled
 
     @property
     def _after_leading_s(self) -> list[float]:
@@ -102,7 +102,7 @@ class Outcome:
         moved_s = [loss.moved_s for loss in self.losses if loss.moved_s]
         tried = {
             "nothing acknowledged is lost": not (self.report.lost or self.lost_orders or self.unfulfilled),
-            "the history is linearizable": self.report.is_good,
+            "the history is linearizable": self.report.has_passed,
         }
         if self._after_leading_s:
             is_soon = statistics.median(self._after_leading_s) <= _WRITES_AGAIN_S
@@ -342,10 +342,10 @@ class Losses:
         return "node-0" if machine is self.machines[0] else machine.host
 
     def _is_back(self, machine: Machine) -> bool:
-        record = load(machine.directory)
+        record = load_cluster(machine.directory)
         assert record
         ports = [record.ports[f"{name}/health"] for name in ("loadbalancer", *record.store_names)]
-        is_well: bool = machine.there(lambda: all(health.ask(port) == "ok" for port in ports)).result()
+        is_well: bool = machine.there(lambda: all(health.check_readyz(port) == "ok" for port in ports)).result()
         if not is_well:
             return False
         nodes = machine.kubectl("get", "nodes", "--no-headers", "--request-timeout=2s", check=False).splitlines()
@@ -354,7 +354,7 @@ class Losses:
 
 
 def _metrics(machine: Machine) -> str:
-    record = load(machine.directory)
+    record = load_cluster(machine.directory)
     assert record
     port = record.ports[f"{record.store_names[0]}/health"]
     return machine.run("curl", "-sm2", f"http://127.0.0.1:{port}/metrics", check=False)
@@ -370,7 +370,7 @@ def written(records: Sequence[h.Record], loss: Loss) -> float | None:
     ends_s = [
         one.end_s
         for one in reversed(records)
-        if isinstance(one, h.Call)
+        if isinstance(one, h.RecordedCall)
         and one.answer
         and isinstance(one.request, h.Txn)
         and one.begin_s > loss.begin_s
@@ -381,9 +381,9 @@ def written(records: Sequence[h.Record], loss: Loss) -> float | None:
 
 def judge(load: Load, losses: list[Loss], history: Path) -> Outcome:
     """Hold all that was seen against what was promised."""
-    history.write_bytes(b"".join(map(h.write_line, of_store(load.recorder.records))))
+    history.write_bytes(b"".join(map(h.encode_line, of_store(load.recorder.records))))
     with history.open("rb") as lines:
-        report = verify(h.read(lines))
+        report = verify(h.read_history(lines))
     acknowledged = {name for buyer in load.buyers for name in buyer.acknowledged}
     again = {number: written(load.recorder.records, loss) for number, loss in enumerate(losses)}
     requests = [request for caller in load.callers for request in caller.requests]

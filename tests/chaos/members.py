@@ -15,9 +15,9 @@ import time
 from pathlib import Path
 
 from minik8s.cluster.clients.api import ApiClient
-from minik8s.cluster.clients.store_members import ask_any
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import load
+from minik8s.cluster.clients.store_members import call_any_member
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.wire.etcd import rpc_pb2
 from tests.cluster.writer import CONFIGMAPS, Writer, api_of
 from tests.e2e.harness import Cluster
@@ -38,11 +38,13 @@ def fill(api: ApiClient, mib: int) -> None:
 
 def hashes(cluster: Cluster) -> set[tuple[int, int]]:
     """What the members say of all that they hold, up to the last revision: one thing, if they agree."""
-    record = load(cluster.directory)
+    record = load_cluster(cluster.directory)
     assert record
-    identity = Certificates(record, cluster.directory / "pki").store_client()
+    identity = ClusterCertificates(record, cluster.directory / "pki").store_client_identity()
     found = [
-        ask_any([url], identity, "Maintenance/HashKV", rpc_pb2.HashKVRequest(), rpc_pb2.HashKVResponse, timeout_s=60)
+        call_any_member(
+            [url], identity, "Maintenance/HashKV", rpc_pb2.HashKVRequest(), rpc_pb2.HashKVResponse, timeout_s=60
+        )
         for url in record.store_urls
     ]
     return {(answer.header.revision, answer.hash) for answer in found}

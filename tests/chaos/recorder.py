@@ -24,8 +24,8 @@ _METHODS = {
     h.Delete: ("KV/DeleteRange", rpc_pb2.DeleteRangeResponse),
     h.Txn: ("KV/Txn", rpc_pb2.TxnResponse),
     h.Compact: ("KV/Compact", rpc_pb2.CompactionResponse),
-    h.Grant: ("Lease/LeaseGrant", rpc_pb2.LeaseGrantResponse),
-    h.Revoke: ("Lease/LeaseRevoke", rpc_pb2.LeaseRevokeResponse),
+    h.LeaseGrant: ("Lease/LeaseGrant", rpc_pb2.LeaseGrantResponse),
+    h.LeaseRevoke: ("Lease/LeaseRevoke", rpc_pb2.LeaseRevokeResponse),
 }
 
 
@@ -41,7 +41,7 @@ class Recorder:
         self.progress = asyncio.Event()
 
     def write(self, record: h.Record) -> None:
-        self._file.write(h.write_line(record))
+        self._file.write(h.encode_line(record))
 
     async def call(
         self, client: int, member: str, channel: grpc.aio.Channel, request: h.Request, timeout_s: float
@@ -61,7 +61,7 @@ class Recorder:
                 refused = text
         end_s = time.monotonic()
         if answer or refused or not isinstance(request, h.Range):
-            self.write(h.Call(client, member, begin_s, end_s, request, answer, refused))
+            self.write(h.RecordedCall(client, member, begin_s, end_s, request, answer, refused))
         if answer and not answer.error:
             self.revision = max(self.revision, answer.revision)
             if not isinstance(request, h.Range) and begin_s > self.last_begun_s:
@@ -70,7 +70,7 @@ class Recorder:
                 self.progress = asyncio.Event()
         return answer
 
-    async def watch(self, watch: h.Watch, channel: grpc.aio.Channel, *, asks_s: float = 0.0) -> None:
+    async def watch(self, watch: h.RecordedWatch, channel: grpc.aio.Channel, *, asks_s: float = 0.0) -> None:
         """Watch until the stream ends. The watch is recorded however it ends, and where to go on is noted.
 
         `asks_s`: how often to ask for progress (0: never).
@@ -103,7 +103,7 @@ class Recorder:
             self.next_revisions[watch.watcher] = next_revision
             if replies:
                 fields = {name: getattr(watch, name) for name in watch.__struct_fields__}
-                self.write(h.Watch(**fields | {"replies": tuple(replies)}))
+                self.write(h.RecordedWatch(**fields | {"replies": tuple(replies)}))
 
 
 async def _ask(call: Any, period_s: float) -> None:
@@ -134,9 +134,9 @@ def message(request: h.Request) -> Any:
             )
         case h.Compact(revision):
             return rpc_pb2.CompactionRequest(revision=revision)
-        case h.Grant(lease):
+        case h.LeaseGrant(lease):
             return rpc_pb2.LeaseGrantRequest(ID=lease, TTL=_LEASE_TTL_S)
-        case h.Revoke(lease):
+        case h.LeaseRevoke(lease):
             return rpc_pb2.LeaseRevokeRequest(ID=lease)
 
 
@@ -155,14 +155,14 @@ def answer_of(request: h.Request, response: Any) -> h.CallResponse:
             return h.CallResponse(revision)
 
 
-def _result(operation: h.Operation, response: Any) -> h.Ranged | h.Deleted | h.Written:
+def _result(operation: h.Operation, response: Any) -> h.RangeResult | h.DeleteResult | h.PutResult:
     match operation:
         case h.Range():
-            return h.Ranged(tuple(_kv(kv) for kv in response.kvs))
+            return h.RangeResult(tuple(_kv(kv) for kv in response.kvs))
         case h.Delete():
-            return h.Deleted(response.deleted)
+            return h.DeleteResult(response.deleted)
         case h.Put():
-            return h.Written()
+            return h.PutResult()
 
 
 def _operation(operation: h.Operation) -> rpc_pb2.RequestOp:
@@ -180,7 +180,7 @@ def _compare(compare: h.Compare) -> rpc_pb2.Compare:
     )
 
 
-def _create(watch: h.Watch) -> rpc_pb2.WatchCreateRequest:
+def _create(watch: h.RecordedWatch) -> rpc_pb2.WatchCreateRequest:
     return rpc_pb2.WatchCreateRequest(
         key=_bytes(watch.key),
         range_end=_bytes(watch.end),

@@ -29,8 +29,8 @@ from minik8s.client.controller import Writes
 from minik8s.client.leader import LeaderElectionTiming
 from minik8s.client.manager import Manager
 from minik8s.client.transport_rest import RestTransport
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import load
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.kit.crypto.tls import client_context
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.verify import history as h
@@ -120,7 +120,7 @@ class PythonClient:
 
         def answer(made: Any) -> h.CallResponse:
             self._known[key] = int(made.metadata.resource_version)
-            return h.CallResponse(self._known[key], (h.Written(),), True)
+            return h.CallResponse(self._known[key], (h.PutResult(),), True)
 
         self._call(request, call, answer)
 
@@ -129,7 +129,7 @@ class PythonClient:
         self._call(
             h.Txn((h.Compare(key, "mod", revision),), (h.Delete(key),)),
             lambda: self._api.delete_namespaced_config_map(key, RECORDED, body=body, _request_timeout=_TIMEOUT_S),
-            lambda _: h.CallResponse(0, (h.Deleted(1),), True),
+            lambda _: h.CallResponse(0, (h.DeleteResult(1),), True),
         )
 
     def _list(self, revision: str, *, serializable: bool) -> None:
@@ -140,7 +140,7 @@ class PythonClient:
                 if one.metadata.name != _FOREIGN
             ]
             self._known = {kv.key: kv.mod_revision for kv in kvs}
-            return h.CallResponse(int(found.metadata.resource_version), (h.Ranged(tuple(kvs)),))
+            return h.CallResponse(int(found.metadata.resource_version), (h.RangeResult(tuple(kvs)),))
 
         self._call(
             h.Range(*_ALL, serializable=serializable),
@@ -164,7 +164,7 @@ class PythonClient:
             self._known.pop(request.compare[0].key, None)
         if answer or (not refused and not isinstance(request, h.Range)):
             self.recorder.records.append(
-                h.Call(self.number, self.machine.host, begin_s, time.monotonic(), request, answer, refused)
+                h.RecordedCall(self.number, self.machine.host, begin_s, time.monotonic(), request, answer, refused)
             )
 
 
@@ -185,7 +185,7 @@ class Watcher:
     def run(self, stop: threading.Event) -> None:
         api = api_of(self.machine)
         while not stop.wait(0.1):
-            watch = h.Watch(self.number, self.machine.host, *_ALL, start_revision=self.next_revision)
+            watch = h.RecordedWatch(self.number, self.machine.host, *_ALL, start_revision=self.next_revision)
             replies: list[h.WatchResponse] = []
             try:
                 answer = api.list_namespaced_config_map(
@@ -202,7 +202,7 @@ class Watcher:
                 pass
             fields = {name: getattr(watch, name) for name in watch.__struct_fields__}
             if replies:
-                self.recorder.records.append(h.Watch(**fields | {"replies": tuple(replies)}))
+                self.recorder.records.append(h.RecordedWatch(**fields | {"replies": tuple(replies)}))
 
     def _read(self, answer: Any, replies: list[h.WatchResponse]) -> None:
         rest = b""
@@ -284,9 +284,9 @@ class Operator:
         asyncio.run(self._work(stop))
 
     async def _work(self, stop: threading.Event) -> None:
-        record = load(self.machine.directory)
+        record = load_cluster(self.machine.directory)
         assert record
-        identity = Certificates(record, self.machine.directory / "pki").admin()
+        identity = ClusterCertificates(record, self.machine.directory / "pki").admin_identity()
         transport = RestTransport(record.api_url, tls=client_context(identity), timeout_s=_TIMEOUT_S)
         client = Client(transport, field_manager="operator")
         context = Context(

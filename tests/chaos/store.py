@@ -23,7 +23,7 @@ from pathlib import Path
 import grpc
 
 from minik8s.store.verify import history as h
-from minik8s.store.verify.report import Report, verify
+from minik8s.store.verify.report import VerificationReport, verify
 from minik8s.wire.etcd import rpc_pb2
 from tests.chaos.cluster import Cluster
 from tests.chaos.faults import KINDS, Faults
@@ -115,9 +115,9 @@ class Load:
         while True:
             member = names[turn % len(names)]
             if is_whole:
-                watch = h.Watch(number, member, *_ALL, start_revision=next_revision, has_previous=True)
+                watch = h.RecordedWatch(number, member, *_ALL, start_revision=next_revision, has_previous=True)
             else:
-                watch = h.Watch(number, member, "k", "l", start_revision=next_revision, without=("delete",))
+                watch = h.RecordedWatch(number, member, "k", "l", start_revision=next_revision, without=("delete",))
             channel = self.cluster.new_channel(member)
             try:
                 # A watch ends after a while, so that many are resumed.
@@ -139,7 +139,7 @@ class Load:
             request = h.Txn(success=(h.Put(GUARD, str(self._guards)), h.Range(*_ALL)))
             member = self.cluster.names[self._guards % len(self.cluster.names)]
             answer = await self.recorder.call(-1, member, self.cluster.channel(member), request, _TIMEOUT_S)
-        self.recorder.write(h.EpisodeEnd(self._guards))
+        self.recorder.write(h.QuiescentPoint(self._guards))
         await self._hash_all(answer.revision)
         return answer.revision
 
@@ -152,14 +152,14 @@ class Load:
         with contextlib.suppress(grpc.aio.AioRpcError):
             request = rpc_pb2.HashKVRequest(revision=revision)
             found = await self.cluster.call(member, "Maintenance/HashKV", request, rpc_pb2.HashKVResponse, 1)
-            self.recorder.write(h.Hash(member, revision, found.compact_revision, found.hash))
+            self.recorder.write(h.HashKvResponse(member, revision, found.compact_revision, found.hash))
 
 
 @dataclass
 class Outcome:
     """A run's verdict."""
 
-    report: Report
+    report: VerificationReport
     faults: Faults
     seed: int
 
@@ -219,7 +219,7 @@ async def run(
                 await load.run(seconds, episode_s)
             is_complete = await load.end()
     with file.open("rb") as lines:
-        report = verify(h.read(lines))
+        report = verify(h.read_history(lines))
     if not is_complete:
         report.violations.append("a watch of everything did not come to the last revision within a minute")
     return Outcome(report, faults, seed)
@@ -253,7 +253,7 @@ def main() -> int:
         print(", ".join(f"{name} {value}" for name, value in outcome.as_json().items()))
     for violation in outcome.report.violations[:20]:
         print(violation, file=sys.stderr)
-    return 0 if outcome.report.is_good else 1
+    return 0 if outcome.report.has_passed else 1
 
 
 if __name__ == "__main__":

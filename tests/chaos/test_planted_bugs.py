@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.store.raft.disk import FileDisk
-from minik8s.store.services.service import Service
+from minik8s.store.raft.disk import FileRaftStorage
+from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.services.watch_stream import WatchStream
 from minik8s.store.verify import history as h
-from minik8s.store.verify.report import Report, verify
+from minik8s.store.verify.report import VerificationReport, verify
 from minik8s.wire.etcd import rpc_pb2
 from tests.chaos.in_process import OneReplica
 from tests.chaos.recorder import Recorder
@@ -23,12 +23,12 @@ _RECORDS = 500
 _ROUNDS_MAX = 12
 
 
-def judge(directory: Path, replica: OneReplica, *, cuts_power: bool = False) -> Report:
+def judge(directory: Path, replica: OneReplica, *, cuts_power: bool = False) -> VerificationReport:
     """The verdict on a replica after seconds of load, and some more with the power cut between."""
     file = directory / "history.jsonl"
     asyncio.run(record(file, replica, cuts_power))
     with file.open("rb") as lines:
-        return verify(h.read(lines))
+        return verify(h.read_history(lines))
 
 
 async def record(file: Path, replica: OneReplica, cuts_power: bool) -> None:
@@ -47,7 +47,7 @@ async def record(file: Path, replica: OneReplica, cuts_power: bool) -> None:
             await load.end(3)
 
 
-class StaleReads(Service):
+class StaleReads(KvWatchLeaseService):
     """Now and then an answer from before, as of a follower that does not ask the leader."""
 
     _old: dict[bytes, bytes]
@@ -64,7 +64,7 @@ class StaleReads(Service):
         return old
 
 
-class LostWrites(Service):
+class LostWrites(KvWatchLeaseService):
     """Now and then a write is acknowledged and forgotten."""
 
     _count = 0
@@ -73,7 +73,7 @@ class LostWrites(Service):
         self._count += 1
         if self._count % _OFTEN:
             return await super().put(request)
-        return self._header(self.mvcc.revision + 1)
+        return self._encode_header(self.mvcc.revision + 1)
 
 
 class Tampering(WatchStream):
@@ -111,7 +111,7 @@ def _has_events(message: bytes) -> bool:
 def tampering(how: str):
     """A service whose watches do that."""
 
-    class TamperingService(Service):
+    class TamperingService(KvWatchLeaseService):
         def open_watch_stream(self) -> WatchStream:
             stream = super().open_watch_stream()
             stream.__class__ = Tampering
@@ -121,7 +121,7 @@ def tampering(how: str):
     return TamperingService
 
 
-class CarelessDisk(FileDisk):
+class CarelessDisk(FileRaftStorage):
     """Says that a group is durable when it is in memory; a power cut takes the newest groups."""
 
     def __init__(self, config) -> None:
@@ -136,7 +136,7 @@ class CarelessDisk(FileDisk):
 
 def test_a_store_without_a_bug_is_accepted(tmp_path):
     report = judge(tmp_path, OneReplica(tmp_path / "data"), cuts_power=True)
-    assert report.is_good, report.violations
+    assert report.has_passed, report.violations
     assert report.acked > 100 and report.episodes >= 5
 
 

@@ -40,15 +40,15 @@ class Traffic:
         if dice < 0.94:
             return self._several()
         if dice < 0.97:
-            return h.Grant(rng.choice(LEASES))
+            return h.LeaseGrant(rng.choice(LEASES))
         if dice < 0.985:
-            return h.Revoke(rng.choice(LEASES))
+            return h.LeaseRevoke(rng.choice(LEASES))
         return h.Compact(max(1, revision - 500))
 
     def heard(self, answer: h.CallResponse) -> None:
         """What is known of keys comes from reads."""
         for result in answer.results:
-            for kv in (isinstance(result, h.Ranged) and result.kvs) or ():
+            for kv in (isinstance(result, h.RangeResult) and result.kvs) or ():
                 self._known[kv.key] = kv.mod_revision
 
     def _optimistic(self, key: str) -> h.Txn:

@@ -8,8 +8,8 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.main import main
-from minik8s.cluster.processes.process import find
-from minik8s.cluster.processes.supervisor_state import STATE_FILE, State, TaskState
+from minik8s.cluster.processes.process_identity import find_process
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, TaskState
 
 
 @pytest.mark.parametrize(
@@ -37,7 +37,9 @@ def test_words_are_completed(typed: str, completed: str, tmp_path: Path) -> None
         directory = tmp_path / "minik8s" / name
         directory.mkdir(parents=True)
         (directory / "cluster.json").touch()
-        state = State(supervisor=find(os.getpid()), tasks=[TaskState(name=each) for each in components])
+        state = SupervisorState(
+            supervisor=find_process(os.getpid()), tasks=[TaskState(name=each) for each in components]
+        )
         (directory / STATE_FILE).write_bytes(msgspec.json.encode(state))
     (tmp_path / "config").write_text("{contexts: [], current-context: missing}")
     shell = {"_MINIK8S_COMPLETE": "bash_complete", "COMP_WORDS": f"minik8s {typed}"}

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cli.doctor_trial import try_engine
+from minik8s.cli.engine_smoke_test import try_engine
 
 pytestmark = pytest.mark.slow
 

@@ -4,11 +4,11 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.egress import command
-from minik8s.cli.options.component import SharedProcess
+from minik8s.cli.options.component import ComponentGroup
 
 
 def run(*args: str):
-    return CliRunner().invoke(command, ["--gate", "gate.sock", "--port", "7070", *args], obj=SharedProcess())
+    return CliRunner().invoke(command, ["--gate", "gate.sock", "--port", "7070", *args], obj=ComponentGroup())
 
 
 @pytest.mark.parametrize(

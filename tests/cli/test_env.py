@@ -6,9 +6,9 @@ from pathlib import Path
 
 from click.testing import CliRunner
 
-from minik8s.cli.env import command, shell_commands, variables
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import Cluster, ExternalStore, save
+from minik8s.cli.env import cluster_env_variables, command, render_shell_exports
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster, ExternalStore, save_cluster
 
 PORTS = {"apiserver-0/rest": 1, "apiserver-0/grpc": 2}
 STORE = ExternalStore(endpoints=["http://127.0.0.1:3"])
@@ -17,7 +17,7 @@ CLUSTER = Cluster(name="a", stores=0, apiservers=1, nodes=0, network=4, ports=PO
 
 def test_a_shell_gets_paths_unchanged_and_loses_the_certificates_of_another_store(tmp_path: Path) -> None:
     directory = tmp_path / 'it\'s $HOME; `a` "é"\n*'
-    script = shell_commands(variables(CLUSTER, Certificates(CLUSTER, directory), "config"))
+    script = render_shell_exports(cluster_env_variables(CLUSTER, ClusterCertificates(CLUSTER, directory), "config"))
     line = ["sh", "-c", 'eval "$0"; printf %s "$MINIK8S_KEY|$MINIK8S_GRPC_ENDPOINT|${ETCDCTL_KEY-unset}"', script]
     printed = subprocess.check_output(line, env=os.environ | {"ETCDCTL_KEY": "other.key"})
     assert os.fsdecode(printed) == f"{directory}/admin.key|127.0.0.1:2|unset"
@@ -25,6 +25,6 @@ def test_a_shell_gets_paths_unchanged_and_loses_the_certificates_of_another_stor
 
 def test_a_stopped_cluster_has_no_variables(tmp_path: Path) -> None:
     (tmp_path / "a").mkdir()
-    save(CLUSTER, tmp_path / "a")
+    save_cluster(CLUSTER, tmp_path / "a")
     result = CliRunner().invoke(command, ["--data-dir", str(tmp_path)])
     assert (result.exit_code, result.output) == (1, "Error: cluster a is not running: minik8s up --name a\n")

@@ -14,7 +14,7 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.envtest import command
-from minik8s.kit.crypto.tls import Authority
+from minik8s.kit.crypto.tls import CertificateAuthority
 from tests.ports import free_port
 from tests.waiting import wait_until
 
@@ -68,7 +68,7 @@ def program(line: list[str], url: str, log: Path) -> Iterator[None]:
 def control_plane(folder: Path, place: Path) -> Iterator[list[str]]:
     """Started by the command lines of envtest; gives that of its kubectl."""
     certs = place / "certs"
-    authority, clients = Authority(certs, "ca"), Authority(certs / "clients", "client-ca")
+    authority, clients = CertificateAuthority(certs, "ca"), CertificateAuthority(certs / "clients", "client-ca")
     serving = authority.issue("apiserver", user="kube-apiserver", hosts=["127.0.0.1", "localhost"])
     assert serving.cert_file == certs / "apiserver.crt"
     admin = clients.issue("admin", user="admin", groups=["system:masters"])

@@ -5,17 +5,17 @@ from typing import Any
 import msgspec
 import pytest
 
-from minik8s.cli.history import row
-from minik8s.timeline.document import ApiRequest, Change, ObjectIdentity
-from minik8s.timeline.object_versions import ListedVersion
+from minik8s.cli.history import format_version_row
+from minik8s.timeline.document import ApiRequest, ObjectIdentity, TimelineObjectChange
+from minik8s.timeline.object_versions import VersionWithPredecessor
 
 WEB = ObjectIdentity(id=0, kind="Pod", api_version="v1", resource="pods", namespace="a", name="web")
 SECRET = msgspec.structs.replace(WEB, kind="Secret", resource="secrets")
 PATH = "/api/v1/namespaces/a/pods"
 
 
-def change(kind: str) -> Change:
-    return Change(at_ms=1_767_312_000_000.0, revision=7, object=0, type=kind)
+def change(kind: str) -> TimelineObjectChange:
+    return TimelineObjectChange(at_ms=1_767_312_000_000.0, revision=7, object=0, type=kind)
 
 
 def request(verb: str, path: str = f"{PATH}/web", user: str = "jane", agent: str = "kubectl/v1 (linux)") -> ApiRequest:
@@ -41,4 +41,4 @@ def request(verb: str, path: str = f"{PATH}/web", user: str = "jane", agent: str
     ],
 )
 def test_each_version_is_printed_as_a_row(version: tuple[Any, ...], cells: list[str]) -> None:
-    assert row(ListedVersion(*version)).split("\t") == ["7", "2026-01-02T00:00:00Z", *cells]
+    assert format_version_row(VersionWithPredecessor(*version)).split("\t") == ["7", "2026-01-02T00:00:00Z", *cells]

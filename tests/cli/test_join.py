@@ -3,17 +3,17 @@
 import click
 import pytest
 
-from minik8s.cli.join import _address, _credentials
-from minik8s.cluster.startup.waiting import StartupError
+from minik8s.cli.join import _build_join_credentials, _resolve_node_ip
+from minik8s.cluster.startup.wait_until_ready import StartupError
 
 
 @pytest.mark.parametrize("endpoint", ["", "192.0.2.1", "192.0.2.1:", "192.0.2.1:99999", ":6443"])
 def test_api_server_address_needs_a_host_and_a_port(endpoint: str) -> None:
     with pytest.raises(click.UsageError, match="HOST:PORT of an API server is missing"):
-        _credentials(endpoint, "abcdef.0123456789abcdef", (), unpinned=True)
+        _build_join_credentials(endpoint, "abcdef.0123456789abcdef", (), unpinned=True)
 
 
 @pytest.mark.parametrize("address", ["localhost", "::1", "192.0.2.1"])
 def test_a_node_has_an_ipv4_address_of_this_machine(address: str) -> None:
     with pytest.raises(StartupError, match=f"does not have the address {address}"):
-        _address(address, "")
+        _resolve_node_ip(address, "")

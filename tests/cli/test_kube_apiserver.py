@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from minik8s.cli.kube_apiserver import command, main, translate
+from minik8s.cli.kube_apiserver import command, main, translate_arguments
 
 
 @pytest.mark.parametrize(
@@ -26,7 +26,7 @@ from minik8s.cli.kube_apiserver import command, main, translate
     ],
 )
 def test_flags_are_translated(args: list[str], ours: list[str], idle: list[str]) -> None:
-    assert translate(args, {"a-switch"}) == ([*ours, "--grpc-port=0"], idle)
+    assert translate_arguments(args, {"a-switch"}) == ([*ours, "--grpc-port=0"], idle)
 
 
 def test_client_ca_flag_is_optional_for_envtest() -> None:

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.main import COMMANDS, OLD_COMMANDS, main
-from minik8s.cli.options.groups import GroupedCommand
+from minik8s.cli.options.flag_groups import CommandWithFlagGroups
 
 
 @pytest.mark.parametrize("name", COMMANDS)
@@ -128,7 +128,7 @@ def test_a_mistyped_or_habitual_command_gets_a_suggestion(typed: str, meant: str
 
 def test_the_help_of_up_lists_every_flag_once_and_its_groups_name_only_flags() -> None:
     up = main.get_command(click.Context(main), "up")
-    assert isinstance(up, GroupedCommand)
+    assert isinstance(up, CommandWithFlagGroups)
     flags = [option.opts[0] for _, option in options(up, "up")]
     listed = re.findall(r"^  (--[\w-]+)", CliRunner().invoke(up, ["--help"]).output, re.MULTILINE)
     assert sorted(flag for flag in listed if flag != "--help") == sorted(flags)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from click.testing import CliRunner
 
-from minik8s.cli.nodes import _capacity, command
+from minik8s.cli.nodes import _parse_node_capacity, command
 from minik8s.kit.process.health import Check
 from minik8s.node.simulated_nodes import CONCURRENT_STARTS, SimulatedNodes
 from tests.waiting import until
@@ -45,13 +45,13 @@ def test_a_missing_certificate_is_named(tmp_path: Path) -> None:
 
 
 def test_nodes_have_a_disk_for_pods_that_ask_for_some() -> None:
-    assert _capacity("cpu=4")["ephemeral-storage"] == "1Ti"
-    assert _capacity("cpu=4,ephemeral-storage=1Gi")["ephemeral-storage"] == "1Gi"
+    assert _parse_node_capacity("cpu=4")["ephemeral-storage"] == "1Ti"
+    assert _parse_node_capacity("cpu=4,ephemeral-storage=1Gi")["ephemeral-storage"] == "1Gi"
 
 
 def test_resources_that_are_left_out_keep_their_default() -> None:
-    assert _capacity("cpu=4") == _capacity("") | {"cpu": "4"}
-    assert {"cpu", "memory", "pods"} <= _capacity("").keys()
+    assert _parse_node_capacity("cpu=4") == _parse_node_capacity("") | {"cpu": "4"}
+    assert {"cpu", "memory", "pods"} <= _parse_node_capacity("").keys()
 
 
 class SlowKubelet:
@@ -60,7 +60,7 @@ class SlowKubelet:
     running = 0
     is_standing_by = False
 
-    async def stand_by(self) -> None:
+    async def keep_node_alive(self) -> None:
         self.is_standing_by = True
         try:
             await asyncio.Event().wait()

@@ -7,9 +7,9 @@ import click
 import pytest
 
 from minik8s.cli import operator_process
-from minik8s.install import applying
+from minik8s.install import apply_objects
 from minik8s.install.errors import InstallError
-from minik8s.install.installation import Installation
+from minik8s.install.installation_plan import InstallationPlan
 
 
 def test_an_error_has_no_value_of_a_secret(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
@@ -17,7 +17,7 @@ def test_an_error_has_no_value_of_a_secret(monkeypatch: pytest.MonkeyPatch, tmp_
         raise InstallError("cannot log in with correct-horse")
 
     monkeypatch.setattr(operator_process, "existing", lambda directory: SimpleNamespace(record=None))
-    monkeypatch.setattr(applying, "install", install)
+    monkeypatch.setattr(apply_objects, "install", install)
     secret = {"kind": "Secret", "metadata": {"name": "db"}, "stringData": {"password": "correct-horse"}}
     with pytest.raises(click.ClickException, match=r"cannot log in with \[hidden"):
-        operator_process.install(tmp_path, Installation([secret]), print)
+        operator_process.install_operator(tmp_path, InstallationPlan([secret]), print)

@@ -3,14 +3,14 @@
 import pytest
 from click.testing import CliRunner
 
-from minik8s.cli.options.component import SharedProcess
-from minik8s.cli.proxy import _forward, command
+from minik8s.cli.options.component import ComponentGroup
+from minik8s.cli.proxy import _parse_forward_flag, command
 from minik8s.node.proxy import nft
 
 
 @pytest.mark.parametrize(("mode", "has_gate"), [("userspace", True), ("nftables", False), ("iptables", False)])
 def test_only_the_mode_userspace_uses_the_gate(mode: str, has_gate: bool) -> None:
-    shared = SharedProcess()
+    shared = ComponentGroup()
     args = ["--server", "127.0.0.1:1", "--proxy-mode", mode, "--cluster-cidr", "10.244.0.0/16", "--gate", "gate.sock"]
     done = CliRunner().invoke(command, args, obj=shared)
     assert done.exit_code == 0, done.output
@@ -19,7 +19,7 @@ def test_only_the_mode_userspace_uses_the_gate(mode: str, has_gate: bool) -> Non
 
 
 def test_other_ports_of_a_forwarded_address_are_not_refused() -> None:
-    rules = dict([_forward("192.0.2.1:8080=192.0.2.2:80")])
+    rules = dict([_parse_forward_flag("192.0.2.1:8080=192.0.2.2:80")])
     ruleset = nft.render(rules, "10.20.0.0/16")
     assert "192.0.2.1 . tcp . 8080" in ruleset.elements["services"]
     assert ruleset.elements["cluster-ips"] == {}

@@ -9,15 +9,15 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.sweep import command
-from minik8s.cli.sweep_project import possible_clusters
+from minik8s.cli.sweep_project import max_parallel_clusters
 from minik8s.install.errors import InstallError
-from minik8s.install.installation import Installation, ReplacedContainer, ServedPort
-from minik8s.sweep.disturbances.classes import GROUPS
+from minik8s.install.installation_plan import InstallationPlan, ReplacedContainer, ReplacedServicePort
+from minik8s.sweep.disturbances.catalog import GROUPS
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.setup.scenario import Scenario
 from minik8s.sweep.sweep import Sweep
 from minik8s.sweep.verdict.findings import Finding
-from minik8s.sweep.verdict.results import NotTried, SweepResult
+from minik8s.sweep.verdict.results import SkippedSweepPart, SweepResult
 from minik8s.testing import sweep
 from minik8s.testing.cluster_handle import KubectlError
 
@@ -53,7 +53,7 @@ def test_disturbances_must_fit_the_other_flags(flags: str, message: str, monkeyp
     [
         (SweepResult(), 0),
         (SweepResult([FOUND]), 1),
-        (SweepResult([FOUND], not_tried=[NotTried("a", "the store is busy")]), 3),
+        (SweepResult([FOUND], not_tried=[SkippedSweepPart("a", "the store is busy")]), 3),
         (SweepResult([FOUND], error="KeyError: 1"), 3),
         (SweepResult([FOUND], is_interrupted=True), 130),
     ],
@@ -73,7 +73,7 @@ def test_exit_code_shows_whether_everything_was_tried(
 
 def test_a_test_fails_if_its_sweep_has_not_tried_everything(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
-    monkeypatch.setattr(Sweep, "run", lambda sweep: SweepResult(not_tried=[NotTried("a", "the store is busy")]))
+    monkeypatch.setattr(Sweep, "run", lambda sweep: SweepResult(not_tried=[SkippedSweepPart("a", "the store is busy")]))
 
     @sweep("true")
     def test_it(cluster: object) -> None: ...
@@ -120,12 +120,13 @@ def test_an_assertion_without_a_message_fails_a_run(monkeypatch: pytest.MonkeyPa
 
 
 @pytest.mark.parametrize(
-    ("fixed", "expected"), [({}, 8), ({"has_probe": True}, 1), ({"ports": (ServedPort("a", "", 9443, True),)}, 1)]
+    ("fixed", "expected"),
+    [({}, 8), ({"has_probe": True}, 1), ({"ports": (ReplacedServicePort("a", "", 9443, True),)}, 1)],
 )
 def test_a_free_port_does_not_free_those_of_the_manifests(fixed: dict[str, Any], expected: int) -> None:
     container = ReplacedContainer("Deployment", "a", "a", "a", "a", ("manager", "--metrics=:{port}"), **fixed)
-    installation = Installation([], containers=[container], has_host_network=True)
-    assert possible_clusters(Scenario([container.command], [], installation=installation), 8) == expected
+    installation = InstallationPlan([], containers=[container], has_host_network=True)
+    assert max_parallel_clusters(Scenario([container.command], [], installation=installation), 8) == expected
 
 
 @pytest.mark.parametrize("flags", [[], ["--install", "deploy"]])

@@ -3,14 +3,14 @@
 from click.testing import CliRunner
 
 from minik8s.cli.verify import command
-from minik8s.store.verify.history import write_line
+from minik8s.store.verify.history import encode_line
 from tests.store.verify.histories import history, skip, spoiled
 
 
 def test_exit_code_reports_the_verdict(tmp_path):
     good, bad, other = tmp_path / "good", tmp_path / "bad", tmp_path / "other"
-    good.write_bytes(b"".join(write_line(record) for record in history(1)))
-    bad.write_bytes(b"".join(write_line(record) for record in spoiled(history(1), skip)))
+    good.write_bytes(b"".join(encode_line(record) for record in history(1)))
+    bad.write_bytes(b"".join(encode_line(record) for record in spoiled(history(1), skip)))
     other.write_text("hello\n")
     runner = CliRunner()
     assert "linearizable: yes" in (found := runner.invoke(command, [str(good)])).output and found.exit_code == 0

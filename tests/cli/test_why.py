@@ -6,37 +6,44 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from minik8s.cli.why import as_json, as_text, command
-from minik8s.why.diagnosis import Diagnosis, Section, healthy, kubectl, unknown
+from minik8s.cli.why import command, format_diagnosis_json, format_diagnosis_text
+from minik8s.why.diagnosis import DetailsTable, Diagnosis, healthy_diagnosis, kubectl_command, unknown_diagnosis
 
 
 @pytest.mark.parametrize(
     ("diagnosis", "lines"),
     [
-        (Diagnosis("it is full", kubectl("scale", "x", namespace="a")), ["it is full", "kubectl -n a scale x"]),
+        (Diagnosis("it is full", kubectl_command("scale", "x", namespace="a")), ["it is full", "kubectl -n a scale x"]),
         (Diagnosis("it is full", advice="Buy\na disk."), ["it is full", "# Buy a disk."]),
-        (healthy("it works", "a", "b"), ["it works", "# Nothing is wrong with what was checked: a; b."]),
-        (unknown("it waits"), ["it waits", "# No cause was found. It has no conditions and no events."]),
-        (Diagnosis("full", kubectl("x"), assumption="so\nit is"), ["full", "# If so it is: kubectl x"]),
-        (Diagnosis("red \x1b[31m\ntext", kubectl("\x1b")), ["red  [31m text", "# No single command is known to help."]),
+        (healthy_diagnosis("it works", "a", "b"), ["it works", "# Nothing is wrong with what was checked: a; b."]),
+        (unknown_diagnosis("it waits"), ["it waits", "# No cause was found. It has no conditions and no events."]),
+        (Diagnosis("full", kubectl_command("x"), assumption="so\nit is"), ["full", "# If so it is: kubectl x"]),
+        (
+            Diagnosis("red \x1b[31m\ntext", kubectl_command("\x1b")),
+            ["red  [31m text", "# No single command is known to help."],
+        ),
     ],
 )
 def test_the_second_line_can_always_be_run(diagnosis: Diagnosis, lines: list[str]) -> None:
-    assert as_text(diagnosis, []).splitlines() == lines
+    assert format_diagnosis_text(diagnosis, []).splitlines() == lines
 
 
 def test_text_of_the_cluster_stays_in_its_cell() -> None:
-    section = Section("Pods", ("POD", "READY"), (("a\x9b\nb", "no"),))
-    assert as_text(healthy("ok").with_details(section), []).splitlines()[3:] == ["Pods:", "  POD   READY", "  a  b  no"]
+    section = DetailsTable("Pods", ("POD", "READY"), (("a\x9b\nb", "no"),))
+    assert format_diagnosis_text(healthy_diagnosis("ok").with_details(section), []).splitlines()[3:] == [
+        "Pods:",
+        "  POD   READY",
+        "  a  b  no",
+    ]
 
 
 def test_json_has_the_command_as_text() -> None:
-    document = json.loads(as_json(Diagnosis("full", kubectl("uncordon", "n")), ["--context=c"]))
+    document = json.loads(format_diagnosis_json(Diagnosis("full", kubectl_command("uncordon", "n")), ["--context=c"]))
     assert (document["cause"], document["fix"]) == ("full", "kubectl --context=c uncordon n")
 
 
 def test_json_has_no_fix_that_depends_on_an_assumption() -> None:
-    document = json.loads(as_json(Diagnosis("full", kubectl("x"), assumption="it may go"), []))
+    document = json.loads(format_diagnosis_json(Diagnosis("full", kubectl_command("x"), assumption="it may go"), []))
     assert (document["fix"], document["conditional_fix"], document["assumption"]) == (None, "kubectl x", "it may go")
 
 

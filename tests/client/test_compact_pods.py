@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from minik8s.api.core_v1 import PODS, Pod
-from minik8s.api.encoding.decoding import reader
+from minik8s.api.encoding.decoding import model_decoder
 from minik8s.client.client import Client
 from minik8s.client.compact_pods import COMPACT_PODS, CompactPod
 from minik8s.client.context import Context
@@ -15,7 +15,7 @@ from minik8s.control.controllers.shared.context import Config
 from tests.clocks import HandClock
 from tests.control.controllers.running import manager_of
 
-read = reader(CompactPod)
+read = model_decoder(CompactPod)
 VOLUME = "kube-api-access-bcdfg"
 MOUNTS = [{"name": "data", "mountPath": "/data"}, {"name": VOLUME, "mountPath": "/token"}]
 CONTAINER_STATUS = {"name": "c", "image": "x", "imageID": "i", "containerID": "c", "ready": True, "restartCount": 2}
@@ -51,7 +51,7 @@ DOCUMENTS = {
 
 @pytest.mark.parametrize("document", DOCUMENTS.values(), ids=DOCUMENTS.keys())
 def test_a_compact_pod_lacks_only_managed_fields(document):
-    compact, whole = read(document), reader(Pod)(document)
+    compact, whole = read(document), model_decoder(Pod)(document)
     whole.metadata.managedFields = None
     assert type(compact) is CompactPod
     assert (compact.metadata, compact.spec, compact.status) == (whole.metadata, whole.spec, whole.status)

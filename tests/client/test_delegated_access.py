@@ -2,13 +2,13 @@
 
 from minik8s.client import delegated_access
 from minik8s.client.client import Client
-from minik8s.client.delegated_access import Caller, DelegatingAuthorizer
+from minik8s.client.delegated_access import AuthenticatedUser, DelegatingAuthorizer
 from tests.clocks import HandClock
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.controllers.running import Recorder
 
 READ_METRICS = {"verb": "get", "version": "v1", "resource": "nodes", "subresource": "metrics", "name": "n1"}
-ROOT, NOBODY = Caller("root", ("system:masters",)), Caller("nobody")
+ROOT, NOBODY = AuthenticatedUser("root", ("system:masters",)), AuthenticatedUser("nobody")
 
 
 @scenario
@@ -29,4 +29,4 @@ async def test_access_decisions_are_cached():
         assert await ask() == ([True, False], 1)
         clock.at_s += delegated_access.ALLOWED_S
         assert await ask() == ([True, False], 2)
-        assert await delegation.caller_of("nonsense") is None
+        assert await delegation.authenticate_token("nonsense") is None

@@ -18,8 +18,8 @@ from minik8s.control.apiserver.authn.token_file import TokenFile
 from minik8s.control.apiserver.grpc import GrpcServer
 from minik8s.control.apiserver.metrics import Metrics
 from minik8s.control.apiserver.request.users import User
-from minik8s.control.apiserver.request_lifecycle import CallsConfig, RequestLifecycle
-from minik8s.kit.crypto.tls import Authority, server_context
+from minik8s.control.apiserver.request_lifecycle import RequestLifecycle, RequestLimitsConfig
+from minik8s.kit.crypto.tls import CertificateAuthority, server_context
 from minik8s.kit.time.clock import SystemClock
 from tests.control.apiserver.harness import local_api
 from tests.sim.store.virtual_loop import run as run_virtual
@@ -31,7 +31,7 @@ TOKENS = TokenFile(((b"open-sesame", User("kubernetes-admin", ("system:masters",
 @contextlib.asynccontextmanager
 async def faces(directory, count=2):
     """One API behind `count` gRPC ports: (servers, an ExitStack per server, the admin's identity)."""
-    authority = Authority(directory)
+    authority = CertificateAuthority(directory)
     server = authority.issue("server", user="kube-apiserver", hosts=["127.0.0.1"])
     admin = authority.issue("admin", user="kubernetes-admin", groups=["system:masters"])
     async with local_api() as api:
@@ -41,7 +41,9 @@ async def faces(directory, count=2):
             face = GrpcServer(
                 api,
                 Authenticator(SystemClock(), tokens=[TOKENS], certificates=CertificateAuthenticator(SystemClock())),
-                RequestLifecycle(CallsConfig(), Metrics(CollectorRegistry(), lambda *place: True), clock=SystemClock()),
+                RequestLifecycle(
+                    RequestLimitsConfig(), Metrics(CollectorRegistry(), lambda *place: True), clock=SystemClock()
+                ),
                 server_context(server),
                 rng=random.Random(1),
             )
@@ -159,7 +161,9 @@ def test_unprocessed_write_is_sent_to_the_next_server(tmp_path):
 def test_a_wrong_certificate_is_refused_and_nothing_is_sent(tmp_path, wrong):
     async def main():
         async with faces(tmp_path / "ours") as (_, servers, _, admin):
-            stranger = Authority(tmp_path / "theirs").issue("me", user="kubernetes-admin", groups=["system:masters"])
+            stranger = CertificateAuthority(tmp_path / "theirs").issue(
+                "me", user="kubernetes-admin", groups=["system:masters"]
+            )
             name = "example.com" if wrong == "server name" else ""
             identity = admin if wrong == "server name" else stranger
             transport = GrpcTransport(servers, identity, timeout_s=1, server_name=name)

@@ -12,8 +12,8 @@ from minik8s.api.request import Request
 from minik8s.client.client import Client
 from minik8s.client.informer import Informer
 from minik8s.client.transport_rest import RestTransport
-from minik8s.control.apiserver.server import ApiServer, Config
-from minik8s.kit.crypto.tls import Authority, client_context
+from minik8s.control.apiserver.server import ApiServer, ApiServerConfig
+from minik8s.kit.crypto.tls import CertificateAuthority, client_context
 from minik8s.kit.time.clock import SystemClock
 from tests.control.apiserver.harness import local_store, running
 from tests.waiting import until
@@ -35,15 +35,15 @@ def test_a_request_has_one_path(request_, path):
 
 @contextlib.asynccontextmanager
 async def api_server(directory):
-    authority = Authority(directory)
+    authority = CertificateAuthority(directory)
     serving = authority.issue("server", user="kube-apiserver", hosts=["127.0.0.1"])
     admin = authority.issue("admin", user="kubernetes-admin", groups=["system:masters"])
     async with local_store() as store:
-        config = Config(identity=serving, secure_port=0, grpc_port=0, kubelet_identity=admin)
+        config = ApiServerConfig(identity=serving, secure_port=0, grpc_port=0, kubelet_identity=admin)
         server = ApiServer(config, store, clock=SystemClock(), rng=random.Random(1))
         async with running(server.run()):
             await server.listening.wait()
-            await until(lambda: not server.core.not_ready())
+            await until(lambda: not server.core.not_ready_reason())
             yield f"https://127.0.0.1:{server.secure_port}", admin
 
 

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.node_record import JoinConfig, NodeRecord
 from minik8s.cluster.directory.requested_settings import RequestedSettings
@@ -14,8 +14,10 @@ def wanted(name: str = "a", **options: object) -> RequestedSettings:
 
 
 def plan_of(made: Cluster, directory: Path, **options: bool) -> dict[str, list[str]]:
-    certificates = Certificates(made, directory / "pki")
-    return {task.name: task.args for task in components.plan(made, directory, certificates, **options).tasks}
+    certificates = ClusterCertificates(made, directory / "pki")
+    return {
+        task.name: task.args for task in components.build_cluster_plan(made, directory, certificates, **options).tasks
+    }
 
 
 def joined() -> NodeRecord:

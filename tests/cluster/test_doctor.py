@@ -2,15 +2,21 @@
 
 import pytest
 
-from minik8s.cluster.doctor import MachineFacts, examine, fault, find_userspace_network, look
+from minik8s.cluster.doctor import (
+    MachineFacts,
+    collect_machine_facts,
+    engine_unavailable_reason,
+    find_missing_requirements,
+    find_userspace_network,
+)
 
 _CLOSED = "unshare: Operation not permitted"
 
 
 def test_complete_machine_gets_no_advice() -> None:
-    assert examine(MachineFacts()) == {"process": [], "oci": [], "fake": []}
-    assert fault("oci", MachineFacts()) == ""
-    (finding,) = examine(MachineFacts(disks_error="there is no losetup"))["oci"]
+    assert find_missing_requirements(MachineFacts()) == {"process": [], "oci": [], "fake": []}
+    assert engine_unavailable_reason("oci", MachineFacts()) == ""
+    (finding,) = find_missing_requirements(MachineFacts(disks_error="there is no losetup"))["oci"]
     assert "there is no losetup" in finding.what and not finding.is_needed
 
 
@@ -52,13 +58,15 @@ def test_complete_machine_gets_no_advice() -> None:
     ],
 )
 def test_missing_requirements_of_the_oci_engine_come_with_a_command(machine: MachineFacts, remedy: str) -> None:
-    assert [each.remedy for each in examine(machine)["oci"] if each.is_needed] == [remedy]
-    assert remedy in fault("oci", machine)
-    assert not any(each.is_needed for each in examine(machine)["process"])
+    assert [each.remedy for each in find_missing_requirements(machine)["oci"] if each.is_needed] == [remedy]
+    assert remedy in engine_unavailable_reason("oci", machine)
+    assert not any(each.is_needed for each in find_missing_requirements(machine)["process"])
 
 
 def test_subordinate_ids_cgroups_and_conntrack_are_optional() -> None:
-    udp, users, limits = examine(MachineFacts(user="anna", users=1, has_cgroups=False, missing=["conntrack"]))["oci"]
+    udp, users, limits = find_missing_requirements(
+        MachineFacts(user="anna", users=1, has_cgroups=False, missing=["conntrack"])
+    )["oci"]
     assert udp.remedy == "sudo apt-get install conntrack"
     assert not udp.is_needed
     assert users.remedy.startswith("sudo apt-get install uidmap; sudo usermod --add-subuids")
@@ -66,31 +74,35 @@ def test_subordinate_ids_cgroups_and_conntrack_are_optional() -> None:
     assert not users.is_needed
     assert not limits.is_needed
     assert limits.remedy == "run the cluster as root"
-    (delegated,) = examine(MachineFacts(user="anna", has_cgroups=False, delegates_cgroups=True))["oci"]
+    (delegated,) = find_missing_requirements(MachineFacts(user="anna", has_cgroups=False, delegates_cgroups=True))[
+        "oci"
+    ]
     assert delegated.remedy.startswith("sudo loginctl enable-linger anna; systemd-run --user --scope")
     assert "first minik8s down" in delegated.what, "a cluster that runs stays where it is"
 
 
 def test_advice_explains_how_to_delegate_cgroups_from_systemd() -> None:
-    (cpu,) = examine(MachineFacts(user="anna", unlimited=["cpu"]))["oci"]
+    (cpu,) = find_missing_requirements(MachineFacts(user="anna", unlimited=["cpu"]))["oci"]
     assert cpu.what == "limits of cpu are not enforced"
     assert "Delegate=cpu cpuset io memory pids" in cpu.remedy
 
 
 def test_ping_needs_a_program_and_its_device() -> None:
-    (program,) = examine(MachineFacts(user="anna", carriers=()))["oci"]
+    (program,) = find_missing_requirements(MachineFacts(user="anna", carriers=()))["oci"]
     assert program.remedy == "sudo apt-get install passt"
     closed = MachineFacts(user="anna", may_make_links=False)
-    assert [each.remedy for each in examine(closed)["oci"]] == ["sudo modprobe tun; sudo chmod 666 /dev/net/tun"]
+    assert [each.remedy for each in find_missing_requirements(closed)["oci"]] == [
+        "sudo modprobe tun; sudo chmod 666 /dev/net/tun"
+    ]
     assert find_userspace_network(closed) == ""
     assert find_userspace_network(MachineFacts(user="anna")) == "pasta"
 
 
 def test_images_on_the_default_engine_have_few_requirements() -> None:
-    found = examine(MachineFacts(missing=["runc", "nft"]))["process"]
+    found = find_missing_requirements(MachineFacts(missing=["runc", "nft"]))["process"]
     assert [each.remedy for each in found] == ["sudo apt-get install nftables"]
     assert not found[0].is_needed
 
 
 def test_real_machine_can_be_inspected() -> None:
-    assert set(examine(look())) == {"process", "oci", "fake"}
+    assert set(find_missing_requirements(collect_machine_facts())) == {"process", "oci", "fake"}

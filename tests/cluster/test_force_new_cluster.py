@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import force_new_cluster
-from minik8s.cluster.directory.cluster import ClusterError, load
+from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.kit.process.errors import StartError
-from minik8s.store.backups import new_store
+from minik8s.store.backups import restore_member_data
 from minik8s.store.state.state_machine import StoreStateMachine
 from tests.cluster.factories import wanted
 
@@ -16,11 +16,11 @@ from tests.cluster.factories import wanted
 def test_new_members_with_new_names_get_the_data_of_the_survivor(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", wanted(stores=2))
     with pytest.raises(StartError, match=r"store-0 has no data; .*store-1 has no data"):
-        force_new_cluster.restart_alone(tmp_path / "a", new_store.from_members)
-    assert load(tmp_path / "a") == made
+        force_new_cluster.rebuild_store_locally(tmp_path / "a", restore_member_data.create_from_members)
+    assert load_cluster(tmp_path / "a") == made
 
-    new_store.write_member_data(StoreStateMachine(), tmp_path / "a/store-1")  # The other one's is gone.
-    loss = force_new_cluster.restart_alone(tmp_path / "a", new_store.from_members)
+    restore_member_data.write_member_data(StoreStateMachine(), tmp_path / "a/store-1")  # The other one's is gone.
+    loss = force_new_cluster.rebuild_store_locally(tmp_path / "a", restore_member_data.create_from_members)
     assert (loss.before, loss.best, loss.machines) == (made, "store-1", {})
     found = resolve_settings(tmp_path / "a", wanted())
     assert found.store_names == ["store-2", "store-3"]
@@ -28,11 +28,12 @@ def test_new_members_with_new_names_get_the_data_of_the_survivor(tmp_path: Path)
     assert not {*found.ports.items()} & {item for item in made.ports.items() if item[0].startswith("store-")}
     for name in found.store_names:
         assert (
-            new_store.read_stopped_member(tmp_path / "a" / name, name).machine.space.mvcc.revision == 1 + new_store.LEAP
+            restore_member_data.read_stopped_member(tmp_path / "a" / name, name).machine.space.mvcc.revision
+            == 1 + restore_member_data.LEAP
         )
     assert not (tmp_path / "a/store-1").exists()
 
 
 def test_missing_member_data_cannot_start_a_new_cluster(tmp_path: Path) -> None:
     with pytest.raises(ClusterError, match="cluster a is not on this machine"):
-        force_new_cluster.restart_alone(tmp_path / "a", new_store.from_members)
+        force_new_cluster.rebuild_store_locally(tmp_path / "a", restore_member_data.create_from_members)

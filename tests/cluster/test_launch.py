@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster.directory import addresses
-from minik8s.cluster.directory.cluster import ClusterError, load
+from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.directory.requested_settings import resolve_settings
-from minik8s.cluster.launch import start
+from minik8s.cluster.launch import start_cluster
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.startup.waiting import StartupError
+from minik8s.cluster.startup.wait_until_ready import StartupError
 from tests.cluster.factories import wanted
 
 
@@ -20,11 +20,11 @@ from tests.cluster.factories import wanted
 def test_changed_machine_address_is_reported_with_a_remedy(tmp_path: Path) -> None:
     known = wanted(engine="oci", advertise_address="192.0.2.1")
     with pytest.raises(StartupError, match=r"--advertise-address 192\.0\.2\.1: this machine does not have it"):
-        start(tmp_path / "a", known, StartupProgress(), 1.0, follow_parent=True)
+        start_cluster(tmp_path / "a", known, StartupProgress(), 1.0, follow_parent=True)
     assert not (tmp_path / "a").exists()
     resolve_settings(tmp_path / "a", known)
     with pytest.raises(StartupError, match=r"does not have the address 192\.0\.2\.1, .* or run minik8s remove-machine"):
-        start(tmp_path / "a", known, StartupProgress(), 1.0, follow_parent=True)
+        start_cluster(tmp_path / "a", known, StartupProgress(), 1.0, follow_parent=True)
     assert [path.name for path in (tmp_path / "a").iterdir()] == ["cluster.json"]
 
 
@@ -35,7 +35,7 @@ def test_concurrent_up_leaves_a_starting_cluster_alone(tmp_path: Path) -> None:
     try:
         fcntl.flock(starting, fcntl.LOCK_EX)
         with pytest.raises(ClusterError, match="cluster a is already being started by another process"):
-            start(directory, wanted(), StartupProgress(), 1.0, follow_parent=True)
+            start_cluster(directory, wanted(), StartupProgress(), 1.0, follow_parent=True)
     finally:
         os.close(starting)
     assert [path.name for path in directory.iterdir()] == ["cluster.json"]
@@ -43,13 +43,13 @@ def test_concurrent_up_leaves_a_starting_cluster_alone(tmp_path: Path) -> None:
 
 def test_network_of_a_starting_cluster_is_reserved(tmp_path: Path) -> None:
     class Starting(StartupProgress):
-        def say(self, text: str) -> None:
+        def print_line(self, text: str) -> None:
             """Called before there is a supervisor."""
-            made = load(tmp_path / "a")
+            made = load_cluster(tmp_path / "a")
             assert made
             with pytest.raises(addresses.NoFreeAddressError):
                 addresses.free_network(set(addresses.NETWORKS) - {made.network}, random.Random(1))
             raise StartupError("not today")
 
     with pytest.raises(StartupError, match="not today"):
-        start(tmp_path / "a", wanted(), Starting(), 1.0, follow_parent=True)
+        start_cluster(tmp_path / "a", wanted(), Starting(), 1.0, follow_parent=True)

@@ -10,12 +10,12 @@ import msgspec
 import pytest
 
 from minik8s.cluster.clients.membership import StoreMembership
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import ClusterError, load, save
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import ClusterError, load_cluster, save_cluster
 from minik8s.cluster.directory.requested_settings import reserve_replica, resolve_settings
-from minik8s.cluster.processes.process import find
-from minik8s.cluster.processes.supervisor_state import STATE_FILE, State
-from minik8s.cluster.replicas import Replicas
+from minik8s.cluster.processes.process_identity import find_process
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState
+from minik8s.cluster.replicas import StoreReplicas
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.teardown import stop_cluster
 from tests.cluster.factories import wanted
@@ -75,32 +75,32 @@ def test_all_members_are_exchanged_under_writes_and_nothing_acknowledged_is_lost
 
 def test_next_command_finishes_an_interrupted_membership_change(cluster: Cluster) -> None:
     """The store has a member that the record does not have yet, and then has none where the record has one."""
-    made = load(cluster.directory)
+    made = load_cluster(cluster.directory)
     assert made
-    identity = Certificates(made, cluster.directory / "pki").store_client()
+    identity = ClusterCertificates(made, cluster.directory / "pki").store_client_identity()
     store = StoreMembership(made.store_urls, identity)
     reserved, name = reserve_replica(made, cluster.directory)
     store.add_learner(name, reserved.linked_url(f"{name}/peer"))
     cluster.up()
-    assert [member.name for member in store.members()] == ["store-0"]
+    assert [member.name for member in store.list_members()] == ["store-0"]
 
     cluster.up("--stores", "2")
-    grown = load(cluster.directory)
+    grown = load_cluster(cluster.directory)
     assert grown
-    save(msgspec.structs.replace(grown, changing="store-1"), cluster.directory)
-    (gone,) = (member for member in store.members() if member.name != "store-0")
+    save_cluster(msgspec.structs.replace(grown, changing="store-1"), cluster.directory)
+    (gone,) = (member for member in store.list_members() if member.name != "store-0")
     store.remove(gone.ID)
     cluster.down()
     print(cluster.up().stdout)
     assert stores(cluster) == ["store-0"]
-    assert load(cluster.directory) == msgspec.structs.replace(grown, members=["store-0"])
+    assert load_cluster(cluster.directory) == msgspec.structs.replace(grown, members=["store-0"])
 
 
 def test_a_cluster_that_an_earlier_release_runs_is_left_alone(tmp_path: Path) -> None:
     """Its supervisor would end by the signal, and all with it."""
     made = resolve_settings(tmp_path / "a", wanted(stores=1))
-    state = State(supervisor=find(os.getpid()), tasks=[])
+    state = SupervisorState(supervisor=find_process(os.getpid()), tasks=[])
     (tmp_path / "a" / STATE_FILE).write_bytes(msgspec.json.encode(state))
     with pytest.raises(ClusterError, match="cannot change its stores"):
-        Replicas(made, tmp_path / "a", StartupProgress(), wait_s=1).add()
-    assert load(tmp_path / "a") == made
+        StoreReplicas(made, tmp_path / "a", StartupProgress(), wait_s=1).add()
+    assert load_cluster(tmp_path / "a") == made

@@ -6,13 +6,19 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from minik8s.cli.status import render
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cli.status import render_status_tables
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.cluster.processes.process import find
-from minik8s.cluster.processes.supervisor_state import STATE_FILE, State, TaskState, log_path, make_room
-from minik8s.cluster.startup import degraded
-from minik8s.cluster.status import gather
+from minik8s.cluster.processes.process_identity import find_process
+from minik8s.cluster.processes.supervisor_state import (
+    STATE_FILE,
+    SupervisorState,
+    TaskState,
+    create_state_directories,
+    log_path,
+)
+from minik8s.cluster.startup import degraded_components
+from minik8s.cluster.status import collect_cluster_status
 from tests.clocks import HandClock
 from tests.ports import free_port
 
@@ -22,25 +28,29 @@ ERROR = "Error: 1.wal: corrupt at byte 7"
 @pytest.fixture
 def cluster(tmp_path: Path) -> Cluster:
     """A cluster that started in 1970, and whose only store member exits repeatedly."""
-    make_room(tmp_path)
+    create_state_directories(tmp_path)
     log_path(tmp_path, "store-0").write_text(f"{ERROR}\n2026-01-01T00:00:00.000Z INFO store.member member started\n")
     task = TaskState(name="store-0", failures=3, last_exit="exit code 1", created_at_s=1.0)
-    (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(State(supervisor=find(os.getpid()), tasks=[task])))
+    (tmp_path / STATE_FILE).write_bytes(
+        msgspec.json.encode(SupervisorState(supervisor=find_process(os.getpid()), tasks=[task]))
+    )
     ports = {"store-0/client": free_port(), "apiserver-0/rest": free_port()}
     return Cluster(name="a", stores=1, apiservers=1, nodes=0, network=2, ports=ports)
 
 
 def test_status_shows_the_last_error_below_narrow_tables(cluster: Cluster, tmp_path: Path) -> None:
-    lines = render(gather(cluster, tmp_path)).splitlines()
+    lines = render_status_tables(collect_cluster_status(cluster, tmp_path)).splitlines()
     assert f"not healthy: store-0: down (exit code 1): {ERROR}" in lines
     assert max(len(line) for line in lines if line.startswith("store-0")) < 100
 
 
 def test_status_notes_an_installation_after_the_start(cluster: Cluster, tmp_path: Path) -> None:
-    (note,) = gather(cluster, tmp_path).notes
+    (note,) = collect_cluster_status(cluster, tmp_path).notes
     assert "minik8s upgrade" in note
 
 
 def test_up_warns_with_the_last_error(cluster: Cluster, tmp_path: Path) -> None:
-    (warning,) = degraded.warnings(cluster, tmp_path, Certificates(cluster, tmp_path / "pki"), HandClock())
+    (warning,) = degraded_components.degraded_component_warnings(
+        cluster, tmp_path, ClusterCertificates(cluster, tmp_path / "pki"), HandClock()
+    )
     assert warning.startswith("store-0 is not healthy") and warning.endswith(ERROR)

@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.cluster import supervisor_plan
 from minik8s.cluster.directory import node_record as joined_record
-from minik8s.cluster.directory.cluster import save
+from minik8s.cluster.directory.cluster import save_cluster
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.cluster.machines import node_components
 from tests.cluster.factories import joined, wanted
@@ -18,11 +18,11 @@ def test_a_machine_of_the_control_plane_that_is_a_node_too_runs_once_what_both_n
     directory = tmp_path / "a"
     made = resolve_settings(directory, wanted(engine="oci", advertise_address="192.0.2.2", stores=1, nodes=0))
     seated = msgspec.structs.replace(made, machine="b", gateway="192.0.2.1", stores=0, members=["store-b-0"])
-    save(seated, directory)
+    save_cluster(seated, directory)
     seated = resolve_settings(directory, wanted())
-    alone = supervisor_plan.plan(seated, directory, 1)
+    alone = supervisor_plan.build_supervisor_plan(seated, directory, 1)
     joined_record.save(joined(), directory)
-    both = supervisor_plan.plan(seated, directory, 1)
+    both = supervisor_plan.build_supervisor_plan(seated, directory, 1)
     names = [task.name for task in both.tasks]
     assert sorted(names) == sorted({task.name for task in alone.tasks} | {"runtime", "kubelet", "policy"})
     (proxy,) = (task.args for task in both.tasks if task.name == "proxy")

@@ -4,23 +4,23 @@ import signal
 
 import pytest
 
-from minik8s.cluster.processes.process import Process
-from minik8s.cluster.processes.supervisor_state import Plan, Task
+from minik8s.cluster.processes.process_identity import Process
+from minik8s.cluster.processes.supervisor_state import SupervisedTask, SupervisorPlan
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.upgrade import MachineUpgrade
 from tests.cluster.processes.conftest import cluster as cluster
 from tests.cluster.processes.supervised import HERE, Cluster
 
-TOGETHER = Task(name="together", module="toy", args=["steady"], parts=["dns", "scheduler"])
+TOGETHER = SupervisedTask(name="together", module="toy", args=["steady"], parts=["dns", "scheduler"])
 
 
 class Toys(MachineUpgrade):
     """A machine with a process that has two components."""
 
-    def plan(self, supervisor: int) -> Plan:
-        return Plan(directory=str(self.directory), tasks=[TOGETHER])
+    def build_final_plan(self, supervisor: int) -> SupervisorPlan:
+        return SupervisorPlan(directory=str(self.directory), tasks=[TOGETHER])
 
-    def is_well(self, task: Task, process: Process) -> bool:
+    def is_component_healthy(self, task: SupervisedTask, process: Process) -> bool:
         return True
 
 

@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from minik8s.cluster.clients.api import ApiClient
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import load
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import load_cluster
 from tests.waiting import wait_until
 
 CONFIGMAPS = "/api/v1/namespaces/default/configmaps"
@@ -63,9 +63,11 @@ class Writer:
 
 def api_of(directory: Path, *, keep_alive: bool = False) -> ApiClient:
     """That of the cluster in a directory, for its administrator."""
-    record = load(directory)
+    record = load_cluster(directory)
     assert record
-    return ApiClient(record.api_url, Certificates(record, directory / "pki").admin(), keep_alive=keep_alive)
+    return ApiClient(
+        record.api_url, ClusterCertificates(record, directory / "pki").admin_identity(), keep_alive=keep_alive
+    )
 
 
 if __name__ == "__main__":

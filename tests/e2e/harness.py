@@ -13,11 +13,11 @@ from collections.abc import Iterator
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-from minik8s.cluster.directory.addresses import claim_name
-from minik8s.cluster.directory.cluster import load
-from minik8s.cluster.processes.crashes import crashes
-from minik8s.cluster.processes.process import Process
-from minik8s.cluster.processes.supervisor_state import claim, read_state
+from minik8s.cluster.directory.addresses import network_lock_name
+from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.processes.crashes import find_crashes
+from minik8s.cluster.processes.process_identity import Process
+from minik8s.cluster.processes.supervisor_state import read_state, reserve_host_wide_name
 from tests.ports import free_port
 from tests.waiting import wait_until
 
@@ -79,7 +79,7 @@ class Cluster:
     ) -> subprocess.CompletedProcess[str]:
         line = [MINIK8S, *command.split(), "--name", self.name, "--data-dir", str(self.data_directory), *args]
         if command == "down" and check:
-            crashed = crashes(self.directory)
+            crashed = find_crashes(self.directory)
             assert not crashed, "components crashed, and the supervisor restarted them: " + "; ".join(crashed)
         self._kept.close()
         try:
@@ -90,8 +90,8 @@ class Cluster:
     def _keep_network(self) -> None:
         """While it is stopped: other tests know nothing of it, and one of their clusters could have its addresses."""
         with suppress(OSError):  # It runs.
-            if record := load(self.directory):
-                self._kept.enter_context(claim(claim_name(record.network)))
+            if record := load_cluster(self.directory):
+                self._kept.enter_context(reserve_host_wide_name(network_lock_name(record.network)))
 
     def up(self, *args: str, check: bool = True) -> subprocess.CompletedProcess[str]:
         return self.minik8s("up", "--kubeconfig", str(self.kubeconfig), "--wait", "240", *args, check=check)

@@ -44,7 +44,7 @@ class Machine(Cluster):
 
         def call() -> None:
             try:
-                kernel.enter(Path("/run/netns", self.namespace))
+                kernel.enter_namespace(Path("/run/netns", self.namespace))
                 future.set_result(function())
             except BaseException as error:
                 future.set_exception(error)

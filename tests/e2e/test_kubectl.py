@@ -280,9 +280,9 @@ def test_a_body_of_ten_megabytes_is_refused(cluster: Cluster, tmp_path: Path) ->
 
 
 def test_a_wrong_certificate_is_refused(cluster: Cluster, tmp_path: Path) -> None:
-    from minik8s.kit.crypto.tls import Authority
+    from minik8s.kit.crypto.tls import CertificateAuthority
 
-    stranger = Authority(tmp_path).issue("admin", user="kubernetes-admin", groups=["system:masters"])
+    stranger = CertificateAuthority(tmp_path).issue("admin", user="kubernetes-admin", groups=["system:masters"])
     server = cluster.kubectl("config", "view", "-o", "jsonpath={.clusters[0].cluster.server}")
     line = ["curl", "-sS", "-k", "--max-time", "5", "--cert", stranger.cert_file, "--key", stranger.key_file]
     done = subprocess.run([*line, f"{server}/api/v1/pods"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)

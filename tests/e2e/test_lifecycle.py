@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from minik8s.cluster.directory.cluster import load
-from minik8s.cluster.status import gather
+from minik8s.cluster.directory.cluster import load_cluster
+from minik8s.cluster.status import collect_cluster_status
 from minik8s.cluster.teardown import stop_cluster
 from tests.e2e.harness import MINIK8S, ROOT, Cluster, interpreter_of_anyone, run, strays
 from tests.ports import free_port
@@ -59,9 +59,9 @@ def replicated() -> Iterator[Cluster]:
 
 
 def is_healthy(cluster: Cluster) -> bool:
-    record = load(cluster.directory)
+    record = load_cluster(cluster.directory)
     assert record
-    return not gather(record, cluster.directory).faults
+    return not collect_cluster_status(record, cluster.directory).faults
 
 
 def run_a_pod(cluster: Cluster) -> None:

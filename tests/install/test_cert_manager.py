@@ -6,8 +6,8 @@ import pytest
 
 from minik8s.install.cert_manager import with_certificates
 from minik8s.install.errors import InstallError
-from minik8s.install.objects import client_configs
-from minik8s.install.rendering import render
+from minik8s.install.manifest_lookup import client_configs
+from minik8s.install.manifest_rendering import render
 from tests.install import greeter
 
 DOCUMENTS = render(greeter.MANIFESTS)

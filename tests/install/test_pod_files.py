@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.api.core_v1 import Container, Pod, PodSpec, SecretVolumeSource, Volume, VolumeMount
-from minik8s.install.pod_files import mounts, relocated, without_leader_election
+from minik8s.install.pod_files import host_paths_by_mount, replace_mount_paths, without_leader_election
 
 
 def test_an_empty_directory_does_not_hide_the_project() -> None:
@@ -13,7 +13,7 @@ def test_an_empty_directory_does_not_hide_the_project() -> None:
     container = Container(name="a", volumeMounts=[VolumeMount(name=name, mountPath=at) for name, at in paths.items()])
     volumes = [Volume(name="home"), Volume(name="cache"), Volume(name="cert", secret=SecretVolumeSource())]
     pod = Pod(spec=PodSpec(containers=[container], volumes=volumes))
-    assert mounts(pod, container, {}, Path("/v"), [Path("/home/ada/operator")]) == {
+    assert host_paths_by_mount(pod, container, {}, Path("/v"), [Path("/home/ada/operator")]) == {
         Path("/cache"): Path("/v/cache"),
         Path("/tmp/certs"): Path("/v/cert"),
     }
@@ -24,7 +24,7 @@ def test_an_empty_directory_does_not_hide_the_project() -> None:
     [("--config=/etc/a/b.yaml", "--config=/v/a/b.yaml"), ("/etc/a/c/d", "/v/c/d"), ("/etc/ab", "/etc/ab"), ("", "")],
 )
 def test_a_mounted_path_is_replaced_by_its_place(text: str, expected: str) -> None:
-    assert relocated(text, {Path("/etc/a"): Path("/v/a"), Path("/etc/a/c"): Path("/v/c")}) == expected
+    assert replace_mount_paths(text, {Path("/etc/a"): Path("/v/a"), Path("/etc/a/c"): Path("/v/c")}) == expected
 
 
 def test_only_the_switch_of_the_leader_election_is_changed() -> None:
@@ -35,10 +35,10 @@ def test_only_the_switch_of_the_leader_election_is_changed() -> None:
 def test_a_mount_path_has_no_steps_upwards() -> None:
     container = Container(name="a", volumeMounts=[VolumeMount(name="a", mountPath="/tmp/../../etc/a")])
     pod = Pod(spec=PodSpec(containers=[container], volumes=[Volume(name="a")]))
-    assert mounts(pod, container, {}, Path("/v"), []) == {Path("/etc/a"): Path("/v/a")}
+    assert host_paths_by_mount(pod, container, {}, Path("/v"), []) == {Path("/etc/a"): Path("/v/a")}
 
 
 def test_a_sub_path_can_come_from_a_variable() -> None:
     container = Container(name="a", volumeMounts=[VolumeMount(name="a", mountPath="/a", subPathExpr="$(MODE).yaml")])
     pod = Pod(spec=PodSpec(containers=[container], volumes=[Volume(name="a")]))
-    assert mounts(pod, container, {"MODE": "test"}, Path("/v"), []) == {Path("/a"): Path("/v/a/test.yaml")}
+    assert host_paths_by_mount(pod, container, {"MODE": "test"}, Path("/v"), []) == {Path("/a"): Path("/v/a/test.yaml")}

@@ -8,7 +8,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
-from minik8s.kubectl.apply_patch import merged
+from minik8s.kubectl.apply_patch import apply_merge_patch
 from minik8s.kubectl.root import main
 
 PLACE = "/api/v1/namespaces/default/configmaps"
@@ -57,7 +57,7 @@ class Server:
             return 200, self.objects.pop(path)
         if method == "GET":
             return 200, self.objects[path]
-        found = body if method == "POST" else merged(self.objects[path], body)
+        found = body if method == "POST" else apply_merge_patch(self.objects[path], body)
         if "dryRun" not in query:
             self.objects[path] = found
         return 200, found

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.kubectl.apply_patch import MergeSchema, merge_patch, merged, strategic_patch
+from minik8s.kubectl.apply_patch import MergeSchema, apply_merge_patch, merge_patch, strategic_patch
 
 Document = dict[str, Any]
 
@@ -71,4 +71,7 @@ def test_values_are_merged_as_a_set():
 
 
 def test_a_merge_patch_is_applied():
-    assert merged({"a": {"b": 1, "c": 2}, "d": [1]}, {"a": {"b": None}, "d": [2]}) == {"a": {"c": 2}, "d": [2]}
+    assert apply_merge_patch({"a": {"b": 1, "c": 2}, "d": [1]}, {"a": {"b": None}, "d": [2]}) == {
+        "a": {"c": 2},
+        "d": [2],
+    }

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubectl.mutations import LAST_APPLIED
+from minik8s.kubectl.write_requests import LAST_APPLIED
 from tests.kubectl.server import PLACE, Server, configmap, run
 
 

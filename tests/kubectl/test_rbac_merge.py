@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.kubectl.rbac_merge import binding, role
+from minik8s.kubectl.rbac_merge import merge_binding, merge_role
 
 
 def rules(*texts):
@@ -30,23 +30,23 @@ def single_rule(verb, resource):
     ],
 )
 def test_rules_count_by_what_they_allow(found, wanted, removes_extra, operation, left):
-    change = role(made(*found.split(";")), made(*wanted.split(";")), removes_extra=removes_extra)
+    change = merge_role(made(*found.split(";")), made(*wanted.split(";")), removes_extra=removes_extra)
     assert (change.operation, change.document["rules"]) == (operation, rules(*left.split(";")))
 
 
 def test_missing_and_extra_rules_are_reported():
-    change = role(made("get,list pods,pods/log"), made("get,delete pods,pods/log"), removes_extra=False)
+    change = merge_role(made("get,list pods,pods/log"), made("get,delete pods,pods/log"), removes_extra=False)
     assert change.missing == [single_rule("delete", "pods"), single_rule("delete", "pods/log")]
     assert change.extra == [single_rule("list", "pods"), single_rule("list", "pods/log")]
-    assert role(None, made("get,list pods"), removes_extra=False).missing == [single_rule("get list", "pods")]
+    assert merge_role(None, made("get,list pods"), removes_extra=False).missing == [single_rule("get list", "pods")]
 
 
 def test_existing_labels_are_kept_and_protected_objects_are_reported():
     label = {"metadata": {"name": "a", "labels": {"a": "old"}, "annotations": {}}}
-    change = role(made(**label), made(metadata={"labels": {"a": "new", "b": "c"}}), removes_extra=False)
+    change = merge_role(made(**label), made(metadata={"labels": {"a": "new", "b": "c"}}), removes_extra=False)
     assert (change.operation, change.document["metadata"]["labels"]) == ("update", {"a": "old", "b": "c"})
     protected = {"metadata": {"annotations": {"rbac.authorization.kubernetes.io/autoupdate": "false"}}}
-    assert role(made(**protected), made("get pods"), removes_extra=False).is_protected
+    assert merge_role(made(**protected), made("get pods"), removes_extra=False).is_protected
 
 
 @pytest.mark.parametrize(
@@ -63,7 +63,7 @@ def test_selectors_of_aggregated_roles_are_merged(found, wanted, removes_extra, 
         selectors = [{"matchLabels": {label: ""}} for label in labels]
         return made(aggregationRule={"clusterRoleSelectors": selectors}) if labels else made()
 
-    change = role(aggregating(found), aggregating(wanted), removes_extra=removes_extra)
+    change = merge_role(aggregating(found), aggregating(wanted), removes_extra=removes_extra)
     assert (change.operation, change.document) == (operation, aggregating(left))
 
 
@@ -72,10 +72,10 @@ def test_subjects_are_merged_and_a_binding_to_another_role_is_made_anew():
         subjects = [{"kind": "User", "apiGroup": "g", "name": name} for name in names]
         return {"metadata": {"name": "b"}, "roleRef": {"kind": "Role", "name": to}, "subjects": subjects}
 
-    change = binding(bound("ann", "bob"), bound("bob", "eve", "eve"), removes_extra=False)
+    change = merge_binding(bound("ann", "bob"), bound("bob", "eve", "eve"), removes_extra=False)
     assert (change.operation, change.document) == ("update", bound("ann", "bob", "eve"))
     assert change.missing == ["{Kind:User APIGroup:g Name:eve Namespace:}"]
     assert change.extra == ["{Kind:User APIGroup:g Name:ann Namespace:}"]
-    assert binding(bound("ann"), bound("bob"), removes_extra=True).document == bound("bob")
-    assert binding(bound("ann"), bound("ann", to="z"), removes_extra=False).operation == "recreate"
-    assert binding(bound("ann"), bound("ann"), removes_extra=True).operation == ""
+    assert merge_binding(bound("ann"), bound("bob"), removes_extra=True).document == bound("bob")
+    assert merge_binding(bound("ann"), bound("ann", to="z"), removes_extra=False).operation == "recreate"
+    assert merge_binding(bound("ann"), bound("ann"), removes_extra=True).operation == ""

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.kubectl.root import COMMANDS, suggested
+from minik8s.kubectl.root import COMMANDS, format_suggestions
 
 
 @pytest.mark.parametrize(
@@ -13,5 +13,5 @@ from minik8s.kubectl.root import COMMANDS, suggested
     ],
 )  # fmt: skip
 def test_mistyped_command_gets_suggestions(word: str, meant: str):
-    lines = suggested(word, dict(COMMANDS)).split("\n\t")
+    lines = format_suggestions(word, dict(COMMANDS)).split("\n\t")
     assert lines == (["\n\nDid you mean this?", *meant.split()] if meant else [""])

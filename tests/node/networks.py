@@ -28,14 +28,14 @@ class Place:
     """A network namespace; it goes with the object's `close`."""
 
     def __init__(self) -> None:
-        self.fd = kernel.new_network()
+        self.fd = kernel.new_network_namespace()
         self.path = Path(f"/proc/{os.getpid()}/fd/{self.fd}")
 
     def call(self, function: Callable[[], T]) -> T:
         """Call it there, in a thread."""
 
         def inside() -> T:
-            kernel.enter(self.path)
+            kernel.enter_namespace(self.path)
             return function()
 
         return kernel.in_new_thread(inside)

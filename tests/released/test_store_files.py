@@ -5,7 +5,7 @@ from pathlib import Path
 
 from minik8s.store.backups import backup
 from minik8s.store.raft.messages import decode_batch
-from minik8s.store.raft.snapshots import Snapshots
+from minik8s.store.raft.snapshots import SnapshotDirectory
 from minik8s.store.raft.wal import LogSegments
 from minik8s.store.state.state_machine import StoreStateMachine
 
@@ -33,9 +33,9 @@ def test_a_log_is_applied(tmp_path: Path) -> None:
 
 def test_a_snapshot_is_restored(tmp_path: Path) -> None:
     shutil.copy(FILES / "00000000000003e8.snap", tmp_path)
-    snapshots, machine = Snapshots(tmp_path), StoreStateMachine()
+    snapshots, machine = SnapshotDirectory(tmp_path), StoreStateMachine()
     assert snapshots.open()
-    machine.restore(snapshots.chunks())
+    machine.restore(snapshots.read_chunks())
     assert keys(machine) == KEYS
 
 

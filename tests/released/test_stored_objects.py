@@ -7,9 +7,9 @@ import pytest
 from minik8s.api.discovery_v1 import GRPC_PORT
 from minik8s.api.errors import StatusError
 from minik8s.api.request import MERGE_PATCH, Request
-from minik8s.control.apiserver.builtin_objects.bootstrap import bootstrap
+from minik8s.control.apiserver.builtin_objects.bootstrap import create_builtin_objects
 from minik8s.control.apiserver.resources import STORED
-from minik8s.control.apiserver.storage.stored_object import key_of
+from minik8s.control.apiserver.storage.stored_object import object_key
 from tests.control.apiserver.harness import ADMIN, local_core, scenario
 
 CLAIM = {"spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1"}}}}
@@ -36,7 +36,7 @@ async def test_omitted_immutable_fields_count_as_unchanged(kind):
         spec = POD_SPEC if kind == POD else {"template": {"spec": POD_SPEC}}
         await call(core, "create", kind, {"metadata": {"name": "a", "finalizers": ["example.com/held"]}, "spec": spec})
         resource = next(each for each in STORED if (each.group, each.plural) == kind)
-        stored = await core.registry.get(key_of(resource, "default", "a"))
+        stored = await core.registry.get(object_key(resource, "default", "a"))
         document = stored.document()
         del document["metadata"]["resourceVersion"]
         pod_spec = document["spec"] if kind == POD else document["spec"]["template"]["spec"]
@@ -74,7 +74,7 @@ async def test_api_server_publishes_its_grpc_port_in_an_older_slice():
         }
         slices, name = ("discovery.k8s.io", "endpointslices"), "kubernetes-192.0.2.1-6443"
         handler = core.api.as_user(ADMIN)
-        await bootstrap(handler, **expected)
+        await create_builtin_objects(handler, **expected)
         await call(core, "patch", slices, {"metadata": {"annotations": None}}, name)
-        await bootstrap(handler, **expected)
+        await create_builtin_objects(handler, **expected)
         assert (await call(core, "get", slices, None, name))["metadata"]["annotations"] == {GRPC_PORT: "6444"}

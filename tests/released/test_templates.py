@@ -7,8 +7,8 @@ import msgspec
 import pytest
 
 from minik8s.api.apps_v1 import ReplicaSet
-from minik8s.control.controllers.workloads.deployment_revisions import newest
-from minik8s.control.controllers.workloads.revision_history import history_of, snapshot
+from minik8s.control.controllers.workloads.deployment_revisions import find_new_replicaset
+from minik8s.control.controllers.workloads.revision_history import history_of, template_restore_patch
 from tests.control.controllers.factories import as_revision, daemonset, deployment, replicaset
 
 LABELS = {"app": "web"}
@@ -26,9 +26,9 @@ def is_known(before, after):
         msgspec.to_builtins(replicaset()) | {"spec": {"selector": {"matchLabels": LABELS}, "template": labelled}},
         ReplicaSet,
     )
-    revision = as_revision("a", 1, snapshot(daemonset(template=before)))
+    revision = as_revision("a", 1, template_restore_patch(daemonset(template=before)))
     found = {
-        newest(deployment(template=after), [made]) is made,
+        find_new_replicaset(deployment(template=after), [made]) is made,
         history_of(daemonset(template=after), [revision]).current is revision,
     }
     assert len(found) == 1

@@ -13,7 +13,7 @@ from cryptography.x509.oid import NameOID
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.client.transport_grpc import GrpcTransport
-from minik8s.kit.crypto.tls import Authority, Identity
+from minik8s.kit.crypto.tls import CertificateAuthority, Identity
 from tests.security.server import RBAC, Server, pod, rule
 from tests.waiting import wait_until
 
@@ -191,7 +191,7 @@ class TestCredentials:
     """Forged, strange or stale ones; CVE-2019-11250, CVE-2020-8563…8566: and none of them in the logs."""
 
     def test_certificate_of_an_unknown_ca_authenticates_no_user(self, server: Server, tmp_path):  # type: ignore[no-untyped-def]
-        foreign = Authority(tmp_path, "ca").issue("eve", user="eve", groups=["system:masters"])
+        foreign = CertificateAuthority(tmp_path, "ca").issue("eve", user="eve", groups=["system:masters"])
         ours = server.admin
         mixed = type(ours)(cert_file=foreign.cert_file, key_file=foreign.key_file, ca_file=ours.ca_file)
         with pytest.raises(OSError):

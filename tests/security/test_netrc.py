@@ -14,15 +14,15 @@ from yarl import URL
 
 from minik8s.api.core_v1 import Container, HTTPGetAction
 from minik8s.control.apiserver.authn.authentication_methods import InvalidCredentials
-from minik8s.control.apiserver.authn.issuer_keys import IssuerKeys
+from minik8s.control.apiserver.authn.issuer_keys import IssuerKeyCache
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import KubeconfigWebhook, WebhookConfig
 from minik8s.control.apiserver.webhooks.webhook_client import WebhookClient
 from minik8s.control.scheduler import extenders
 from minik8s.control.scheduler.config.schema import Extender, ExtenderTls
-from minik8s.kit.crypto.tls import Authority, server_context, trusting
+from minik8s.kit.crypto.tls import CertificateAuthority, context_trusting_ca, server_context
 from minik8s.kubectl.root import main
 from minik8s.node.kubelet.probes.http_get import HttpGetter
-from minik8s.node.runtime.images.registry_hosts import Registries
+from minik8s.node.runtime.images.registry_hosts import RegistriesConfig
 from minik8s.node.runtime.images.store import ImageStore
 from tests.clocks import HandClock
 from tests.node.runtime.images.tars import MANIFEST, digest, entry, image, tar
@@ -81,7 +81,7 @@ def test_netrc_password_is_not_sent_to_registries(tmp_path: Path, monkeypatch: p
             (tmp_path / "certs.d" / name).mkdir(parents=True)
             settings = f'server = "http://{name}"\n[host."http://mirror.example:{servers.port}"]'
             (tmp_path / "certs.d" / name / "hosts.toml").write_text(settings)
-            registries = Registries(directories=(tmp_path / "certs.d",))
+            registries = RegistriesConfig(directories=(tmp_path / "certs.d",))
             assert await ImageStore(tmp_path / "store", registries).pull(f"{name}/a:1")
             assert servers.received == {
                 "mirror": {None},
@@ -104,7 +104,7 @@ def kubectl(url: str, ca: Path) -> None:
 
 async def issuer(url: str, ca: Path) -> None:
     with contextlib.suppress(InvalidCredentials):
-        await IssuerKeys(url, ca_pem=ca.read_text(), clock=HandClock()).keys("")
+        await IssuerKeyCache(url, ca_pem=ca.read_text(), clock=HandClock()).get_verification_keys("")
 
 
 async def admission_webhook(url: str, ca: Path) -> None:
@@ -115,8 +115,8 @@ async def admission_webhook(url: str, ca: Path) -> None:
 
 
 async def token_webhook(url: str, ca: Path) -> None:
-    asker = KubeconfigWebhook(WebhookConfig(url, trusting(cafile=str(ca))), rng=random.Random(1))
-    await asker.ask(b"{}")
+    asker = KubeconfigWebhook(WebhookConfig(url, context_trusting_ca(cafile=str(ca))), rng=random.Random(1))
+    await asker.post_review(b"{}")
     await asker.close()
 
 
@@ -145,7 +145,7 @@ def test_netrc_password_is_not_sent_to_other_servers(
             received.append(request.headers.get("Authorization"))
             return web.json_response({})
 
-        identity = Authority(tmp_path).issue("server", user="server", hosts=["127.0.0.1"])
+        identity = CertificateAuthority(tmp_path).issue("server", user="server", hosts=["127.0.0.1"])
         runner = web.AppRunner(app := web.Application(), shutdown_timeout=0.1)
         app.router.add_route("*", "/{path:.*}", answer)
         await runner.setup()

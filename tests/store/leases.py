@@ -5,7 +5,7 @@ import random
 
 from minik8s.store.consensus import SingleMemberConsensus
 from minik8s.store.services.periodic_tasks import PeriodicTasks, PeriodicTasksConfig
-from minik8s.store.services.service import Service, ServiceConfig
+from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.clocks import HandClock
@@ -18,7 +18,7 @@ class World:
         self.clock = HandClock()
         self.machine = StoreStateMachine()
         self.consensus = SingleMemberConsensus(self.machine)
-        self.service = Service(
+        self.service = KvWatchLeaseService(
             ServiceConfig(1, 1), self.machine, self.consensus, clock=self.clock, rng=random.Random(1)
         )
         self._upkeep = PeriodicTasks(PeriodicTasksConfig(beat_s=0), self.service, clock=self.clock)

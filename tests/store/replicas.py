@@ -9,7 +9,7 @@ from typing import Any
 
 import grpc
 
-from minik8s.kit.crypto.tls import Authority, Identity
+from minik8s.kit.crypto.tls import CertificateAuthority, Identity
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.ports import free_port
 
@@ -24,8 +24,8 @@ class Replicas:
         self.names = [f"s{index}" for index in range(count)]
         self.address = {name: f"127.0.0.1:{free_port()}" for name in self.names}
         self._peer_url = {name: f"https://127.0.0.1:{free_port()}" for name in self.names}
-        self._authority = Authority(directory / "pki")
-        self._peer_authority = Authority(directory / "peer-pki")
+        self._authority = CertificateAuthority(directory / "pki")
+        self._peer_authority = CertificateAuthority(directory / "peer-pki")
         self._identities = {name: self._identity(name) for name in self.names}
         self.client_identity: Identity = self._authority.issue("client", user="client")
         self._joining: set[str] = set()

@@ -13,7 +13,7 @@ from minik8s.store.consensus import SingleMemberConsensus
 from minik8s.store.servers import http_endpoints, json_gateway
 from minik8s.store.servers.grpc_server import Server, ServerConfig
 from minik8s.store.services.periodic_tasks import PeriodicTasks, PeriodicTasksConfig
-from minik8s.store.services.service import Service, ServiceConfig
+from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2
 from tests.ports import free_port
@@ -22,13 +22,15 @@ from tests.ports import free_port
 @asynccontextmanager
 async def serving(
     identity: tls.Identity | None = None, *, progress_interval_s: float = 600.0
-) -> AsyncIterator[tuple[Service, str]]:
+) -> AsyncIterator[tuple[KvWatchLeaseService, str]]:
     """(the service, HOST:PORT) while the context lasts."""
     machine, clock = StoreStateMachine(), SystemClock()
     consensus = SingleMemberConsensus(machine)
     port = free_port()
     members = {"local": rpc_pb2.Member(ID=0xA1, peerURLs=["http://127.0.0.1:2380"])}
-    service = Service(ServiceConfig(0xA1, 0xC1, members), machine, consensus, clock=clock, rng=random.Random(1))
+    service = KvWatchLeaseService(
+        ServiceConfig(0xA1, 0xC1, members), machine, consensus, clock=clock, rng=random.Random(1)
+    )
     published = rpc_pb2.Member(
         ID=0xA1, name="local", peerURLs=members["local"].peerURLs, clientURLs=[f"http://127.0.0.1:{port}"]
     )
@@ -39,7 +41,9 @@ async def serving(
     )
     server = Server(ServerConfig([("127.0.0.1", port)], identity), service)
     async with (
-        http_endpoints.serving([], None, {}, CollectorRegistry(), json_gateway.routes(server.find)) as over_http,
+        http_endpoints.serve_endpoints(
+            [], None, {}, CollectorRegistry(), json_gateway.routes(server.method_resolver)
+        ) as over_http,
         TaskGroup() as group,
     ):
         tasks = [group.create_task(server.run(over_http)), group.create_task(upkeep.run())]

@@ -6,20 +6,20 @@ from contextlib import asynccontextmanager
 
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.consensus import SingleMemberConsensus
-from minik8s.store.services.service import Service, ServiceConfig
+from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 
-def service() -> Service:
+def service() -> KvWatchLeaseService:
     machine = StoreStateMachine()
-    return Service(
+    return KvWatchLeaseService(
         ServiceConfig(1, 1), machine, SingleMemberConsensus(machine), clock=SystemClock(), rng=random.Random(1)
     )
 
 
 @asynccontextmanager
-async def leased(store: Service, *leases: int):
+async def leased(store: KvWatchLeaseService, *leases: int):
     for lease in leases:
         await store.lease_grant(rpc.LeaseGrantRequest(ID=lease, TTL=60))
     async with asyncio.timeout(120):

@@ -13,9 +13,9 @@ import pytest
 
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.errors import EtcdError
-from minik8s.store.raft.disk import FileDisk
+from minik8s.store.raft.disk import FileRaftStorage
 from minik8s.store.raft.node import RaftNode
-from minik8s.store.services.service import Service, ServiceConfig
+from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
 from minik8s.store.state.mvcc import Mvcc
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
@@ -25,7 +25,7 @@ from tests.store.services.test_watch import World, events
 from tests.waiting import until
 
 
-class StuckDisk(FileDisk):
+class StuckDisk(FileRaftStorage):
     """Writes, and does not say so until it is let."""
 
     def __init__(self, config) -> None:
@@ -43,7 +43,7 @@ def test_13766_14370_single_member_acknowledges_only_after_fsync(tmp_path):
         [config] = configs(tmp_path, ["s1"], secure=False).values()
         disk, machine = StuckDisk(config), StoreStateMachine()
         node = RaftNode(config, machine, clock=SystemClock(), rng=random.Random(1), disk=disk)
-        service = Service(ServiceConfig(1, 1), machine, node, clock=SystemClock(), rng=random.Random(1))
+        service = KvWatchLeaseService(ServiceConfig(1, 1), machine, node, clock=SystemClock(), rng=random.Random(1))
         running = asyncio.ensure_future(node.run())
         try:
             await until(lambda: node.is_leader)

@@ -4,7 +4,7 @@ import inspect
 from pathlib import Path
 
 from minik8s.sweep import known_findings
-from minik8s.sweep.disturbances.classes import parse
+from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.testing import sweep
 
 
@@ -16,7 +16,7 @@ def test_a_sweep_leaves_the_other_fixtures_of_a_test() -> None:
 
 
 def test_findings_are_remembered_until_there_are_none(tmp_path: Path) -> None:
-    file, lost = tmp_path / "sweeps/a.json", parse("lost:create:services:default/web:1")
+    file, lost = tmp_path / "sweeps/a.json", parse_disturbance("lost:create:services:default/web:1")
     assert known_findings.load(file) == []
     known_findings.save(file, [lost])
     assert known_findings.load(file) == [lost]

@@ -10,12 +10,12 @@ import pytest
 from msgspec.structs import replace as replace_fields
 
 from minik8s.cluster.processes.supervisor_state import read_state
-from minik8s.install.rendering import render
-from minik8s.sweep.disturbances.classes import parse
+from minik8s.install.manifest_rendering import render
+from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.sweep.reports.pages import record_timeline
 from minik8s.sweep.runs.settling import RunTimeouts
-from minik8s.sweep.setup.clusters import NewCluster, clusters_for
-from minik8s.sweep.setup.scenario import Scenario, manifests
+from minik8s.sweep.setup.clusters import NewCluster, cluster_factory
+from minik8s.sweep.setup.scenario import Scenario, manifest_steps
 from minik8s.sweep.sweep import Sweep, SweepResult
 from minik8s.testing.exit_guard import kill_at_exit
 from minik8s.testing.fault_injection import FaultInjection
@@ -118,7 +118,7 @@ def scenario(name: str, version: str) -> Scenario:
     program = [sys.executable, str(EXAMPLES / f"{name}.py"), version]
     return Scenario(
         [program] * INSTANCES.get(name, 1),
-        *manifests([EXAMPLES / "website.yaml"]),
+        *manifest_steps([EXAMPLES / "website.yaml"]),
         [EXAMPLES / "website.crd.yaml"],
         [EXAMPLES / "role.yaml"],
         first_objects=render(EXAMPLES / "website.yaml"),
@@ -128,7 +128,7 @@ def scenario(name: str, version: str) -> Scenario:
 
 @pytest.fixture(scope="module")
 def new_cluster() -> Iterator[NewCluster]:
-    with clusters_for(scenario("duplicate", "fixed")) as start:
+    with cluster_factory(scenario("duplicate", "fixed")) as start:
         yield start
 
 
@@ -138,9 +138,9 @@ def swept(
     own = scenario(name, version)
     if only and name not in OTHER_CLASSES:  # Otherwise, the example's role would apply to each program that it fits.
         own = replace(own, first_objects=())
-    sweep = Sweep(own, 3, timeouts, recover_s=2.0, only=[*map(parse, only)])
+    sweep = Sweep(own, 3, timeouts, recover_s=2.0, only=[*map(parse_disturbance, only)])
     with kill_at_exit() as mark:
-        return sweep.run_in(new_cluster, mark)
+        return sweep.run_in_clusters(new_cluster, mark)
 
 
 @pytest.mark.parametrize("name", CLASSES if IS_THOROUGH else ["elected", "stale"])
@@ -175,7 +175,7 @@ def test_each_class_takes_effect_and_leaves_a_correct_program_green(new_cluster:
     only += [f'early-change:{write}:spec.text="Hello"', "unreadable:start/watch:pods:/:1"]
     result = swept(new_cluster, "injected", "fixed", *only, unused := "updated:Website:default/home:spec.public=true")
     assert (result.disturbances, result.findings, result.is_complete) == (len(only) + 1, [], True)
-    assert (parse(unused), "ineffective:Website:home:spec.public") in [
+    assert (parse_disturbance(unused), "ineffective:Website:home:spec.public") in [
         (each.disturbance, each.id) for each in result.harmless
     ]
 
@@ -204,7 +204,9 @@ def test_clusters_that_die_cost_no_findings(new_cluster: NewCluster) -> None:
 
     dying = replace(whole, steps=[(name, apply_and_kill)], on_unexpected=record_timeline)
     with kill_at_exit() as mark:
-        result = Sweep(dying, 3, TIMEOUTS, recover_s=2.0, only=[parse(disturbance)]).run_in(new_cluster, mark)
+        result = Sweep(dying, 3, TIMEOUTS, recover_s=2.0, only=[parse_disturbance(disturbance)]).run_in_clusters(
+            new_cluster, mark
+        )
     (found,) = result.findings
     assert (found.sentence, result.is_complete) == (sentence, True)
     assert [request.verb for request in found.requests][:2] == ["create", "create"]

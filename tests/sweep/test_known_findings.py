@@ -3,16 +3,16 @@
 from pathlib import Path
 
 from minik8s.sweep import known_findings
-from minik8s.sweep.disturbances.classes import parse
+from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.sweep.verdict.findings import Finding
 from minik8s.sweep.verdict.results import SweepResult
 
-LOST, SLOW = (parse(f"{kind}:create:services:default/web:1") for kind in ("lost", "slow"))
+LOST, SLOW = (parse_disturbance(f"{kind}:create:services:default/web:1") for kind in ("lost", "slow"))
 
 
 def test_an_interrupted_sweep_remembers_its_findings_and_those_it_has_not_tried(tmp_path: Path) -> None:
-    file, fixed = tmp_path / "a.json", parse("error:create:services:default/web:1")
+    file, fixed = tmp_path / "a.json", parse_disturbance("error:create:services:default/web:1")
     result = SweepResult([Finding(LOST, [], [], 3, 3)], judged={LOST, fixed}, is_interrupted=True)
-    assert known_findings.remember(file, result, [fixed, SLOW]) == ""
+    assert known_findings.remember_findings(file, result, [fixed, SLOW]) == ""
     assert known_findings.load(file) == [LOST, SLOW]
-    assert "cannot remember" in known_findings.remember(file / "a", result, [])
+    assert "cannot remember" in known_findings.remember_findings(file / "a", result, [])

@@ -10,23 +10,23 @@ from typing import Any
 import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep import kept_runs
-from minik8s.sweep.disturbances.classes import parse
+from minik8s.sweep import baseline_cache
+from minik8s.sweep.baseline_learning import SweepError, describe_usual_writes
+from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.learning import SweepError, usual_writes
 from minik8s.sweep.observation.changes import StoreChange
 from minik8s.sweep.observation.differences import Exemptions
 from minik8s.sweep.observation.outcomes import ProgramEvent, RunOutcome
-from minik8s.sweep.observation.secret_values import SecretValues
-from minik8s.sweep.reports.text import report
+from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
+from minik8s.sweep.reports.text import format_report
 from minik8s.sweep.runs.settling import RunTimeouts
 from minik8s.sweep.setup.scenario import Scenario
-from minik8s.sweep.sweep import Sweep, selection
+from minik8s.sweep.sweep import Sweep, parse_selection
 from minik8s.sweep.verdict.results import SweepResult
 from minik8s.sweep.verdict.schedule import Shard
 
 CREATE = LoggedRequest("create", "services", "default", "web", code=201, has_changed=True)
-SLOW, LOST = (parse(f"{kind}:create:services:default/web:1") for kind in ("slow", "lost"))
+SLOW, LOST = (parse_disturbance(f"{kind}:create:services:default/web:1") for kind in ("slow", "lost"))
 PLANNED = 7  # the kinds that apply to a creation that is not cached
 STUCK_PHASE = "changed:Website:web:status.phase"
 Program = Callable[[Disturbance | None, RunTimeouts], RunOutcome]
@@ -64,7 +64,7 @@ class InstantPool:
 
 def swept(program: Program | InstantPool, **settings: Any) -> SweepResult:
     pool: Any = program if isinstance(program, InstantPool) else InstantPool(program)
-    return Sweep(Scenario([], []), **settings).run_with(pool)
+    return Sweep(Scenario([], []), **settings).run_with_pool(pool)
 
 
 def sentences(result: SweepResult) -> list[str]:
@@ -74,7 +74,7 @@ def sentences(result: SweepResult) -> list[str]:
 def test_a_program_that_works_is_green_and_its_end_is_described() -> None:
     result = swept(lambda *_: outcome())
     assert result.is_complete
-    assert report(result).splitlines() == [
+    assert format_report(result).splitlines() == [
         "An undisturbed run ends in this way:",
         "  after `apply web`: Website web: Running; 1 Website",
         "  after the deletion: nothing is left",
@@ -191,7 +191,7 @@ def test_a_sweep_that_disturbs_nothing_is_not_green(requests: list[LoggedRequest
     result = swept(lambda disturbance, _: replace(outcome(), hits=0, requests=requests) if disturbance else outcome())
     assert not result.is_complete
     assert len(result.not_tried if requests else result.without_effect) == PLANNED
-    assert LOST.id in report(result)
+    assert LOST.id in format_report(result)
 
 
 def test_a_program_without_writes_is_not_green() -> None:
@@ -204,12 +204,12 @@ def test_a_program_without_writes_is_not_green() -> None:
 
 
 def test_ids_with_the_value_of_a_secret_are_hidden_and_still_work() -> None:
-    secrets = SecretValues()
+    secrets = SharedSecretRedactor()
     secrets.add([{"kind": "Secret", "metadata": {"name": "a"}, "stringData": {"a": "services", "b": "Website"}}])
-    text = secrets.text(report(swept(broken_by_delay, secrets=secrets), ["minik8s", "sweep"]))
+    text = secrets.redact_text(format_report(swept(broken_by_delay, secrets=secrets), ["minik8s", "sweep"]))
     only, finding_id = (text.partition(start)[2].split()[0] for start in ("--only ", "ID: "))
     assert (only, finding_id) == ("slow:create:%:default/web:1", "changed:%:web:status.phase")
-    result = swept(broken_by_delay, only=[selection(only)], exemptions=Exemptions(accepted={finding_id: "known"}))
+    result = swept(broken_by_delay, only=[parse_selection(only)], exemptions=Exemptions(accepted={finding_id: "known"}))
     assert [found.disturbance for found, _ in result.accepted] == [SLOW]
 
 
@@ -288,11 +288,11 @@ def test_the_runs_of_a_program_that_has_changed_are_not_used(tmp_path: Path) -> 
 
 def test_kept_runs_have_no_value_of_a_secret(tmp_path: Path) -> None:
     secret = {"kind": "Secret", "metadata": {"name": "db"}, "stringData": {"password": "correct-horse"}}
-    run, secrets = outcome(url="db://correct-horse"), SecretValues()
+    run, secrets = outcome(url="db://correct-horse"), SharedSecretRedactor()
     run.log, run.changes = ["correct-horse"], [StoreChange("secrets/db", json.dumps(secret).encode(), True, 1, 0.0)]
     secrets.add([secret])
     swept(lambda *_: run, runs_file=tmp_path / "runs", secrets=secrets)
-    assert "correct-horse" not in repr(kept := kept_runs.load(tmp_path / "runs"))
+    assert "correct-horse" not in repr(kept := baseline_cache.load(tmp_path / "runs"))
     assert len(kept) == 5
 
 
@@ -393,20 +393,20 @@ def test_runs_without_a_common_write_are_an_error() -> None:
 def test_the_writes_of_a_script_count_although_no_step_came_before_them() -> None:
     read = LoggedRequest("get", "pods")
     runs = [RunOutcome(start_requests=[CREATE, read], requests=[CREATE]), RunOutcome(start_requests=[CREATE, CREATE])]
-    assert usual_writes(runs) == "about 2 writes"
-    assert usual_writes([RunOutcome(requests=[CREATE])]) == "1 write"
+    assert describe_usual_writes(runs) == "about 2 writes"
+    assert describe_usual_writes([RunOutcome(requests=[CREATE])]) == "1 write"
 
 
 @pytest.mark.parametrize(("scripts", "is_complete"), [(frozenset(), False), (frozenset({0}), True)])
 def test_an_operator_that_ignores_the_manifests_is_not_green(scripts: frozenset[int], is_complete: bool) -> None:
     pool: Any = InstantPool(lambda *_: replace(outcome(), start_requests=[CREATE], requests=[], ended=scripts))
-    result = Sweep(Scenario([], [], manifests=[Path("web.yaml")])).run_with(pool)
+    result = Sweep(Scenario([], [], manifests=[Path("web.yaml")])).run_with_pool(pool)
     assert (result.disturbances, result.is_complete) == (PLANNED, is_complete)
 
 
 def test_changed_fields_do_not_count_as_writes_of_the_program(monkeypatch: pytest.MonkeyPatch) -> None:
-    change = parse("changed:websites.example.com:default/web:spec.replicas=2")
-    monkeypatch.setattr("minik8s.sweep.sweep.plan_all", lambda undisturbed: [change])
+    change = parse_disturbance("changed:websites.example.com:default/web:spec.replicas=2")
+    monkeypatch.setattr("minik8s.sweep.sweep.plan_all_disturbances", lambda undisturbed: [change])
     result = swept(lambda *_: replace(outcome(), requests=[]))
     assert [each.name for each in result.not_tried] == ["read-only"]
 

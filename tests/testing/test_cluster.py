@@ -19,7 +19,7 @@ def test_kept_cluster_is_reused_without_a_warning(tmp_path: Path, monkeypatch: p
         started.append(subprocess.Popen(["sleep", "60"]))
         return None, started[0]
 
-    monkeypatch.setattr(cluster, "start", start)
+    monkeypatch.setattr(cluster, "start_cluster", start)
     monkeypatch.setattr(cluster, "default_data_directory", lambda: tmp_path)
     kept = cluster.Cluster(nodes=0).keep("a")
     with pytest.raises(ClusterError, match="this cluster is already running"):

@@ -5,7 +5,7 @@ from types import FrameType
 
 import pytest
 
-from minik8s.testing.cluster_directories import _home, directory_for
+from minik8s.testing.cluster_directories import _test_clusters_home, directory_for
 from minik8s.testing.exit_guard import delete_at_exit
 
 
@@ -21,4 +21,4 @@ def test_an_interruption_before_the_start_leaves_no_file() -> None:
             pass
     finally:
         sys.settrace(before)
-    assert not [*_home().glob("interrupted*")]
+    assert not [*_test_clusters_home().glob("interrupted*")]

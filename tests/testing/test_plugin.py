@@ -86,7 +86,7 @@ def test_example_project_tests_its_operator_under_faults(place: Path) -> None:
 def test_non_numeric_cluster_size_is_rejected() -> None:
     config = SimpleNamespace(getini=lambda name: "many")
     with pytest.raises(pytest.UsageError, match="minik8s_stores must be a number, not 'many'"):
-        plugin._new(cast("pytest.Config", config))
+        plugin._new_cluster(cast("pytest.Config", config))
 
 
 def test_invalid_cluster_settings_are_reported_without_a_traceback(
@@ -96,7 +96,7 @@ def test_invalid_cluster_settings_are_reported_without_a_traceback(
     config = SimpleNamespace(getoption={"--minik8s-use": "none"}.get)
     message = r"^no cluster none is running; start it: minik8s up --name none$"
     with pytest.raises(pytest.fail.Exception, match=message) as caught:
-        plugin._cluster(cast("pytest.Config", config), ExitStack())
+        plugin._session_cluster(cast("pytest.Config", config), ExitStack())
     assert not caught.value.pytrace
     assert caught.value.__suppress_context__
 

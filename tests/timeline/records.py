@@ -5,7 +5,7 @@ from typing import Any
 
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.cluster.clients.revisions import ObjectVersion
-from minik8s.timeline.build import Records
+from minik8s.timeline.build import TimelineSources
 
 NOW_MS = 1_767_312_000_000.0 + 60_000  # 2026-01-02T00:01:00Z
 
@@ -46,6 +46,6 @@ def request(second: int, verb: str, *revisions: int, name: str = "web", code: in
     )
 
 
-def records(*versions: ObjectVersion, requests: tuple[LoggedRequest, ...] = ()) -> Records:
+def records(*versions: ObjectVersion, requests: tuple[LoggedRequest, ...] = ()) -> TimelineSources:
     """The records of a cluster."""
-    return Records(cluster="c", versions=versions, requests=requests, now_ms=NOW_MS)
+    return TimelineSources(cluster="c", versions=versions, requests=requests, now_ms=NOW_MS)

@@ -3,10 +3,10 @@
 import stat
 from pathlib import Path
 
-from minik8s.cluster.clients.revisions import ObjectVersion, Revisions
+from minik8s.cluster.clients.revisions import ObjectVersion, ObjectVersionRange
 from minik8s.timeline import archive
-from minik8s.timeline.archive import Archived, joined
-from minik8s.timeline.record import worth_keeping
+from minik8s.timeline.archive import ArchivedVersions, join_versions
+from minik8s.timeline.version_recording import versions_to_archive
 from tests.timeline.records import NOW_MS, at, version
 
 
@@ -14,9 +14,11 @@ def put(key: str, revision: int) -> ObjectVersion:
     return ObjectVersion(key, revision, b'{"a":%d}' % revision)
 
 
-def archived(after: int, *revisions: int, oldest: int = 0) -> Archived:
+def archived(after: int, *revisions: int, oldest: int = 0) -> ArchivedVersions:
     versions = [put("a", revision) for revision in revisions]
-    return Archived(Revisions(versions, after, max(revisions, default=after), oldest), {r: 10.0 * r for r in revisions})
+    return ArchivedVersions(
+        ObjectVersionRange(versions, after, max(revisions, default=after), oldest), {r: 10.0 * r for r in revisions}
+    )
 
 
 def kept(directory: Path) -> list[list[int]]:
@@ -25,45 +27,52 @@ def kept(directory: Path) -> list[list[int]]:
 
 def test_versions_are_kept_with_their_times_for_the_owner_alone(tmp_path: Path) -> None:
     deletion = ObjectVersion("a", 3, b"")
-    archive.add(tmp_path, Archived(Revisions([put("a", 2), deletion], 0, 5), {2: 20.0, 3: 30.5}), 10_000)
-    assert [*archive.read(tmp_path)] == [Archived(Revisions([put("a", 2), deletion], 0, 5), {2: 20.0, 3: 30.5})]
+    archive.add_versions(
+        tmp_path, ArchivedVersions(ObjectVersionRange([put("a", 2), deletion], 0, 5), {2: 20.0, 3: 30.5}), 10_000
+    )
+    assert [*archive.read(tmp_path)] == [
+        ArchivedVersions(ObjectVersionRange([put("a", 2), deletion], 0, 5), {2: 20.0, 3: 30.5})
+    ]
     assert archive.last_revision(tmp_path) == 5
-    assert stat.S_IMODE(archive.archive(tmp_path).stat().st_mode) == 0o700
-    assert {stat.S_IMODE(path.stat().st_mode) for path in archive.archive(tmp_path).iterdir()} == {0o600}
+    assert stat.S_IMODE(archive.archive_directory(tmp_path).stat().st_mode) == 0o700
+    assert {stat.S_IMODE(path.stat().st_mode) for path in archive.archive_directory(tmp_path).iterdir()} == {0o600}
 
 
 def test_a_small_file_is_extended_unless_versions_are_missing_between(tmp_path: Path) -> None:
-    archive.add(tmp_path, archived(0, 1, 2), 10_000)
-    archive.add(tmp_path, archived(2), 10_000)
-    archive.add(tmp_path, archived(2, 3, 4), 10_000)
+    archive.add_versions(tmp_path, archived(0, 1, 2), 10_000)
+    archive.add_versions(tmp_path, archived(2), 10_000)
+    archive.add_versions(tmp_path, archived(2, 3, 4), 10_000)
     assert kept(tmp_path) == [[1, 2, 3, 4]]
-    archive.add(tmp_path, archived(4, 9, oldest=8), 10_000)
-    archive.add(tmp_path, archived(9, 10), 10_000)
+    archive.add_versions(tmp_path, archived(4, 9, oldest=8), 10_000)
+    archive.add_versions(tmp_path, archived(9, 10), 10_000)
     assert kept(tmp_path) == [[1, 2, 3, 4], [9, 10]]
     assert [each.revisions.oldest for each in archive.read(tmp_path)] == [0, 8]
 
 
 def test_the_oldest_versions_are_deleted_over_the_limit(tmp_path: Path) -> None:
     for number in range(1, 6):
-        archive.add(tmp_path, archived(10 * number, 10 * number + 1, oldest=10 * number), 250)
+        archive.add_versions(tmp_path, archived(10 * number, 10 * number + 1, oldest=10 * number), 250)
     assert kept(tmp_path)[-1] == [51]
     assert 1 < len(kept(tmp_path)) < 5
-    assert sum(path.stat().st_size for path in archive.archive(tmp_path).iterdir()) <= 250
+    assert sum(path.stat().st_size for path in archive.archive_directory(tmp_path).iterdir()) <= 250
     archive.clear(tmp_path)
     assert kept(tmp_path) == []
 
 
 def test_store_versions_replace_archived_ones() -> None:
     earlier = [put("a", 1), put("a", 4), put("a", 6)]
-    assert joined(earlier, Revisions([put("a", 5)], 4, 5)) == [put("a", 1), put("a", 4), put("a", 5)]
-    assert joined(earlier, Revisions([put("a", 1)], 0, 1)) == [put("a", 1)]
-    assert joined([], Revisions([put("a", 3), put("a", 9)], 0, 9, oldest=7)) == [put("a", 3), put("a", 9)]
+    assert join_versions(earlier, ObjectVersionRange([put("a", 5)], 4, 5)) == [put("a", 1), put("a", 4), put("a", 5)]
+    assert join_versions(earlier, ObjectVersionRange([put("a", 1)], 0, 1)) == [put("a", 1)]
+    assert join_versions([], ObjectVersionRange([put("a", 3), put("a", 9)], 0, 9, oldest=7)) == [
+        put("a", 3),
+        put("a", 9),
+    ]
 
 
 def test_missing_versions_are_described_by_their_result() -> None:
     earlier = [put("same", 1), put("changed", 2), put("deleted", 3), put("gone", 4), ObjectVersion("gone", 5, b"")]
-    later = Revisions([put("same", 1), put("changed", 7), put("new", 8), put("same", 11)], 5, 11, oldest=10)
-    assert joined(earlier, later) == [
+    later = ObjectVersionRange([put("same", 1), put("changed", 7), put("new", 8), put("same", 11)], 5, 11, oldest=10)
+    assert join_versions(earlier, later) == [
         *earlier,
         put("changed", 7),
         put("new", 8),
@@ -80,6 +89,6 @@ def test_heartbeats_and_non_objects_are_not_archived() -> None:
         version(4, "leases/kube-system/a", {"spec": {"holderIdentity": "b", "renewTime": at(4)}}),
         version(5, "leases/kube-system/a"),
     ]
-    found = worth_keeping(Revisions(versions, 0, 5), NOW_MS)
+    found = versions_to_archive(ObjectVersionRange(versions, 0, 5), NOW_MS)
     assert [each.revision for each in found.revisions.versions] == [1, 4, 5]
     assert found.times_ms[5] == found.times_ms[4]

@@ -2,21 +2,21 @@
 
 from typing import Any
 
-from minik8s.timeline.build import Records, timeline
-from minik8s.timeline.document import Change, Timeline
-from minik8s.timeline.times import milliseconds
+from minik8s.timeline.build import TimelineSources, build_timeline
+from minik8s.timeline.document import Timeline, TimelineObjectChange
+from minik8s.timeline.revision_times import parse_time_ms
 from tests.timeline.records import at, records, request, version
 
 WEB = "configmaps/default/web"
 
 
-def built(given: Records, since: int = 0) -> Timeline:
-    return timeline(
-        given, lambda secret: {**secret, "data": "hidden"}, since_ms=milliseconds(at(since)) if since else 0
+def built(given: TimelineSources, since: int = 0) -> Timeline:
+    return build_timeline(
+        given, lambda secret: {**secret, "data": "hidden"}, since_ms=parse_time_ms(at(since)) if since else 0
     )
 
 
-def facts(timeline: Timeline, change: Change) -> tuple[Any, ...]:
+def facts(timeline: Timeline, change: TimelineObjectChange) -> tuple[Any, ...]:
     request = timeline.requests[change.request] if change.request is not None else None
     return change.revision, change.type, change.object, change.patch, request and (request.user or request.agent)
 
@@ -43,7 +43,7 @@ def test_each_change_has_its_object_its_difference_and_its_request() -> None:
         (5, "delete", 0, None, "jane"),
         (6, "create", 1, None, "jane"),
     ]
-    assert [change.at_ms for change in found.changes] == [milliseconds(at(second)) for second in (1, 2, 3, 4)]
+    assert [change.at_ms for change in found.changes] == [parse_time_ms(at(second)) for second in (1, 2, 3, 4)]
     assert [(each.name, each.uid) for each in found.objects] == [("web", "u1"), ("web", "u2")]
     assert found.changes[0].value == {
         "kind": "ConfigMap",
@@ -68,9 +68,9 @@ def test_without_an_audit_log_the_field_manager_is_the_author() -> None:
         ("", "operator", "/api/v1/namespaces/default/configmaps/web/status"),
     ]
     assert [(change.request, change.at_ms) for change in found.changes] == [
-        (0, milliseconds(at(5))),
-        (1, milliseconds(at(7))),
-        (None, milliseconds(at(7))),
+        (0, parse_time_ms(at(5))),
+        (1, parse_time_ms(at(7))),
+        (None, parse_time_ms(at(7))),
     ]
 
 

@@ -1,6 +1,6 @@
 """What the logs of the supervisor and the store members report."""
 
-from minik8s.timeline.component_logs import history_of, lines_of
+from minik8s.timeline.component_logs import component_history, parse_log_lines
 
 LOG = """\
 2026-01-02T00:00:01.000Z INFO supervisor started component=store-0 pid=7 command="minik8s.cli.store --name store-0"
@@ -13,7 +13,7 @@ Traceback (most recent call last):
 
 
 def test_logs_report_elections_exits_and_restarts() -> None:
-    history = history_of(lines_of(LOG))
+    history = component_history(parse_log_lines(LOG))
     start_ms = history.components[0].at_ms
     assert [(mark.at_ms - start_ms, mark.type, mark.component, mark.text) for mark in history.marks] == [
         (2000, "election", "store-0", "store-0 became the leader of the store (term 2)"),

@@ -4,8 +4,8 @@ import pytest
 
 from minik8s.cluster.faults.fault_log import LoggedFault
 from minik8s.timeline.component_logs import ComponentHistory
-from minik8s.timeline.document import Mark
-from minik8s.timeline.faults import in_cluster_time, marks_of
+from minik8s.timeline.document import TimelineMarker
+from minik8s.timeline.faults import fault_marks, in_cluster_time
 
 
 @pytest.mark.parametrize(
@@ -21,11 +21,13 @@ from minik8s.timeline.faults import in_cluster_time, marks_of
     ],
 )
 def test_a_fault_has_a_mark_and_so_has_its_outage(fault: LoggedFault, marks: list[tuple[str, float | None]]) -> None:
-    assert [(each.type, each.until_ms) for each in marks_of([fault])] == marks
+    assert [(each.type, each.until_ms) for each in fault_marks([fault])] == marks
 
 
 def test_logs_get_the_time_that_the_cluster_had() -> None:
-    marks = [Mark(at_ms=at_ms, until_ms=at_ms + 1000, type="exit", text="") for at_ms in (1000.0, 5000.0, 9000.0)]
+    marks = [
+        TimelineMarker(at_ms=at_ms, until_ms=at_ms + 1000, type="exit", text="") for at_ms in (1000.0, 5000.0, 9000.0)
+    ]
     skips = [LoggedFault("a", 6.0, moved_s=60.0), LoggedFault("b", 8.0, moved_s=3600.0)]
     moved = in_cluster_time(ComponentHistory(marks), skips)
     assert [(mark.at_ms, mark.until_ms) for mark in moved.marks] == [

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.timeline.merge_patch import NotExpressible, difference, fields, merge
+from minik8s.timeline.merge_patch import NullNotPatchable, apply_patch, changed_field_paths, create_patch
 
 CASES: list[tuple[Any, Any, Any, list[str]]] = [
     ({"a": 1}, {"a": 1}, {}, []),
@@ -24,13 +24,13 @@ CASES: list[tuple[Any, Any, Any, list[str]]] = [
 
 @pytest.mark.parametrize(("old", "new", "patch", "paths"), CASES)
 def test_a_patch_leads_from_one_version_to_the_next(old: Any, new: Any, patch: Any, paths: list[str]) -> None:
-    found = difference(old, new)
+    found = create_patch(old, new)
     assert patch is None or found == patch
-    assert merge(old, found) == new
-    assert fields(found) == paths
+    assert apply_patch(old, found) == new
+    assert changed_field_paths(found) == paths
 
 
 @pytest.mark.parametrize("new", [{"a": None}, {"s": {"a": None}}])
 def test_a_patch_cannot_set_null(new: dict[str, Any]) -> None:
-    with pytest.raises(NotExpressible):
-        difference({"a": 1}, new)
+    with pytest.raises(NullNotPatchable):
+        create_patch({"a": 1}, new)

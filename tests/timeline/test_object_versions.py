@@ -6,8 +6,14 @@ import msgspec
 import pytest
 
 from minik8s.cluster.clients.revisions import ObjectVersion
-from minik8s.timeline.object_versions import as_it_was, key_of, only, versions_of, with_revision
-from minik8s.timeline.times import milliseconds
+from minik8s.timeline.object_versions import (
+    as_it_was,
+    find_store_key,
+    records_for_key,
+    versions_of,
+    with_resource_version,
+)
+from minik8s.timeline.revision_times import parse_time_ms
 from tests.timeline.records import at, records, request, version
 
 WEB = "configmaps/default/web"
@@ -44,11 +50,11 @@ def test_an_object_is_found_by_its_resource(resource: str, group: str, namespace
         ObjectVersion(key, 1, json.dumps({"kind": "K", "apiVersion": version, "metadata": {"name": "web"}}).encode())
         for key, version in groups.items()
     ]
-    assert key_of([ObjectVersion(key, 2, b""), *versions], resource, group, namespace, name) == key
+    assert find_store_key([ObjectVersion(key, 2, b""), *versions], resource, group, namespace, name) == key
 
 
 def test_the_versions_include_deleted_objects_and_those_of_the_same_name() -> None:
-    found = [*versions_of(only(RECORDS, WEB))]
+    found = [*versions_of(records_for_key(RECORDS, WEB))]
     assert [(each.change.revision, each.change.type, each.identity.uid) for each in found] == [
         (3, "create", "u1"),
         (5, "update", "u1"),
@@ -58,13 +64,13 @@ def test_the_versions_include_deleted_objects_and_those_of_the_same_name() -> No
     assert found[1].before
     assert found[1].after
     assert (found[1].before["data"], found[1].after["data"]) == ({"a": "1"}, {"a": "2"})
-    assert with_revision(found[1])["metadata"]["resourceVersion"] == "5"
+    assert with_resource_version(found[1])["metadata"]["resourceVersion"] == "5"
     assert [each.request and each.request.user for each in found] == ["jane"] * 4
 
 
 def test_version_time_is_bounded_by_those_of_other_objects() -> None:
     unlogged = msgspec.structs.replace(RECORDS, requests=RECORDS.requests[1:2])
-    assert [each.change.at_ms for each in versions_of(only(unlogged, WEB))][1:] == [milliseconds(at(4))] * 3
+    assert [each.change.at_ms for each in versions_of(records_for_key(unlogged, WEB))][1:] == [parse_time_ms(at(4))] * 3
 
 
 @pytest.mark.parametrize(
@@ -82,5 +88,5 @@ def test_version_time_is_bounded_by_those_of_other_objects() -> None:
     ],
 )
 def test_an_object_is_shown_as_it_was(revision: int | None, second: int, expected: int | None) -> None:
-    found = as_it_was(versions_of(only(RECORDS, WEB)), revision=revision, at_ms=milliseconds(at(second)))
+    found = as_it_was(versions_of(records_for_key(RECORDS, WEB)), revision=revision, at_ms=parse_time_ms(at(second)))
     assert (found and found.change.revision) == expected

@@ -15,7 +15,7 @@ from click.testing import CliRunner
 from minik8s.cli.main import main
 from minik8s.testing.cluster import Cluster
 from minik8s.testing.html_report import write_report
-from minik8s.timeline.secrets import read_secrets
+from minik8s.timeline.secret_collection import read_secrets
 from tests.ui.serving import place_of, read
 from tests.waiting import wait_until
 

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from minik8s.timeline.document import Change, ObjectIdentity, Timeline
+from minik8s.timeline.document import ObjectIdentity, Timeline, TimelineObjectChange
 from minik8s.ui.live_objects import LiveObjects, ObjectKey
 
 PAST = Timeline(
@@ -15,8 +15,8 @@ PAST = Timeline(
         )
     ],
     changes=[
-        Change(at_ms=0, revision=1, object=0, type="create", value={"data": {"a": "1"}}),
-        Change(at_ms=1, revision=2, object=0, type="update", patch={"data": {"b": "2"}}),
+        TimelineObjectChange(at_ms=0, revision=1, object=0, type="create", value={"data": {"a": "1"}}),
+        TimelineObjectChange(at_ms=1, revision=2, object=0, type="update", patch={"data": {"b": "2"}}),
     ],
 )
 
@@ -42,8 +42,8 @@ def test_an_object_with_the_same_name_and_another_uid_is_another_one() -> None:
 
 def test_objects_that_a_list_does_not_contain_are_missing() -> None:
     objects = LiveObjects(PAST, lambda secret: secret)
-    assert objects.missing("configmaps", "", []) == [ObjectKey("configmaps", "b", "c")]
-    assert objects.missing("configmaps", "other", []) == []
-    assert objects.missing("configmaps", "b", [config_map()]) == []
+    assert objects.missing_from_list("configmaps", "", []) == [ObjectKey("configmaps", "b", "c")]
+    assert objects.missing_from_list("configmaps", "other", []) == []
+    assert objects.missing_from_list("configmaps", "b", [config_map()]) == []
     change = objects.delete(ObjectKey("configmaps", "b", "c"), 9, 5)
     assert change and (change.type, change.object) == ("delete", 0)

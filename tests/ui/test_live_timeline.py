@@ -6,7 +6,7 @@ from typing import Any
 
 from minik8s.api.redaction import Redactor
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.timeline.document import Change, Mark, ObjectIdentity, Timeline
+from minik8s.timeline.document import ObjectIdentity, Timeline, TimelineMarker, TimelineObjectChange
 from minik8s.ui.live_timeline import LiveTimeline
 
 OBJECT = ObjectIdentity(id=0, kind="Pod", api_version="v1", resource="pods", namespace="a", name="b", uid="1")
@@ -24,7 +24,7 @@ class _Time:
 
 def _parts(live: LiveTimeline, after: int, count: int) -> list[dict[str, Any]]:
     async def read() -> list[dict[str, Any]]:
-        stream = live.parts(after)
+        stream = live.stream_parts(after)
         return [json.loads((await anext(stream))[1]) for _ in range(count)]
 
     return asyncio.run(read())
@@ -34,8 +34,8 @@ def test_a_change_waits_for_its_request_but_not_for_long() -> None:
     time = _Time()
     live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), time, Redactor(b""), has_requests=True)
     live.add_object(OBJECT)
-    live.add_change(Change(at_ms=1000, revision=5, object=0, type="create", value={}), None)
-    live.add_change(Change(at_ms=1000, revision=6, object=0, type="delete"), None)
+    live.add_change(TimelineObjectChange(at_ms=1000, revision=5, object=0, type="create", value={}), None)
+    live.add_change(TimelineObjectChange(at_ms=1000, revision=6, object=0, type="delete"), None)
     live.flush()
     request = LoggedRequest("create", "pods", "a", "b", "alice", code=201, at=AT, ended_at=AT, revisions=(5,))
     live.add_request(request)
@@ -54,12 +54,12 @@ def test_a_change_does_not_overtake_an_earlier_one_of_its_object() -> None:
     live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), time, Redactor(b""), has_requests=True)
     live.add_object(OBJECT)
     for revision in (5, 6):
-        live.add_change(Change(at_ms=1000, revision=revision, object=0, type="update", patch={}), None)
+        live.add_change(TimelineObjectChange(at_ms=1000, revision=revision, object=0, type="update", patch={}), None)
     for revision, user in ((6, "bob"), (5, "alice")):
         live.add_request(LoggedRequest("patch", "pods", "a", "b", user, at=AT, revisions=(revision,)))
         live.flush()
         time.now_ms += 1000
-    timeline = json.loads(live.document()[1])
+    timeline = json.loads(live.encode_with_position()[1])
     authors = [(each["revision"], timeline["requests"][each["request"]]["user"]) for each in timeline["changes"]]
     assert authors == [(5, "alice"), (6, "bob")]
 
@@ -67,8 +67,8 @@ def test_a_change_does_not_overtake_an_earlier_one_of_its_object() -> None:
 def test_the_parts_after_a_whole_timeline_do_not_repeat_it() -> None:
     live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), _Time(), Redactor(b""), has_requests=False)
     live.add_object(OBJECT)
-    position, document = live.document()
-    live.add_mark(Mark(at_ms=1, type="note", text="later"))
+    position, document = live.encode_with_position()
+    live.add_mark(TimelineMarker(at_ms=1, type="note", text="later"))
     live.flush()
     assert len(json.loads(document)["objects"]) == 1
     assert "objects" not in _parts(live, position, 1)[0]
@@ -76,9 +76,9 @@ def test_the_parts_after_a_whole_timeline_do_not_repeat_it() -> None:
 
 def test_a_fault_that_ends_replaces_itself() -> None:
     live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), _Time(), Redactor(b""), has_requests=False)
-    live.add_mark(Mark(at_ms=1, type="fault", component="store-0", text="paused"))
-    live.add_mark(Mark(at_ms=1, until_ms=2, type="fault", component="store-0", text="paused"))
-    position, document = live.document()
+    live.add_mark(TimelineMarker(at_ms=1, type="fault", component="store-0", text="paused"))
+    live.add_mark(TimelineMarker(at_ms=1, until_ms=2, type="fault", component="store-0", text="paused"))
+    position, document = live.encode_with_position()
     assert position == 1 and [mark["untilMs"] for mark in json.loads(document)["marks"]] == [2]
 
 
@@ -86,7 +86,7 @@ def test_stream_ends_for_a_page_that_has_missed_parts() -> None:
     live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), _Time(), Redactor(b""), has_requests=False)
 
     async def read(after: int) -> list[tuple[int, bytes]]:
-        return [part async for part in live.parts(after)]
+        return [part async for part in live.stream_parts(after)]
 
     assert asyncio.run(read(7)) == []
     live.close()

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.kit.crypto.tls import client_context
 from minik8s.testing.cluster import Cluster
-from minik8s.ui.recorder import Recorder, WatchedCluster
-from minik8s.ui.user_api import UserAccess, UserApi
+from minik8s.ui.recorder import TimelineRecorder, WatchedCluster
+from minik8s.ui.user_api import UserApiClient, UserApiCredentials
 from tests.ui.serving import read
 from tests.waiting import until, wait_until
 
@@ -28,7 +28,7 @@ spec:
 """
 
 
-class LateLists(UserApi):
+class LateLists(UserApiClient):
     """Lists ConfigMaps only when the test allows it."""
 
     may_list: asyncio.Event
@@ -50,18 +50,18 @@ def changes_of(timeline: dict[str, Any], name: str, resource: str) -> list[tuple
 
 def test_changes_between_the_past_and_the_first_lists_are_not_lost(cluster: Cluster) -> None:
     async def record() -> dict[str, Any]:
-        admin = Certificates(cluster.record, cluster.directory / "pki").admin()
-        api = LateLists(UserAccess(cluster.url, client_context(admin), {}))
+        admin = ClusterCertificates(cluster.record, cluster.directory / "pki").admin_identity()
+        api = LateLists(UserApiCredentials(cluster.url, client_context(admin), {}))
         api.may_list = asyncio.Event()
-        recorder = Recorder(api, "test", "default", WatchedCluster(cluster.record, cluster.directory))
+        recorder = TimelineRecorder(api, "test", "default", WatchedCluster(cluster.record, cluster.directory))
         recording = asyncio.create_task(recorder.run())
         try:
-            live = await recorder.timeline()
+            live = await recorder.wait_for_timeline()
             cluster.kubectl("create", "configmap", "early")
             cluster.kubectl("label", "configmap", "early", "step=second")
             api.may_list.set()
-            await until(lambda: b'"step":"second"' in live.document()[1])
-            return dict(json.loads(live.document()[1]))
+            await until(lambda: b'"step":"second"' in live.encode_with_position()[1])
+            return dict(json.loads(live.encode_with_position()[1]))
         finally:
             recording.cancel()
             await asyncio.wait([recording])

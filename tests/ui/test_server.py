@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from minik8s.ui.recorder import Recorder
-from minik8s.ui.server import PageServer, refusal
-from minik8s.ui.user_api import UserAccess, UserApi
+from minik8s.ui.recorder import TimelineRecorder
+from minik8s.ui.server import PageServer, refusal_reason
+from minik8s.ui.user_api import UserApiClient, UserApiCredentials
 from tests.ui.serving import read
 
 HOST = "127.0.0.1:8080"
@@ -30,22 +30,22 @@ HOST = "127.0.0.1:8080"
 )
 def test_request_from_another_user_or_page_is_refused(headers: dict[str, str], token: str, reason: str) -> None:
     """Unless it has the token, and comes from the page itself or from no page."""
-    answer = refusal(headers, token, host=HOST, expected_token="secret")
+    answer = refusal_reason(headers, token, host=HOST, expected_token="secret")
     assert reason in answer and bool(answer) == bool(reason)
 
 
-class Logs(UserApi):
+class Logs(UserApiClient):
     """An API whose pods log their password."""
 
-    async def read(self, path: str, **query: str) -> bytes:
+    async def get_bytes(self, path: str, **query: str) -> bytes:
         return f"{query['container']} logs in with hunter2".encode()
 
 
 def test_the_log_of_a_container_has_no_values_of_secrets() -> None:
     async def log() -> str:
-        api = Logs(UserAccess("", None, {}))
-        recorder = Recorder(api, "test", "default", None)
-        recorder.redactor.add([{"kind": "Secret", "stringData": {"password": "hunter2"}}])
+        api = Logs(UserApiCredentials("", None, {}))
+        recorder = TimelineRecorder(api, "test", "default", None)
+        recorder.redactor.remember_secret_values([{"kind": "Secret", "stringData": {"password": "hunter2"}}])
         server = PageServer(recorder, api, None, "token")
         runner = await server.start(0)
         try:

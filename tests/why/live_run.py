@@ -18,11 +18,11 @@ import yaml
 
 from minik8s.cli import why
 from minik8s.kubectl import root
-from minik8s.kubectl.connection.command_line import Flags, parse
+from minik8s.kubectl.connection.command_line import FlagValues, parse
 from minik8s.kubectl.connection.discovery import Discovery
-from minik8s.kubectl.connection.errors import CommandError, StatusFailure
+from minik8s.kubectl.connection.errors import CommandError, ServerStatusError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
-from minik8s.why import reading
+from minik8s.why import diagnosis_runner
 from minik8s.why.diagnosis import Diagnosis
 from tests.waiting import wait_until
 from tests.why.manifests import ADVICE, COMMAND, CONDITIONAL, HEALTHY, UNKNOWN, Situation
@@ -80,7 +80,7 @@ class Run:
         self.shared = shared
         self.kubectl = self.context(_context(kubeconfig, self.namespace).flags)
 
-    def context(self, flags: Flags) -> CommandContext:
+    def context(self, flags: FlagValues) -> CommandContext:
         """Returns a context with the connection and the discovery of all situations, which cost more than a command."""
         kubectl = CommandContext(flags)
         kubectl.rest, kubectl.discovery = self.shared.rest, self.shared.discovery
@@ -93,12 +93,14 @@ class Run:
         yield from self.arrange()
         yield from self.check()
         if (kind := self.question.partition("/")[0]) in ("hpa", "cronjob"):  # They would keep the cluster busy.
-            self.kubectl.rest.call("DELETE", self.kubectl.discovery.find(kind).path(self.namespace))
+            self.kubectl.rest.request_document(
+                "DELETE", self.kubectl.discovery.find_resource(kind).url_path(self.namespace)
+            )
 
     def check(self) -> Waiting:
         expected = self.filled(self.situation.cause), self.situation.second_line
         while True:
-            first, second = why.as_text(self.ask(), []).splitlines()[:2]
+            first, second = why.format_diagnosis_text(self.ask(), []).splitlines()[:2]
             if expected[0] in first and expected[1] == kind_of(second):
                 break
             yield f"{expected}, not: {first}\n{second}"
@@ -133,9 +135,11 @@ class Run:
         document = yaml.load(manifest, yaml.CSafeLoader)
         if document["apiVersion"] == "example.com/v1":
             self.kubectl.discovery = Discovery(self.kubectl.rest)
-        path = self.kubectl.discovery.of_document(document).path(self.namespace, document["metadata"]["name"])
+        path = self.kubectl.discovery.resource_of_document(document).url_path(
+            self.namespace, document["metadata"]["name"]
+        )
         content_type = "application/apply-patch+yaml"
-        self.kubectl.rest.call("PATCH", path, document, content_type=content_type, fieldManager="test")
+        self.kubectl.rest.request_document("PATCH", path, document, content_type=content_type, fieldManager="test")
 
     def fail_pod(self) -> None:
         """Adds a pod to the ReplicaSet that its node rejects, as after a restart of the node."""
@@ -143,9 +147,9 @@ class Run:
         metadata = {key: pod["metadata"][key] for key in ("labels", "ownerReferences")} | {"name": "rejected"}
         spec = {"nodeName": "node-0", "nodeSelector": {"a": "b"}, "containers": [{"name": "c", "image": "web:1"}]}
         path = f"/api/v1/namespaces/{self.namespace}/pods"
-        self.kubectl.rest.call("POST", path, {"metadata": {"name": "rejected"}, "spec": spec})
+        self.kubectl.rest.request_document("POST", path, {"metadata": {"name": "rejected"}, "spec": spec})
         wait_until(lambda: self.has("pod/rejected", "status.phase=Failed"))
-        self.kubectl.rest.call("PATCH", f"{path}/rejected", {"metadata": metadata}, content_type=_MERGE)
+        self.kubectl.rest.request_document("PATCH", f"{path}/rejected", {"metadata": metadata}, content_type=_MERGE)
 
     def run_line(self, line: str) -> None:
         """Runs `[printf %s TEXT |] kubectl … [&& kubectl …]` in this process, which is much cheaper than a shell."""
@@ -163,9 +167,9 @@ class Run:
     def ask(self) -> Diagnosis:
         words = self.question.split()
         if words[0] == "--as":
-            action = why.requested_action(self.kubectl, tuple(words[2:]), words[1], (), is_everywhere=False)
-            return reading.why_denied(self.kubectl, action)
-        return reading.why_object(self.kubectl, *self.question.split("/"))
+            action = why.parse_user_action(self.kubectl, tuple(words[2:]), words[1], (), is_everywhere=False)
+            return diagnosis_runner.diagnose_denied_action(self.kubectl, action)
+        return diagnosis_runner.diagnose_object(self.kubectl, *self.question.split("/"))
 
     def exists(self) -> bool:
         return self.question.startswith("--as") or self.get(self.question) is not None
@@ -173,14 +177,17 @@ class Run:
     def get(self, name: str) -> Document | None:
         kind, _, name = name.partition("/")
         try:
-            return self.kubectl.rest.get(self.kubectl.discovery.find(kind).path(self.namespace, name))
-        except StatusFailure as failure:
+            return self.kubectl.rest.get(self.kubectl.discovery.find_resource(kind).url_path(self.namespace, name))
+        except ServerStatusError as failure:
             if failure.reason != "NotFound":
                 raise
             return None
 
     def items(self, resource: str) -> list[Document]:
-        return self.kubectl.rest.get(self.kubectl.discovery.find(resource).path(self.namespace))["items"] or []
+        return (
+            self.kubectl.rest.get(self.kubectl.discovery.find_resource(resource).url_path(self.namespace))["items"]
+            or []
+        )
 
     def bystanders(self) -> list[str]:
         return [f"{kind}/{item['metadata']['name']}" for kind in _BYSTANDERS for item in self.items(kind)]
@@ -231,9 +238,9 @@ class Run:
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
         if not all(budget.get("status", {}).get("disruptionsAllowed") for budget in self.items("pdb")):
             return False  # The server would ask for a retry after ten seconds.
-        with contextlib.suppress(StatusFailure):
+        with contextlib.suppress(ServerStatusError):
             path = f"/api/v1/namespaces/{self.namespace}/pods/{name}/eviction"
-            return bool(self.kubectl.rest.call("POST", path, eviction, dryRun="All"))
+            return bool(self.kubectl.rest.request_document("POST", path, eviction, dryRun="All"))
         return False
 
     def serves(self, service: Document) -> bool:

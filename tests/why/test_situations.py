@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.cluster.addons.gateway_api.definitions import definitions
+from minik8s.cluster.addons.gateway_api.definitions import gateway_api_crds
 from minik8s.testing import Cluster
 from tests.why.broken_manifests import MISTAKES, OF_NODES
 from tests.why.live_run import connect, play
@@ -19,8 +19,10 @@ SETTINGS = {
 def test_suggested_commands_fix_all_broken_manifests() -> None:
     with Cluster(stores=1, apiservers=1, engine="fake", extra_config=SETTINGS) as cluster:
         with connect(cluster.kubeconfig) as kubectl:
-            for definition in definitions():
-                kubectl.rest.call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
+            for definition in gateway_api_crds():
+                kubectl.rest.request_document(
+                    "POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition
+                )
         cluster.wait("gatewayclass/minik8s", "condition=Accepted")
         for situations in ROUNDS:
             play(cluster.kubeconfig, situations)

@@ -168,14 +168,14 @@ def forbidden(resource: str, group: str, name: str, why: str) -> StatusError:
 
 def invalid(kind: str, group: str, name: str, causes: Iterable[Cause]) -> StatusError:
     """The error for an object that fails validation; `kind` is its Kind."""
-    causes = tuple(_shown(causes))
+    causes = tuple(_causes_within_limit(causes))
     messages = list(dict.fromkeys(f"{cause.field}: {cause.message}" for cause in causes))
     what = messages[0] if len(messages) == 1 else f"[{', '.join(messages)}]"
     message = f'{qualified(kind, group)} "{name}" is invalid: {what}'
     return StatusError("Invalid", message, group=group, kind=kind, name=name, causes=causes)
 
 
-def _shown(causes: Iterable[Cause]) -> Iterator[Cause]:
+def _causes_within_limit(causes: Iterable[Cause]) -> Iterator[Cause]:
     """Returns the first causes, as many as fit into a response. Each may repeat a large part of the object."""
     size = 0
     for cause in causes:

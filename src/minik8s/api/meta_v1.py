@@ -50,10 +50,10 @@ def controller_of(obj: Any) -> OwnerReference | None:
 
 def document_of(value: Any) -> Any:
     """Converts a model, or a list of models, to a document without None. In a patch, null would remove fields."""
-    return _present(msgspec.to_builtins(value))
+    return _without_none_values(msgspec.to_builtins(value))
 
 
-def _present(value: Any) -> Any:
+def _without_none_values(value: Any) -> Any:
     if isinstance(value, dict):
-        return {name: _present(item) for name, item in value.items() if item is not None}
-    return [_present(item) for item in value] if isinstance(value, list) else value
+        return {name: _without_none_values(item) for name, item in value.items() if item is not None}
+    return [_without_none_values(item) for item in value] if isinstance(value, list) else value

@@ -73,8 +73,8 @@ class ParsedPolicyRule(msgspec.Struct, frozen=True):
     def covers(self, other: "ParsedPolicyRule") -> bool:
         """Whether this rule alone allows everything that another rule allows."""
         return (
-            _holds(self.verbs, other.verbs)
-            and _holds(self.groups, other.groups)
+            _covers_all_values(self.verbs, other.verbs)
+            and _covers_all_values(self.groups, other.groups)
             and self._covers_resources(other.resources)
             and (not self.names or (bool(other.names) and set(other.names) <= set(self.names)))
             and all(any(url_covers(mine, url) for mine in self.urls) for url in other.urls)
@@ -95,10 +95,10 @@ class ParsedPolicyRule(msgspec.Struct, frozen=True):
             "ResourceNames": self.names,
             "Verbs": self.verbs,
         }
-        return "{" + ", ".join(f"{label}:{go_list(values)}" for label, values in parts.items() if values) + "}"
+        return "{" + ", ".join(f"{label}:{format_go_list(values)}" for label, values in parts.items() if values) + "}"
 
 
-def of(rule: PolicyRule) -> ParsedPolicyRule:
+def parse_policy_rule(rule: PolicyRule) -> ParsedPolicyRule:
     """Parses a rule of a stored role."""
     return ParsedPolicyRule(
         tuple(rule.verbs or ()),
@@ -109,12 +109,12 @@ def of(rule: PolicyRule) -> ParsedPolicyRule:
     )
 
 
-def of_documents(rules: Iterable[Document] | None) -> tuple[ParsedPolicyRule, ...]:
+def parse_rule_documents(rules: Iterable[Document] | None) -> tuple[ParsedPolicyRule, ...]:
     """Parses the rules of a role that is given as a document."""
-    return tuple(of(msgspec.convert(rule, PolicyRule)) for rule in rules or ())
+    return tuple(parse_policy_rule(msgspec.convert(rule, PolicyRule)) for rule in rules or ())
 
 
-def document(rule: ParsedPolicyRule) -> Document:
+def rule_to_document(rule: ParsedPolicyRule) -> Document:
     """Returns the rule as a document, as in roles and reviews."""
     fields = {
         "verbs": rule.verbs,
@@ -126,17 +126,17 @@ def document(rule: ParsedPolicyRule) -> Document:
     return {name: list(values) for name, values in fields.items() if values}
 
 
-def missing(held: Sequence[ParsedPolicyRule], wanted: Iterable[ParsedPolicyRule]) -> list[ParsedPolicyRule]:
+def uncovered_rules(held: Sequence[ParsedPolicyRule], wanted: Iterable[ParsedPolicyRule]) -> list[ParsedPolicyRule]:
     """Returns the parts of the wanted rules that the held rules do not cover.
 
     Each part has one verb and one resource.
     """
     held = tuple(dict.fromkeys(held))
-    parts = dict.fromkeys(part for rule in wanted for part in _parts(rule))
+    parts = dict.fromkeys(part for rule in wanted for part in _break_down_rule(rule))
     return [part for part in parts if not any(mine.covers(part) for mine in held)]
 
 
-def compact(parts: Iterable[ParsedPolicyRule]) -> list[ParsedPolicyRule]:
+def compact_rules(parts: Iterable[ParsedPolicyRule]) -> list[ParsedPolicyRule]:
     """Combines rules that differ only in their verb."""
     verbs: dict[ParsedPolicyRule, list[str]] = {}
     for part in parts:
@@ -151,16 +151,16 @@ def url_covers(pattern: str, path: str) -> bool:
     return pattern.endswith("*") and path.startswith(pattern.rstrip("*"))
 
 
-def go_list(values: Iterable[str]) -> str:
+def format_go_list(values: Iterable[str]) -> str:
     """Formats strings as Go prints a quoted list: `["a" "b"]`."""
     return "[" + " ".join(json.dumps(value, ensure_ascii=False) for value in values) + "]"
 
 
-def _holds(mine: Sequence[str], needed: Sequence[str]) -> bool:
+def _covers_all_values(mine: Sequence[str], needed: Sequence[str]) -> bool:
     return "*" in mine or all(each in mine for each in needed)
 
 
-def _parts(rule: ParsedPolicyRule) -> Iterator[ParsedPolicyRule]:
+def _break_down_rule(rule: ParsedPolicyRule) -> Iterator[ParsedPolicyRule]:
     for group in rule.groups:
         for resource in rule.resources:
             for verb in rule.verbs:

@@ -1,7 +1,7 @@
 """Hides the values of Secrets in what people share: findings, reports, pages, and the history of other objects. Pure.
 
 A value is hidden in its Secret, and wherever a program has copied it: in a log, an event or another object. Copies are
-found by their text, in the encodings that `_forms` lists. A hash, or any other transformation, is not found.
+found by their text, in the encodings that `_text_encodings` lists. A hash, or any other transformation, is not found.
 """
 
 import base64
@@ -49,81 +49,87 @@ class Redactor:
         self._by_end: defaultdict[str, list[str]] = defaultdict(list)
         self._texts: BoundedCache[tuple[str, bool], str] = BoundedCache(_CACHED_TEXTS_MAX)
 
-    def add(self, objects: Iterable[Mapping[str, Any]]) -> None:
+    def remember_secret_values(self, objects: Iterable[Mapping[str, Any]]) -> None:
         """Remember the values of the Secrets among these objects, in order to find their copies."""
         for each in objects:
             if each.get("kind") == "Secret":
                 for value in _values_to_find(each):
                     self._add_value(value)
 
-    def secret(self, secret: dict[str, Any]) -> dict[str, Any]:
+    def redact_secret(self, secret: dict[str, Any]) -> dict[str, Any]:
         """Remember the values of a Secret, and return it without them."""
-        self.add([secret])
-        return self._without_values(secret)
+        self.remember_secret_values([secret])
+        return self._redact_secret_data(secret)
 
-    def text(self, text: str) -> str:
+    def redact_text(self, text: str) -> str:
         """Return a text without copies of the values that were added."""
-        return self._cached(text, is_key=False)
+        return self._redact_text_cached(text, is_key=False)
 
-    def document(self, value: Any) -> Any:
+    def redact_document(self, value: Any) -> Any:
         """Return a JSON value without the values of the Secrets in it, and without copies of those that were added."""
         if isinstance(value, str):
-            return self.text(value)
+            return self.redact_text(value)
         if isinstance(value, list | tuple):
-            return [self.document(each) for each in value]
+            return [self.redact_document(each) for each in value]
         if not isinstance(value, dict):
             return value
         if value.get("kind") == "Secret":
-            value = self._without_values(value)
+            value = self._redact_secret_data(value)
         return {
-            self._cached(key, is_key=True) if isinstance(key, str) else key: (
-                each if key in _TYPE_FIELDS and isinstance(each, str) else self.document(each)
+            self._redact_text_cached(key, is_key=True) if isinstance(key, str) else key: (
+                each if key in _TYPE_FIELDS and isinstance(each, str) else self.redact_document(each)
             )
             for key, each in value.items()
         }
 
-    def _without_values(self, secret: dict[str, Any]) -> dict[str, Any]:
+    def _redact_secret_data(self, secret: dict[str, Any]) -> dict[str, Any]:
         hidden = dict(secret)
         for field in ("data", "stringData"):
             if isinstance(values := secret.get(field), dict):
-                hidden[field] = {key: self._hidden(value, is_base64=field == "data") for key, value in values.items()}
+                hidden[field] = {
+                    key: self._redact_value(value, is_base64=field == "data") for key, value in values.items()
+                }
         metadata = secret.get("metadata")
         if isinstance(metadata, dict) and isinstance(annotations := metadata.get("annotations"), dict):
             # kubectl and kopf keep whole versions of the Secret there, also with values that it does not have any more.
             annotations = {
-                key: text if _PLAIN_ANNOTATION.fullmatch(str(text)) else self._hidden(text, is_base64=False)
+                key: text if _PLAIN_ANNOTATION.fullmatch(str(text)) else self._redact_value(text, is_base64=False)
                 for key, text in annotations.items()
             }
             hidden["metadata"] = metadata | {"annotations": annotations}
         return hidden
 
-    def _hidden(self, value: Any, *, is_base64: bool) -> str:
-        return str(value) if _HIDDEN.fullmatch(str(value)) else self._description(_content(value, is_base64=is_base64))
+    def _redact_value(self, value: Any, *, is_base64: bool) -> str:
+        return (
+            str(value)
+            if _HIDDEN.fullmatch(str(value))
+            else self._placeholder_text(_secret_value_bytes(value, is_base64=is_base64))
+        )
 
-    def _description(self, value: bytes) -> str:
+    def _placeholder_text(self, value: bytes) -> str:
         return f"hidden: {len(value)} bytes, {blake2b(value, digest_size=_DIGEST_BYTES, key=self._salt).hexdigest()}"
 
     def _add_value(self, value: bytes) -> None:
         if value in self._values:
             return
         self._values.add(value)
-        description = f"[{self._description(value)}]"
-        for form in _forms(value):
+        description = f"[{self._placeholder_text(value)}]"
+        for form in _text_encodings(value):
             if len(form) >= _COPY_CHARACTERS_MIN and form not in self._descriptions:
                 self._descriptions[form] = description
                 self._by_start[form[:_COPY_CHARACTERS_MIN]].append(form)
                 self._by_end[form[-_COPY_CHARACTERS_MIN:]].append(form)
         self._texts.clear()
 
-    def _cached(self, text: str, *, is_key: bool) -> str:
+    def _redact_text_cached(self, text: str, *, is_key: bool) -> str:
         if not self._descriptions:
             return text
         if (redacted := self._texts.get((text, is_key))) is None:
-            redacted = self._texts.put((text, is_key), self._without_copies(text, is_key=is_key))
+            redacted = self._texts.put((text, is_key), self._replace_secret_copies(text, is_key=is_key))
         return redacted
 
-    def _without_copies(self, text: str, *, is_key: bool) -> str:
-        copies = [*self._whole_copies(text, is_key=is_key), *self._cut_copies(text)]
+    def _replace_secret_copies(self, text: str, *, is_key: bool) -> str:
+        copies = [*self._find_whole_copies(text, is_key=is_key), *self._find_truncated_copies(text)]
         parts, position = [], 0
         for start, end, form in sorted(copies, key=lambda copy: (copy[0], -copy[1])):
             if end > position:
@@ -131,7 +137,7 @@ class Redactor:
                 position = end
         return "".join(parts) + text[position:]
 
-    def _whole_copies(self, text: str, *, is_key: bool) -> Iterator[tuple[int, int, str]]:
+    def _find_whole_copies(self, text: str, *, is_key: bool) -> Iterator[tuple[int, int, str]]:
         """Yield the start, end and form of each copy.
 
         A value that is an ordinary word, such as `password`, is not found within other words, nor in names of fields.
@@ -140,10 +146,10 @@ class Redactor:
             for form in self._by_start.get(text[start : start + _COPY_CHARACTERS_MIN], ()):
                 if text.startswith(form, start):
                     end = start + len(form)
-                    if not _is_word(form) or not (is_key or _is_within_word(text, start, end)):
+                    if not _may_be_ordinary_word(form) or not (is_key or _is_within_word(text, start, end)):
                         yield start, end, form
 
-    def _cut_copies(self, text: str) -> Iterator[tuple[int, int, str]]:
+    def _find_truncated_copies(self, text: str) -> Iterator[tuple[int, int, str]]:
         """Yield the beginnings and ends of copies that an ellipsis cuts, as in the assertions of pytest."""
         for ellipsis in _ELLIPSIS.finditer(text):
             before, after = ellipsis.span()
@@ -167,21 +173,21 @@ def _values_to_find(secret: Mapping[str, Any]) -> Iterator[bytes]:
         values = secret.get(field)
         for key, value in values.items() if isinstance(values, dict) else ():
             if (secret_keys is None or key in secret_keys) and not _HIDDEN.fullmatch(str(value)):
-                content = _content(value, is_base64=field == "data")
+                content = _secret_value_bytes(value, is_base64=field == "data")
                 inner = (match[1] or match[2] for match in _CREDENTIAL.finditer(content.decode(errors="replace")))
                 yield from (each for each in (content, *map(str.encode, inner)) if each not in public)
 
 
-def _content(value: Any, *, is_base64: bool) -> bytes:
+def _secret_value_bytes(value: Any, *, is_base64: bool) -> bytes:
     try:
         return base64.b64decode(value) if is_base64 else str(value).encode(errors="replace")
     except (ValueError, TypeError):
-        return _content(value, is_base64=False)
+        return _secret_value_bytes(value, is_base64=False)
 
 
-def _forms(value: bytes) -> Iterator[str]:
+def _text_encodings(value: bytes) -> Iterator[str]:
     """Yield the texts by which programs write a value."""
-    yield from _base64_forms(value)
+    yield from _base64_encodings(value)
     text = value.decode(errors="replace").strip()
     if len(text) < _COPY_CHARACTERS_MIN:
         return
@@ -194,7 +200,7 @@ def _forms(value: bytes) -> Iterator[str]:
         yield re.sub(r"[<>&]", lambda match: f"\\u{ord(match[0]):04x}", escaped)  # as Go's encoding/json
 
 
-def _base64_forms(value: bytes) -> Iterator[str]:
+def _base64_encodings(value: bytes) -> Iterator[str]:
     """Yield a value in base64, and the characters that it alone determines if it is encoded within a longer text."""
     forms = [base64.b64encode(value).decode()]
     if len(stripped := value.strip()) >= _COPY_CHARACTERS_MIN:
@@ -205,7 +211,7 @@ def _base64_forms(value: bytes) -> Iterator[str]:
         yield from (form, form.replace("+", "-").replace("/", "_"))
 
 
-def _is_word(form: str) -> bool:
+def _may_be_ordinary_word(form: str) -> bool:
     """Whether a text may be an ordinary word. Capitals within it, as in base64, show that it is not."""
     return _WORD.fullmatch(form) is not None and form[1:].islower()
 

@@ -5,7 +5,7 @@ import re
 OLDEST, NEWEST = 15, 36  # minor versions; the newest one is served always
 
 
-def minor_of(release: str) -> int:
+def parse_minor_version(release: str) -> int:
     """Returns the minor version of a release: 24 for `1.24`, `v1.24` or `1.24.17`. Raises ValueError."""
     match = re.fullmatch(r"v?1\.(\d{1,3})(\.\d+)?", release)
     if match is None or not OLDEST <= int(match[1]) <= NEWEST:

@@ -9,15 +9,15 @@ from collections.abc import Callable, Iterable
 from contextvars import ContextVar
 from typing import Any
 
-from minik8s.api.encoding.go_format import go_float, go_json
+from minik8s.api.encoding.go_format import encode_go_json, format_go_float
 from minik8s.api.errors import CAUSES_CHARS_MAX, Cause
 
 
-class _ResponseFull(Exception):
+class _TooManyCauses(Exception):
     """The causes of a validation fill a response."""
 
 
-class _Collected:
+class _CollectedCauses:
     """The causes that a validation has created so far."""
 
     __slots__ = ("causes", "chars_left")
@@ -27,7 +27,7 @@ class _Collected:
         self.chars_left = chars_max
 
 
-_collected: ContextVar[_Collected | None] = ContextVar("causes", default=None)
+_collected: ContextVar[_CollectedCauses | None] = ContextVar("causes", default=None)
 
 
 def stop_when_full(validate: Callable[[], list[Cause]], *, chars_max: int = CAUSES_CHARS_MAX) -> list[Cause]:
@@ -35,61 +35,63 @@ def stop_when_full(validate: Callable[[], list[Cause]], *, chars_max: int = CAUS
 
     The validation must return every cause that it creates.
     """
-    collected = _Collected(chars_max)
+    collected = _CollectedCauses(chars_max)
     token = _collected.set(collected)
     try:
         return validate()
-    except _ResponseFull:
+    except _TooManyCauses:
         return collected.causes
     finally:
         _collected.reset(token)
 
 
-def cause_of(reason: str, message: str, path: str) -> Cause:
+def new_cause(reason: str, message: str, path: str) -> Cause:
     """Creates a cause, and counts it. Raises an exception for `stop_when_full` if the response is full."""
     cause = Cause(reason, message, path)
     if (collected := _collected.get()) is not None:
         collected.causes.append(cause)
         collected.chars_left -= len(path) + len(message)
         if collected.chars_left < 0:
-            raise _ResponseFull
+            raise _TooManyCauses
     return cause
 
 
 def required(path: str, why: str = "") -> Cause:
     """The cause for a required field that is missing."""
-    return cause_of("FieldValueRequired", _joined("Required value", why), path)
+    return new_cause("FieldValueRequired", _append_detail("Required value", why), path)
 
 
 def invalid(path: str, value: Any, why: str) -> Cause:
     """The cause for a field with an invalid value."""
-    return cause_of("FieldValueInvalid", _joined(f"Invalid value: {shown(value)}", why), path)
+    return new_cause("FieldValueInvalid", _append_detail(f"Invalid value: {format_field_value(value)}", why), path)
 
 
 def not_supported(path: str, value: Any, supported: Iterable[str]) -> Cause:
     """The cause for a value that is not in the list of supported values."""
     listed = ", ".join(json.dumps(item) for item in supported)
-    return cause_of("FieldValueNotSupported", f"Unsupported value: {shown(value)}: supported values: {listed}", path)
+    return new_cause(
+        "FieldValueNotSupported", f"Unsupported value: {format_field_value(value)}: supported values: {listed}", path
+    )
 
 
 def forbidden(path: str, why: str) -> Cause:
     """The cause for a field that must not be set, or must not be changed."""
-    return cause_of("FieldValueForbidden", _joined("Forbidden", why), path)
+    return new_cause("FieldValueForbidden", _append_detail("Forbidden", why), path)
 
 
 def duplicate(path: str, value: Any) -> Cause:
     """The cause for a repeated value that must be unique."""
-    return cause_of("FieldValueDuplicate", f"Duplicate value: {shown(value)}", path)
+    return new_cause("FieldValueDuplicate", f"Duplicate value: {format_field_value(value)}", path)
 
 
-def _joined(what: str, why: str) -> str:
+def _append_detail(what: str, why: str) -> str:
     return f"{what}: {why}" if why else what
 
 
-def shown(value: Any) -> str:
+def format_field_value(value: Any) -> str:
     """Formats a value as Go does: text is quoted, collections are JSON with `<`, `>` and `&` escaped."""
     if isinstance(value, float):
-        return go_float(value)
+        return format_go_float(value)
     if isinstance(value, dict | list):
-        return go_json(value, sort_keys=False)
+        return encode_go_json(value, sort_keys=False)
     return json.dumps(value, ensure_ascii=False)

@@ -9,24 +9,24 @@ from typing import Any
 import click
 
 from minik8s.api import releases
-from minik8s.cli.options.admission import admission, admission_flags
+from minik8s.cli.options.admission import admission_flags, build_admission_config
 from minik8s.cli.options.aggregation import (
     aggregation_flags,
     default_backends,
-    extension_authentication,
+    extension_auth_configmap,
     front_proxy_identity,
 )
-from minik8s.cli.options.authentication import authentication, authentication_flags
-from minik8s.cli.options.authorization import authorization, authorization_flags
-from minik8s.cli.options.component import SharedProcess, component
-from minik8s.cli.options.operations import operations, operations_flags
-from minik8s.cli.options.values import FILE, PORT_OR_0, option_group
+from minik8s.cli.options.apiserver_operations import operations_flags, server_config_from_flags
+from minik8s.cli.options.authentication import authentication_flags, build_authentication_config
+from minik8s.cli.options.authorization import authorization_flags, build_authorization_config
+from minik8s.cli.options.component import ComponentGroup, runs_component
+from minik8s.cli.options.option_types import FILE, PORT_OR_0, option_group
 from minik8s.control.apiserver.core import CoreConfig
-from minik8s.control.apiserver.server import ApiServer, Config
+from minik8s.control.apiserver.server import ApiServer, ApiServerConfig
 from minik8s.control.apiserver.storage.store import EtcdConfig, EtcdStore, Store, parse_endpoints
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.data import ids
-from minik8s.kit.net.proxies import of_environment
+from minik8s.kit.net.proxies import settings_from_environment
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
 
@@ -151,7 +151,7 @@ apiserver_flags = option_group(
 )
 
 
-def build(
+def build_apiserver(
     etcd_servers: str,
     etcd_servers_follow_members: bool,
     etcd_cafile: Path | None,
@@ -171,17 +171,17 @@ def build(
     **flags: Any,
 ) -> ApiServer:
     """Returns an API server for the flags. Raises click.UsageError."""
-    store_identity = _identity("--etcd-", etcd_certfile, etcd_keyfile, etcd_cafile)
-    kubelet_identity = _identity(
+    store_identity = _tls_identity_from_flags("--etcd-", etcd_certfile, etcd_keyfile, etcd_cafile)
+    kubelet_identity = _tls_identity_from_flags(
         "--kubelet-client-", kubelet_client_certificate, kubelet_client_key, kubelet_certificate_authority
     )
     proxy_ca_file = flags["requestheader_client_ca_file"]
     front_proxy = front_proxy_identity(flags, client_ca_file)
-    authentication_data = extension_authentication(flags, client_ca_file)
-    who = authentication(flags, client_ca_file)
-    modes, webhook = authorization(flags)
+    authentication_data = extension_auth_configmap(flags, client_ca_file)
+    who = build_authentication_config(flags, client_ca_file)
+    modes, webhook = build_authorization_config(flags)
     parameters = click.get_current_context().params
-    config = Config(
+    config = ApiServerConfig(
         flags={name.replace("_", "-"): "" if value is None else str(value) for name, value in parameters.items()},
         proxy_ca_file=proxy_ca_file,
         identity=Identity(tls_cert_file, tls_private_key_file, client_ca_file or tls_cert_file),
@@ -191,38 +191,41 @@ def build(
         kubelet_identity=kubelet_identity,
         front_proxy_identity=front_proxy,
         core=CoreConfig(
-            service_cidr=_ranges(service_cluster_ip_range),
+            service_cidr=_parse_service_cidrs(service_cluster_ip_range),
             bind_address=bind_address,
             secure_port=secure_port,
             grpc_port=grpc_port,
             authorization_modes=modes,
             authorization_webhook=webhook,
             authentication=who,
-            admission=admission(flags),
+            admission=build_admission_config(flags),
             has_api_services=True,
-            proxies=of_environment(os.environ),
+            proxies=settings_from_environment(os.environ),
             event_ttl_s=flags["event_ttl"],
             compaction_interval_s=flags["etcd_compaction_interval"],
             extension_authentication=authentication_data,
             stand_ins=default_backends(flags),
-            kubernetes_release=_release(kubernetes_version),
+            kubernetes_release=_parse_kubernetes_version(kubernetes_version),
             has_running_pods=not flags.pop("pods_run_nothing"),
         ),
-        **operations(flags),
+        **server_config_from_flags(flags),
     )
     rng = ids.system_random()
     server = ApiServer(
-        config, _store(etcd_servers, store_identity, etcd_servers_follow_members, rng), clock=SystemClock(), rng=rng
+        config,
+        _build_store(etcd_servers, store_identity, etcd_servers_follow_members, rng),
+        clock=SystemClock(),
+        rng=rng,
     )
     gc.freeze()
     return server
 
 
-def _store(servers: str, identity: Identity | None, follows_members: bool, rng: Random) -> Store:
+def _build_store(servers: str, identity: Identity | None, follows_members: bool, rng: Random) -> Store:
     shared = click.get_current_context().find_root().obj
-    if isinstance(shared, SharedProcess) and shared.store:
+    if isinstance(shared, ComponentGroup) and shared.store:
         return shared.store
-    endpoints = _endpoints(servers, identity)
+    endpoints = _parse_etcd_endpoints(servers, identity)
     # The order is random, so that several API servers use different store members.
     order = rng.sample(endpoints, len(endpoints))
     if follows_members:
@@ -233,7 +236,7 @@ def _store(servers: str, identity: Identity | None, follows_members: bool, rng: 
 
 @click.command()
 @apiserver_flags
-@component
+@runs_component
 def command(**flags: Any) -> Component:
     """Run an API server, which serves the Kubernetes API over REST and gRPC. All its state is in the store.
 
@@ -242,10 +245,10 @@ def command(**flags: Any) -> Component:
       --etcd-certfile etcd-client.crt --etcd-keyfile etcd-client.key \\
       --tls-cert-file apiserver.crt --tls-private-key-file apiserver.key --client-ca-file ca.crt
     """
-    return build(**flags)
+    return build_apiserver(**flags)
 
 
-def _identity(prefix: str, cert: Path | None, key: Path | None, ca: Path | None) -> Identity | None:
+def _tls_identity_from_flags(prefix: str, cert: Path | None, key: Path | None, ca: Path | None) -> Identity | None:
     if cert and key and ca:
         return Identity(cert, key, ca)
     if cert or key or ca:
@@ -253,7 +256,7 @@ def _identity(prefix: str, cert: Path | None, key: Path | None, ca: Path | None)
     return None
 
 
-def _endpoints(urls: str, identity: Identity | None) -> tuple[str, ...]:
+def _parse_etcd_endpoints(urls: str, identity: Identity | None) -> tuple[str, ...]:
     try:
         endpoints, is_tls = parse_endpoints([url for url in urls.split(",") if url])
     except ValueError as error:
@@ -264,14 +267,14 @@ def _endpoints(urls: str, identity: Identity | None) -> tuple[str, ...]:
     return endpoints
 
 
-def _release(version: str) -> int:
+def _parse_kubernetes_version(version: str) -> int:
     try:
-        return releases.minor_of(version)
+        return releases.parse_minor_version(version)
     except ValueError as error:
         raise click.UsageError(f"--kubernetes-version: {error}") from None
 
 
-def _ranges(cidrs: str) -> str:
+def _parse_service_cidrs(cidrs: str) -> str:
     from minik8s.kit.net.ip_ranges import parse_ranges
 
     try:

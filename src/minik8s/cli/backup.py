@@ -8,20 +8,20 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.values import DURATION, FILE, errors_as_messages
-from minik8s.cli.options.which_cluster import cluster_flags, select
+from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.option_types import DURATION, FILE, errors_as_messages
 from minik8s.cluster.backups import backup
 from minik8s.cluster.backups.archive import ArchiveError
 from minik8s.cluster.backups.volumes import VolumesError
 from minik8s.cluster.clients.store_members import CallError
-from minik8s.cluster.directory.cluster import ClusterError, load
+from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kit.time.clock import SystemClock
 
-FAULTS = (ArchiveError, CallError, ClusterError, VolumesError)
+BACKUP_ERRORS = (ArchiveError, CallError, ClusterError, VolumesError)
 
 
-def passphrase(ctx: click.Context, param: click.Parameter, value: Path | None) -> str:
+def read_passphrase_file(ctx: click.Context, param: click.Parameter, value: Path | None) -> str:
     """Callback for --passphrase-file: returns the text of the file without the line breaks at its end."""
     if value is None:
         return ""
@@ -49,7 +49,7 @@ def passphrase(ctx: click.Context, param: click.Parameter, value: Path | None) -
     "--passphrase-file",
     "secret",
     type=FILE,
-    callback=passphrase,
+    callback=read_passphrase_file,
     help="File with the passphrase that encrypts the backup. Line breaks at its end are ignored. `minik8s restore` "
     "needs the same passphrase. With --check, the passphrase that decrypts the backup.  [default: the backup is not "
     "encrypted, and whoever can read it has the cluster's keys and Secrets]",
@@ -96,13 +96,13 @@ def command(
     minik8s backup /var/backups --every 1h --keep 24
     minik8s backup --check cluster.backup
     """
-    from minik8s.store.backups import new_store
+    from minik8s.store.backups import restore_member_data
 
     if only_check:
         if has_volumes or every_s is not None or keep:
             raise click.UsageError("--check cannot be used with --volumes, --every or --keep")
-        with errors_as_messages(*FAULTS):
-            click.echo(backup.look(file, new_store.check, secret))
+        with errors_as_messages(*BACKUP_ERRORS):
+            click.echo(backup.verify_backup(file, restore_member_data.check_backup, secret))
         return
     if (every_s is not None or keep) and not file.is_dir():
         raise click.UsageError(f"--every and --keep need a directory, but {file} is not one")
@@ -110,8 +110,8 @@ def command(
         raise click.UsageError("--every must be longer than 0s")
 
     def save() -> None:
-        directory = select(name, data_dir)
-        cluster = load(directory)
+        directory = select_cluster_directory(name, data_dir)
+        cluster = load_cluster(directory)
         if cluster is None:
             raise ClusterError(
                 f"{directory.name} is a node without a control plane: run this command on a control plane machine"
@@ -121,22 +121,24 @@ def command(
         # On SIGTERM, exit by an exception, so that incomplete files are deleted.
         signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
         is_one_of_many = file.is_dir()
-        target = file / backup.name_for(cluster.name, SystemClock().now_s()) if is_one_of_many else file
-        summary = backup.save(cluster, directory, target, new_store.check, passphrase=secret, has_volumes=has_volumes)
+        target = file / backup.backup_file_name(cluster.name, SystemClock().now_s()) if is_one_of_many else file
+        summary = backup.save_backup(
+            cluster, directory, target, restore_member_data.check_backup, passphrase=secret, has_volumes=has_volumes
+        )
         click.echo(f"{target}: {summary}; {'encrypted' if secret else 'not encrypted'}, readable by its owner only")
         if not has_volumes and (count := sum(1 for _ in (directory / "volumes").glob("*"))):
             click.echo(f"the data of {count} volumes is not included: use --volumes to add it", err=True)
-        for old in backup.surplus((path.name for path in file.iterdir()), cluster.name, keep) if keep else ():
+        for old in backup.backups_to_delete((path.name for path in file.iterdir()), cluster.name, keep) if keep else ():
             (file / old).unlink()
 
     while every_s is not None:
         begun_s = SystemClock().monotonic_s()
         try:
-            with errors_as_messages(*FAULTS):
+            with errors_as_messages(*BACKUP_ERRORS):
                 save()
         except click.ClickException as error:
             error.show()  # Continue: the next backup may succeed.
         with suppress(ValueError):
             time.sleep(every_s - (SystemClock().monotonic_s() - begun_s))
-    with errors_as_messages(*FAULTS):
+    with errors_as_messages(*BACKUP_ERRORS):
         save()

@@ -4,14 +4,14 @@ from pathlib import Path
 
 import click
 
-from minik8s.api.syntax.duration import human
-from minik8s.cli.options.table import aligned
-from minik8s.cli.options.values import errors_as_messages
-from minik8s.cli.options.which_cluster import cluster_flags, select
-from minik8s.cluster.directory import renewal
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load
-from minik8s.cluster.directory.renewal import LATE, certificate, certificates
+from minik8s.api.syntax.duration import human_duration
+from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.table import format_table
+from minik8s.cluster.directory import certificate_renewal
+from minik8s.cluster.directory.certificate_renewal import LATE, list_certificates, parse_certificate
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.kit.time.clock import SystemClock
 from minik8s.kubectl.connection import kubeconfig
 
@@ -38,23 +38,23 @@ def check(name: str | None, data_dir: Path | None) -> None:
     minik8s certs check
     """
     with errors_as_messages(ClusterError, kubeconfig.KubeconfigError):
-        directory = select(name, data_dir)
-        listed = certificates(directory / "pki")
-        if cluster := load(directory):
-            file = _kubeconfig(cluster)
-            for context, pem in kubeconfig.certificates(kubeconfig.read(file), cluster.api_url).items():
-                listed.append(certificate(context, file, pem, _OWN if context == cluster.context else "its user"))
+        directory = select_cluster_directory(name, data_dir)
+        listed = list_certificates(directory / "pki")
+        if cluster := load_cluster(directory):
+            file = _kubeconfig_path(cluster)
+            for context, pem in kubeconfig.client_certificates(kubeconfig.read_file(file), cluster.api_url).items():
+                listed.append(parse_certificate(context, file, pem, _OWN if context == cluster.context else "its user"))
     now_s = SystemClock().now_s()
-    rows = [(each.name, str(each.file), _left(each.end_s - now_s), each.renewed_by) for each in listed]
-    click.echo("\n".join(aligned([("NAME", "FILE", "ENDS IN", "RENEWED BY"), *rows])))
-    late = [each for each in listed if each.age(now_s) >= LATE]
+    rows = [(each.name, str(each.file), _format_time_left(each.end_s - now_s), each.renewed_by) for each in listed]
+    click.echo("\n".join(format_table([("NAME", "FILE", "ENDS IN", "RENEWED BY"), *rows])))
+    late = [each for each in listed if each.elapsed_lifetime_fraction(now_s) >= LATE]
     for each in late:
         click.echo(f"about to expire: {each.name}: {_CURES[each.renewed_by]}")
     raise SystemExit(1 if late else 0)
 
 
-def _kubeconfig(cluster: Cluster) -> Path:
-    return Path(cluster.kubeconfig) if cluster.kubeconfig else kubeconfig.user_file()
+def _kubeconfig_path(cluster: Cluster) -> Path:
+    return Path(cluster.kubeconfig) if cluster.kubeconfig else kubeconfig.user_kubeconfig_path()
 
 
 _OWN = "minik8s"
@@ -66,8 +66,8 @@ _CURES = {
 }
 
 
-def _left(seconds: float) -> str:
-    return human(seconds) if seconds > 0 else "over"
+def _format_time_left(seconds: float) -> str:
+    return human_duration(seconds) if seconds > 0 else "over"
 
 
 @command.command()
@@ -92,21 +92,23 @@ def renew(name: str | None, data_dir: Path | None, names: tuple[str, ...], due: 
     minik8s certs renew apiserver admin
     """
     with errors_as_messages(ClusterError, kubeconfig.KubeconfigError):
-        directory = select(name, data_dir)
+        directory = select_cluster_directory(name, data_dir)
         pki = directory / "pki"
-        own = [cert.name for cert in certificates(pki) if cert.renewed_by == _OWN]
+        own = [cert.name for cert in list_certificates(pki) if cert.renewed_by == _OWN]
         if unknown := set(names) - set(own):
             raise ClusterError(
                 f"there is no certificate {', '.join(sorted(unknown))} to renew (available: {', '.join(own) or 'none'})"
             )
         if due:
-            renewed = renewal.renew_due(pki, SystemClock().now_s(), names)
+            renewed = certificate_renewal.renew_due_certificates(pki, SystemClock().now_s(), names)
         else:
             renewed = list(names or own)
-            renewal.renew(pki, renewed)
+            certificate_renewal.renew_certificates(pki, renewed)
         click.echo(f"renewed: {', '.join(renewed) or 'none'}")
-        if cluster := load(directory):
-            file = _kubeconfig(cluster)
-            entries = kubeconfig.entries(cluster.context, cluster.api_url, Certificates(cluster, pki).admin())
-            if "admin" in renewed and kubeconfig.refresh(file, entries):
+        if cluster := load_cluster(directory):
+            file = _kubeconfig_path(cluster)
+            entries = kubeconfig.admin_kubeconfig(
+                cluster.context, cluster.api_url, ClusterCertificates(cluster, pki).admin_identity()
+            )
+            if "admin" in renewed and kubeconfig.refresh_entries(file, entries):
                 click.echo(f"renewed: context {cluster.context} in {file}")

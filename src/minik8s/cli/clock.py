@@ -4,9 +4,9 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.values import DURATION, errors_as_messages
-from minik8s.cli.options.which_cluster import cluster_flags, select
-from minik8s.cluster.directory.cluster import ClusterError, load
+from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.option_types import DURATION, errors_as_messages
+from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.kit.time.clock import rfc3339
 
 
@@ -36,10 +36,12 @@ def command(name: str | None, data_dir: Path | None, later: str | None, step_s: 
     from minik8s.cluster.faults.outage import FaultError
 
     with errors_as_messages(FaultError, ClusterError):
-        directory = select(name, data_dir)
-        cluster = load(directory)
+        directory = select_cluster_directory(name, data_dir)
+        cluster = load_cluster(directory)
         if cluster is None:
             raise ClusterError(f"{directory.name} is a node of a cluster on another machine: run this command there")
         if later:
-            clock_skip.advance(cluster, directory, DURATION.convert(later.removeprefix("+"), None, None), step_s or 0.0)
-        click.echo(rfc3339(clock_skip.now_s(directory)))
+            clock_skip.advance_clock(
+                cluster, directory, DURATION.convert(later.removeprefix("+"), None, None), step_s or 0.0
+            )
+        click.echo(rfc3339(clock_skip.cluster_time_s(directory)))

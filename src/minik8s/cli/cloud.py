@@ -5,9 +5,9 @@ from typing import TYPE_CHECKING, Any, TextIO
 
 import click
 
-from minik8s.cli.options.client import client_flags, connect
-from minik8s.cli.options.component import component, leader_flags
-from minik8s.cli.options.values import POSITIVE_DURATION, addresses
+from minik8s.cli.options.client import build_grpc_transport, client_flags
+from minik8s.cli.options.component import leader_election_flags, runs_component
+from minik8s.cli.options.option_types import POSITIVE_DURATION, parse_named_addresses
 from minik8s.kit.data import ids
 from minik8s.kit.net.ip_ranges import parse_ranges
 from minik8s.kit.process.run import Component
@@ -25,7 +25,7 @@ Example:
     --instances node-0=127.2.255.1 --load-balancer-cidr 127.2.254.0/24"""
 )
 @client_flags
-@leader_flags
+@leader_election_flags
 @click.option(
     "--cloud-provider",
     default="local",
@@ -112,7 +112,7 @@ Example:
     "without a machine are deleted; nodes whose machine is shut down get the taint "
     "node.cloudprovider.kubernetes.io/shutdown.",
 )
-@component
+@runs_component
 def command(
     leader_elect: bool,
     timing: "LeaderElectionTiming",
@@ -134,7 +134,7 @@ def command(
 
     Several instances may run. One is active, the others stand by.
     """
-    transport = connect(**server)
+    transport = build_grpc_transport(**server)
     from minik8s.client.client import Client
     from minik8s.control.cloud.context import Config
     from minik8s.control.cloud.manager import make_manager
@@ -142,10 +142,10 @@ def command(
     config = Config(
         provider=cloud_provider,
         cloud_config=cloud_config.read() if cloud_config else "",
-        instances={name: ",".join(ips) for name, ips in addresses("--instances", instances).items()},
-        load_balancer_cidr=_ranges("--load-balancer-cidr", load_balancer_cidr),
+        instances={name: ",".join(ips) for name, ips in parse_named_addresses("--instances", instances).items()},
+        load_balancer_cidr=_parse_cidr_list("--load-balancer-cidr", load_balancer_cidr),
         has_local_routes=local_routes,
-        cluster_cidr=_network("--cluster-cidr", cluster_cidr) if configure_cloud_routes else "",
+        cluster_cidr=_parse_cidr("--cluster-cidr", cluster_cidr) if configure_cloud_routes else "",
         route_reconciliation_s=route_reconciliation_period,
         node_status_update_s=node_status_update_frequency,
         node_monitor_s=node_monitor_period,
@@ -165,14 +165,14 @@ def command(
         raise click.UsageError(f"--cloud-provider: {error}") from error
 
 
-def _ranges(flag: str, text: str) -> str:
+def _parse_cidr_list(flag: str, text: str) -> str:
     try:
         return ",".join(map(str, parse_ranges(text))) if text else ""
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint=flag) from error
 
 
-def _network(flag: str, text: str) -> str:
+def _parse_cidr(flag: str, text: str) -> str:
     try:
         return str(ipaddress.ip_network(text)) if text else ""
     except ValueError as error:

@@ -5,11 +5,17 @@ from pathlib import Path
 import click
 import msgspec
 
-from minik8s.cli.options.table import aligned
-from minik8s.cli.options.values import errors_as_messages
-from minik8s.cli.options.which_cluster import current_context
+from minik8s.cli.options.cluster_selection import current_context
+from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.table import format_table
 from minik8s.cluster.directory import node_record
-from minik8s.cluster.directory.cluster import JOINED_RECORD, ClusterError, default_data_directory, load, names
+from minik8s.cluster.directory.cluster import (
+    JOINED_RECORD,
+    ClusterError,
+    default_data_directory,
+    list_cluster_names,
+    load_cluster,
+)
 from minik8s.cluster.processes.supervisor_state import is_running
 
 
@@ -25,12 +31,12 @@ class ListedCluster(msgspec.Struct, frozen=True, kw_only=True):
     is_current: bool
 
 
-def entries(data_directory: Path) -> list[ListedCluster]:
+def list_clusters(data_directory: Path) -> list[ListedCluster]:
     """Returns all clusters in a data directory. Raises ClusterError if the record of a cluster is damaged."""
     current, clusters = current_context(), []
-    for name in names(data_directory):
+    for name in list_cluster_names(data_directory):
         directory = data_directory / name
-        if cluster := load(directory):  # Another command may have deleted the cluster meanwhile.
+        if cluster := load_cluster(directory):  # Another command may have deleted the cluster meanwhile.
             entry = ListedCluster(
                 name=name,
                 running=is_running(directory),
@@ -41,7 +47,7 @@ def entries(data_directory: Path) -> list[ListedCluster]:
                 is_current=cluster.context == current,
             )
             clusters.append(entry)
-    for name in names(data_directory, JOINED_RECORD):
+    for name in list_cluster_names(data_directory, JOINED_RECORD):
         directory = data_directory / name
         if node := node_record.load(directory):
             runs = is_running(directory)
@@ -53,13 +59,13 @@ def entries(data_directory: Path) -> list[ListedCluster]:
     return sorted(clusters, key=lambda entry: entry.name)
 
 
-def render(clusters: list[ListedCluster]) -> str:
+def render_cluster_table(clusters: list[ListedCluster]) -> str:
     """Returns the table of clusters. A star marks the cluster of the current context."""
     rows = [("CURRENT", "NAME", "STATUS", "ENGINE", "NODES", "CONTEXT", "API")]
     for entry in clusters:
         state, mark = "running" if entry.running else "stopped", "*" if entry.is_current else ""
         rows.append((mark, entry.name, state, entry.engine, str(entry.nodes), entry.context or "-", entry.url))
-    return "\n".join(aligned(rows, "   "))
+    return "\n".join(format_table(rows, "   "))
 
 
 @click.command()
@@ -79,8 +85,10 @@ def command(data_dir: Path | None, as_json: bool) -> None:
     """
     with errors_as_messages(ClusterError):
         data_dir = (data_dir or default_data_directory()).absolute()
-        clusters = entries(data_dir)
+        clusters = list_clusters(data_dir)
     if as_json:
         click.echo(msgspec.json.format(msgspec.json.encode(clusters)).decode())
     else:
-        click.echo(render(clusters) if clusters else f"no clusters in {data_dir}: create one with minik8s up")
+        click.echo(
+            render_cluster_table(clusters) if clusters else f"no clusters in {data_dir}: create one with minik8s up"
+        )

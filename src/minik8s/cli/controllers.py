@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from minik8s.cli.options.autoscaling import autoscaling_flags
-from minik8s.cli.options.client import client_flags, connect
-from minik8s.cli.options.component import component, leader_flags
-from minik8s.cli.options.values import DURATION, FILE, POSITIVE_DURATION, directories
+from minik8s.cli.options.client import build_grpc_transport, client_flags
+from minik8s.cli.options.component import leader_election_flags, runs_component
+from minik8s.cli.options.option_types import DURATION, FILE, POSITIVE_DURATION, parse_named_directories
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
 
 if TYPE_CHECKING:
     from minik8s.client.leader import LeaderElectionTiming
-    from minik8s.control.controllers.shared.context import Autoscaling
+    from minik8s.control.controllers.shared.context import AutoscalingSettings
     from minik8s.kit.crypto.csr_signing import Signer
     from minik8s.kit.crypto.jws import SigningKey
 
@@ -28,7 +28,7 @@ Example:
     --client-certificate pki/controllers.crt --client-key pki/controllers.key"""
 )
 @client_flags
-@leader_flags
+@leader_election_flags
 @click.option(
     "--controllers",
     "wanted",
@@ -149,7 +149,7 @@ Example:
     "of its Service. 0s: do not check these servers.",
 )
 @autoscaling_flags
-@component
+@runs_component
 def command(
     leader_elect: bool,
     timing: "LeaderElectionTiming",
@@ -170,46 +170,46 @@ def command(
     local_disks_dir: Path | None,
     local_kubelets: str,
     server_monitor_grace_period: float,
-    autoscaling: "Autoscaling",
+    autoscaling: "AutoscalingSettings",
     **server: Any,
 ) -> Component:
     """Run the controller manager: Deployments, EndpointSlices, nodes, namespaces, garbage collection and others.
 
     Several instances may run. One is active, the others stand by.
     """
-    transport = connect(**server)
+    transport = build_grpc_transport(**server)
     from minik8s.client.client import Client
     from minik8s.control.controllers.manager import make_manager
-    from minik8s.control.controllers.nodes.node_ipam import cidr_fault
+    from minik8s.control.controllers.nodes.node_ipam import cluster_cidr_error
     from minik8s.control.controllers.shared.context import Config
     from minik8s.control.controllers.shared.tcp_probe import accepts_connections
-    from minik8s.control.controllers.shared.volume_directories import LocalDirectories
+    from minik8s.control.controllers.shared.volume_directories import LocalVolumeDirectories
 
-    if cluster_cidr and (error := cidr_fault(cluster_cidr, node_cidr_mask_size, node_cidr_mask_size_ipv6)):
+    if cluster_cidr and (error := cluster_cidr_error(cluster_cidr, node_cidr_mask_size, node_cidr_mask_size_ipv6)):
         raise click.UsageError(f"--cluster-cidr: {error}")
     if local_disks_dir and not local_kubelets:
         raise click.UsageError("--local-disks-dir needs --local-kubelets")
     disks = None
     if local_disks_dir and os.geteuid() == 0:
-        from minik8s.cli.disks import DisksOfCluster
+        from minik8s.cli.disks import ClusterDiskDriver
 
-        kubelets = directories("--local-kubelets", local_kubelets)
-        disks = DisksOfCluster(local_disks_dir, kubelets, transport)
+        kubelets = parse_named_directories("--local-kubelets", local_kubelets)
+        disks = ClusterDiskDriver(local_disks_dir, kubelets, transport)
     config = Config(
         workers=concurrent_syncs,
         cluster_cidr=cluster_cidr,
         node_cidr_mask_size=node_cidr_mask_size,
         node_cidr_mask_size_ipv6=node_cidr_mask_size_ipv6,
         node_monitor_grace_s=node_monitor_grace_period,
-        root_ca=_text(root_ca_file or server["certificate_authority"]),
-        account_key=_key(service_account_private_key_file),
-        signer=_signer(cluster_signing_cert_file, cluster_signing_key_file),
+        root_ca=_read_root_ca(root_ca_file or server["certificate_authority"]),
+        account_key=_load_signing_key(service_account_private_key_file),
+        signer=_load_csr_signer(cluster_signing_cert_file, cluster_signing_key_file),
         signing_lifetime_s=cluster_signing_duration,
         server_probe=accepts_connections if server_monitor_grace_period else None,
         server_grace_s=server_monitor_grace_period,
         autoscaling=autoscaling,
-        reserved_names=_names(apiserver_cert_file),
-        local_volumes=LocalDirectories(local_volumes_dir.absolute()) if local_volumes_dir else None,
+        reserved_names=_apiserver_certificate_names(apiserver_cert_file),
+        local_volumes=LocalVolumeDirectories(local_volumes_dir.absolute()) if local_volumes_dir else None,
         local_disks=disks,
         leader_elect=leader_elect,
         timing=timing,
@@ -220,11 +220,11 @@ def command(
         clock=SystemClock(),
         rng=ids.system_random(),
         identity=identity,
-        controllers=chosen(wanted),
+        controllers=select_controllers(wanted),
     )
 
 
-def chosen(text: str) -> list[Any]:
+def select_controllers(text: str) -> list[Any]:
     """Returns the selected controllers, with the syntax of upstream's flag.
 
     The names are those in work queue metrics.
@@ -244,25 +244,25 @@ def chosen(text: str) -> list[Any]:
     ]
 
 
-def _text(file: Path | None) -> str:
+def _read_root_ca(file: Path | None) -> str:
     try:
         return file.read_text() if file else ""
     except (OSError, UnicodeDecodeError) as error:
         raise click.UsageError(f"--root-ca-file: cannot read {file}: {error}") from error
 
 
-def _names(certificate: Path | None) -> frozenset[str] | None:
+def _apiserver_certificate_names(certificate: Path | None) -> frozenset[str] | None:
     if certificate is None:
         return None
     from minik8s.kit.crypto import csr_signing
 
     try:
-        return csr_signing.names_of(certificate.read_bytes())
+        return csr_signing.certificate_alt_names(certificate.read_bytes())
     except (OSError, ValueError) as error:
         raise click.UsageError(f"--apiserver-cert-file: {error}") from error
 
 
-def _key(file: Path | None) -> "SigningKey | None":
+def _load_signing_key(file: Path | None) -> "SigningKey | None":
     if file is None:
         return None
     from minik8s.kit.crypto import jws
@@ -273,7 +273,7 @@ def _key(file: Path | None) -> "SigningKey | None":
         raise click.UsageError(f"--service-account-private-key-file: {error}") from error
 
 
-def _signer(certificate_file: Path | None, key_file: Path | None) -> "Signer | None":
+def _load_csr_signer(certificate_file: Path | None, key_file: Path | None) -> "Signer | None":
     if certificate_file is None and key_file is None:
         return None
     if certificate_file is None or key_file is None:

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from minik8s.cli.options.component import component
-from minik8s.cli.options.values import pairs
+from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.option_types import parse_key_value_pairs
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
 
@@ -23,14 +23,14 @@ _KNOWN_S = 5.0  # Maximum time to wait for a kubelet that does not respond.
 
 
 @dataclass(frozen=True, slots=True)
-class DisksOfCluster:
+class ClusterDiskDriver:
     """The CSI driver and its controllers for the nodes of a cluster. Their modules are imported when they run."""
 
     root: Path
     kubelets: Mapping[str, Path]
     transport: "Transport"
 
-    def has_any(self) -> bool:
+    def has_disks_or_snapshots(self) -> bool:
         """Whether there are volumes or snapshots."""
         return any(self.root.glob("*/[!.]*"))
 
@@ -39,19 +39,19 @@ class DisksOfCluster:
         from minik8s.client.client import Client
         from minik8s.control.storage.manager import StorageControllers
         from minik8s.kit.data import ids
-        from minik8s.node.disks.driver import Disks
-        from minik8s.node.disks.driver_socket import socket_in
+        from minik8s.node.disks.driver import DisksDriver
+        from minik8s.node.disks.driver_socket import driver_socket_path
 
         clock, rng = SystemClock(), ids.system_random()
-        driver = Disks(self.root, _MACHINE, self.kubelets, clock)
+        driver = DisksDriver(self.root, _MACHINE, self.kubelets, clock)
         client = Client(self.transport, field_manager="storage")
-        socket = str(socket_in(next(iter(self.kubelets.values()))))
+        socket = str(driver_socket_path(next(iter(self.kubelets.values()))))
         async with asyncio.TaskGroup() as group:
             group.create_task(driver.run())
             # The topology of volumes is only known once the kubelets have registered the driver.
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(_KNOWN_S):
-                    await driver.known()
+                    await driver.wait_until_registered()
             group.create_task(StorageControllers(socket, client, clock, rng, "", leader_elect=False).run())
 
 
@@ -81,14 +81,14 @@ Example:
     "the machine on which they were created. Do not change the name later: the nodes keep their label, and the driver "
     "no longer works on them. If the host name may change, set this flag.  [default: this machine's host name]",
 )
-@component
+@runs_component
 def command(kubelets: str, root_dir: Path, machine: str) -> Component:
     """Run the CSI driver disks.minik8s.io, whose volumes are ext4 file systems in files. It needs root and e2fsprogs.
 
     Clusters of `minik8s up` start it by themselves. With other kubelets, also run `minik8s storage`, whose
     --csi-address is the socket plugins_registry/disks.sock in the root directory of any of them.
     """
-    from minik8s.node.disks.driver import Disks
+    from minik8s.node.disks.driver import DisksDriver
 
-    places = {node: Path(place).absolute() for node, place in pairs("--kubelets", kubelets).items()}
-    return Disks(root_dir.absolute(), machine, places, SystemClock())
+    places = {node: Path(place).absolute() for node, place in parse_key_value_pairs("--kubelets", kubelets).items()}
+    return DisksDriver(root_dir.absolute(), machine, places, SystemClock())

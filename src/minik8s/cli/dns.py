@@ -5,16 +5,16 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from minik8s.cli.options.client import client_flags, connect
-from minik8s.cli.options.component import component
-from minik8s.cli.options.values import PORT, to_address
+from minik8s.cli.options.client import build_grpc_transport, client_flags
+from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.option_types import PORT, validate_ip_address
 from minik8s.kit.data import ids
 from minik8s.kit.net import resolv
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
 
 if TYPE_CHECKING:
-    from minik8s.node.dns.exchange import ServerAddress
+    from minik8s.node.dns.upstream_query import ServerAddress
 
 _SERVERS_MAX = 15  # the default of CoreDNS
 
@@ -30,7 +30,7 @@ Example:
 @click.option(
     "--bind-address",
     default="127.0.0.1",
-    callback=to_address,
+    callback=validate_ip_address,
     show_default=True,
     metavar="IP",
     help="IP address at which the DNS server listens, for UDP and TCP.",
@@ -74,7 +74,7 @@ Example:
     "absolute path of a file like /etc/resolv.conf that contains them. The file is only read at the start. "
     '"": such names are not resolved.',
 )
-@component
+@runs_component
 def command(
     bind_address: str,
     port: int,
@@ -86,28 +86,28 @@ def command(
 ) -> Component:
     """Run the cluster's DNS server. It answers for Services and pods as CoreDNS does, and forwards other queries."""
     from minik8s.client.client import Client
-    from minik8s.node.dns.dns import Config, Dns
-    from minik8s.node.dns.exchange import ServerAddress
+    from minik8s.node.dns.dns import Config, DnsComponent
+    from minik8s.node.dns.upstream_query import ServerAddress
 
-    client = Client(connect(**server), field_manager="dns")
+    client = Client(build_grpc_transport(**server), field_manager="dns")
     config = Config(
         address=ServerAddress(bind_address, port),
         domain=cluster_domain.strip(".").lower(),
         ttl_s=ttl,
         pods=pods,
-        servers=_servers(forward),
+        servers=_parse_upstream_servers(forward),
     )
-    return Dns(config, client, clock=SystemClock(), rng=ids.system_random())
+    return DnsComponent(config, client, clock=SystemClock(), rng=ids.system_random())
 
 
-def _servers(forward: str) -> "tuple[ServerAddress, ...]":
-    from minik8s.node.dns.exchange import address
+def _parse_upstream_servers(forward: str) -> "tuple[ServerAddress, ...]":
+    from minik8s.node.dns.upstream_query import parse_server_address
 
     named = [text.strip() for text in forward.split(",") if text.strip()]
     try:
         if forward.startswith("/"):
             file = Path(forward)
             named = list(resolv.parse(file.read_text(errors="replace")).nameservers) if file.exists() else []
-        return tuple(address(text) for text in named[:_SERVERS_MAX])
+        return tuple(parse_server_address(text) for text in named[:_SERVERS_MAX])
     except (OSError, ValueError) as error:
         raise click.BadParameter(str(error), param_hint="--forward") from error

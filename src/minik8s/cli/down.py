@@ -4,14 +4,14 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.values import errors_as_messages
-from minik8s.cli.options.which_cluster import DEFAULT, cluster_flags, select
+from minik8s.cli.options.cluster_selection import DEFAULT, cluster_flags, select_cluster_directory
+from minik8s.cli.options.option_types import errors_as_messages
 from minik8s.cluster.directory import deletion, node_record
-from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load
+from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load_cluster
 from minik8s.cluster.machines import node_components
-from minik8s.cluster.processes.component_locks import locked
+from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.teardown import Teardown, stop_cluster
+from minik8s.cluster.teardown import ClusterTeardown, stop_cluster
 from minik8s.kubectl.connection.kubeconfig import KubeconfigError
 
 
@@ -34,28 +34,28 @@ def command(name: str | None, data_dir: Path | None, delete: bool) -> None:
     progress = StartupProgress()
     with errors_as_messages(ClusterError, KubeconfigError):
         remains = (data_dir or default_data_directory()).absolute() / (name or DEFAULT)
-        if delete and deletion.is_remains(remains):
+        if delete and deletion.has_only_leftovers(remains):
             stop_cluster(remains)
-            _delete(remains)
-            progress.say(f"deleted the remaining data of cluster {remains.name} ({progress.total_s:.2f} s)")
+            _delete_cluster_data(remains)
+            progress.print_line(f"deleted the remaining data of cluster {remains.name} ({progress.elapsed_s:.2f} s)")
             return
-        directory = select(name, data_dir)
-        cluster = load(directory)
+        directory = select_cluster_directory(name, data_dir)
+        cluster = load_cluster(directory)
         node = node_record.load(directory) if cluster is None else None
         if node:
             killed = node_components.stop(node, directory)
             if delete:
-                _delete(directory)
+                _delete_cluster_data(directory)
         else:
             assert cluster is not None, "select only returns directories with a record"
-            killed = Teardown(cluster, directory).run(delete=delete)
+            killed = ClusterTeardown(cluster, directory).run(delete=delete)
     if killed:
-        progress.say(f"killed {len(killed)} processes that did not stop in time")
+        progress.print_line(f"killed {len(killed)} processes that did not stop in time")
     fate = "deleted" if delete else f"stopped; its data remains in {directory}"
     what = f"node {node.node} of {node.url}" if node else f"cluster {directory.name}"
-    progress.say(f"{what} {fate} ({progress.total_s:.2f} s)")
+    progress.print_line(f"{what} {fate} ({progress.elapsed_s:.2f} s)")
 
 
-def _delete(directory: Path) -> None:
-    with locked(directory.parent):
+def _delete_cluster_data(directory: Path) -> None:
+    with lock_data_directory(directory.parent):
         deletion.delete(directory)

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.component import allow_open_files, component
-from minik8s.cli.options.values import PORT
+from minik8s.cli.options.component import allow_open_files, runs_component
+from minik8s.cli.options.option_types import PORT
 from minik8s.kit.process.run import Component
 from minik8s.kit.rootless.userspace_network import CARRIERS
 from minik8s.kit.time.clock import SystemClock
@@ -51,24 +51,26 @@ Example:
     "Nothing else in the cluster may use it. Required with --way pasta and slirp4netns, and ignored with own.  "
     "[default: none; --way auto does not use these programs]",
 )
-@component
+@runs_component
 def command(gate: Path, port: int, way: str, link_cidr: str) -> Component:
     """Forward outgoing connections and DNS queries of a rootless cluster to this machine's network."""
     from minik8s.kit.rootless.socket_broker import SocketBroker
-    from minik8s.node.proxy.egress import Egress
+    from minik8s.node.proxy.egress import EgressRelay
     from minik8s.node.proxy.userspace_uplink import UserspaceUplink
 
     carriers = [*CARRIERS] if way == "auto" else [way] if way in CARRIERS else []
     if carriers and link_cidr:
-        _check_link(link_cidr)
+        _check_link_cidr(link_cidr)
     elif way in CARRIERS:
         raise click.UsageError(f"--way {way} needs --link-cidr")
     allow_open_files()
     there = SocketBroker(gate)
-    return Egress(port, there, UserspaceUplink(there, carriers if link_cidr else [], link_cidr), clock=SystemClock())
+    return EgressRelay(
+        port, there, UserspaceUplink(there, carriers if link_cidr else [], link_cidr), clock=SystemClock()
+    )
 
 
-def _check_link(cidr: str) -> None:
+def _check_link_cidr(cidr: str) -> None:
     """Raises BadParameter if the range has no room for the addresses that pasta and slirp4netns use."""
     try:
         if IPv4Network(cidr).num_addresses < _ADDRESSES_MIN:

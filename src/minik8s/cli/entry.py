@@ -3,22 +3,22 @@
 import os
 import sys
 
-from minik8s.kit.linux.platforms import unsupported_platform
+from minik8s.kit.linux.platforms import unsupported_platform_hint
 from minik8s.kit.process import lazy_packages
 
 
 def run() -> None:
     """Runs one command line."""
-    if message := unsupported_platform():
+    if message := unsupported_platform_hint():
         sys.exit(message)
     try:
-        _run()
+        _run_main_command()
     except KeyboardInterrupt:  # during the imports, before the command handles it
         sys.exit("\nAborted!")
 
 
-def _run() -> None:
-    lazy_packages.package("lightkube")
+def _run_main_command() -> None:
+    lazy_packages.defer_package_init("lightkube")
     if sys.argv[1:2] == ["kubectl"]:
         if sys.getfilesystemencoding() != "utf-8" and not sys.flags.utf8_mode:
             # As with kubectl, arguments and output are UTF-8 in every locale.
@@ -29,7 +29,7 @@ def _run() -> None:
     if sys.argv[1:2] == ["up"] and not {"--help", "-h"} & set(sys.argv):
         from minik8s.cluster.processes import supervisor_pool
 
-        supervisor_pool.prepare()  # The supervisor process imports its modules in parallel with this one.
+        supervisor_pool.prestart_supervisor()  # The supervisor process imports its modules in parallel with this one.
     from minik8s.cli.main import main
 
     main()

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.values import errors_as_messages
-from minik8s.cli.options.which_cluster import cluster_flags, select
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load
+from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kubectl.connection import kubeconfig
 
@@ -36,26 +36,26 @@ def command(name: str | None, data_dir: Path | None, as_json: bool) -> None:
     minik8s env --name b --json
     """
     with errors_as_messages(ClusterError, kubeconfig.KubeconfigError):
-        directory = select(name, data_dir)
-        cluster = load(directory)
+        directory = select_cluster_directory(name, data_dir)
+        cluster = load_cluster(directory)
         if cluster is None:
             raise ClusterError(f"{directory} is a node: run this command on a machine of the control plane")
         if not is_running(directory):
             raise ClusterError(f"cluster {cluster.name} is not running: minik8s up --name {cluster.name}")
-        file = (Path(cluster.kubeconfig) if cluster.kubeconfig else kubeconfig.user_file()).absolute()
-        values = variables(cluster, Certificates(cluster, directory / "pki"), _kubeconfig_list(file))
-        if kubeconfig.read(file).get("current-context") != cluster.context:
+        file = (Path(cluster.kubeconfig) if cluster.kubeconfig else kubeconfig.user_kubeconfig_path()).absolute()
+        values = cluster_env_variables(cluster, ClusterCertificates(cluster, directory / "pki"), _kubeconfig_list(file))
+        if kubeconfig.read_file(file).get("current-context") != cluster.context:
             remedy = f"minik8s up --name {cluster.name} selects it"
             click.echo(f"Warning: {cluster.context} is not the current context of {file}: {remedy}", err=True)
     if as_json:
         click.echo(json.dumps({variable: value for variable, value in values.items() if value}, indent=2))
     else:
-        click.echo(os.fsencode(shell_commands(values)))
+        click.echo(os.fsencode(render_shell_exports(values)))
 
 
-def variables(cluster: Cluster, certificates: Certificates, kubeconfig_list: str) -> dict[str, str]:
+def cluster_env_variables(cluster: Cluster, certificates: ClusterCertificates, kubeconfig_list: str) -> dict[str, str]:
     """Returns the variables of a cluster. Those that do not apply to it are empty. Raises OSError."""
-    admin, store = certificates.admin(), certificates.store_client()
+    admin, store = certificates.admin_identity(), certificates.store_client_identity()
     servers = [f"{cluster.outer_ip}:{cluster.ports[f'{name}/grpc']}" for name in cluster.apiserver_names]
     return {
         "KUBECONFIG": kubeconfig_list,
@@ -73,7 +73,7 @@ def variables(cluster: Cluster, certificates: Certificates, kubeconfig_list: str
     }
 
 
-def shell_commands(values: dict[str, str]) -> str:
+def render_shell_exports(values: dict[str, str]) -> str:
     """Returns commands for a POSIX shell. They unset empty variables, which may have the values of another cluster."""
     return "\n".join(
         f"export {variable}={shlex.quote(value)}" if value else f"unset {variable}"
@@ -84,4 +84,4 @@ def shell_commands(values: dict[str, str]) -> str:
 def _kubeconfig_list(file: Path) -> str:
     """Returns the value for KUBECONFIG. A list of files that begins with the cluster's file is kept."""
     listed = os.environ.get("KUBECONFIG", "")
-    return listed if listed and kubeconfig.user_file() == file else str(file)
+    return listed if listed and kubeconfig.user_kubeconfig_path() == file else str(file)

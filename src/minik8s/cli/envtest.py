@@ -6,15 +6,15 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.values import errors_as_messages
+from minik8s.cli.options.option_types import errors_as_messages
 from minik8s.cluster.directory.cluster import ClusterError, default_data_directory
-from minik8s.kit.process.python import PYTHON
+from minik8s.kit.process.python_command import PYTHON
 
 _FOLDER = ".envtest"
 _CONTROLLERS = "controllers"
 
 
-def programs(*, has_controllers: bool) -> dict[str, list[str]]:
+def program_command_lines(*, has_controllers: bool) -> dict[str, list[str]]:
     """Returns the command line for each program name."""
     extra = ["--with-controllers"] if has_controllers else []
     python = [*PYTHON, "-c"]
@@ -56,7 +56,7 @@ def command(has_controllers: bool, data_dir: Path | None) -> None:
         folder = (data_dir or default_data_directory()).absolute() / _FOLDER
         folder = folder / _CONTROLLERS if has_controllers else folder / "plain"
         folder.mkdir(parents=True, exist_ok=True)
-        for name, line in programs(has_controllers=has_controllers).items():
+        for name, line in program_command_lines(has_controllers=has_controllers).items():
             # Go tests packages in parallel, so several processes may do this at once.
             program = folder / f".{name}.{os.getpid()}"
             program.write_text(f'#!/bin/sh\nexec {shlex.join(line)} "$@"\n')

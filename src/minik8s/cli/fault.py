@@ -11,22 +11,24 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from minik8s.cli.fault_api import command as api
-from minik8s.cli.options.values import DURATION, errors_as_messages
-from minik8s.cli.options.which_cluster import cluster_flags, running_components, select
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load
+from minik8s.cli.options.cluster_selection import cluster_flags, running_components, select_cluster_directory
+from minik8s.cli.options.option_types import DURATION, errors_as_messages
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.faults import schedule as fault_schedule
 from minik8s.kit.time.clock import SystemClock
 
 if TYPE_CHECKING:
-    from minik8s.cluster.faults.faults import ClusterFaults
+    from minik8s.cluster.faults.faults import ClusterFaultInjector
     from minik8s.cluster.faults.outage import Outage
 
 
 def _complete_target(ctx: click.Context, param: click.Parameter, incomplete: str) -> list[str]:
-    from minik8s.cluster.faults.faults import targets
+    from minik8s.cluster.faults.faults import list_fault_targets
 
     return [
-        target for target in targets(running_components(ctx, ctx.params.get("name"))) if target.startswith(incomplete)
+        target
+        for target in list_fault_targets(running_components(ctx, ctx.params.get("name")))
+        if target.startswith(incomplete)
     ]
 
 
@@ -57,23 +59,23 @@ def command() -> None:
     """
 
 
-def _on_cluster(function: Callable[..., None]) -> Callable[..., None]:
+def _with_cluster_flags(function: Callable[..., None]) -> Callable[..., None]:
     """Adds the flags that select a cluster. The function gets the cluster as `cluster`, and its `faults`."""
 
     @functools.wraps(function)  # wraps keeps the flags that the function already has.
     def called(name: str | None, data_dir: Path | None, **arguments: Any) -> None:
         os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # disables gRPC's own log messages
-        from minik8s.cluster.faults.faults import ClusterFaults
+        from minik8s.cluster.faults.faults import ClusterFaultInjector
         from minik8s.cluster.faults.outage import FaultError
 
         with errors_as_messages(FaultError, ClusterError):
-            directory = select(name, data_dir)
-            cluster = load(directory)
+            directory = select_cluster_directory(name, data_dir)
+            cluster = load_cluster(directory)
             if cluster is None:
                 raise ClusterError(
                     f"{directory.name} is a node of a cluster on another machine: run this command there"
                 )
-            function(faults=ClusterFaults(cluster, directory), cluster=cluster, **arguments)
+            function(faults=ClusterFaultInjector(cluster, directory), cluster=cluster, **arguments)
 
     return cluster_flags(called)
 
@@ -96,8 +98,8 @@ def _on_cluster(function: Callable[..., None]) -> Callable[..., None]:
     help="How many times to kill the target. With --for, the next kill follows when the target is healthy again; "
     "otherwise, when writes succeed again. `leader` is the store's leader at the time of each kill.",
 )
-@_on_cluster
-def kill(faults: "ClusterFaults", cluster: Cluster, target: str, lasts_s: float | None, times: int) -> None:
+@_with_cluster_flags
+def kill(faults: "ClusterFaultInjector", cluster: Cluster, target: str, lasts_s: float | None, times: int) -> None:
     """Kill a component with SIGKILL. The supervisor restarts it.
 
     TARGET is a component as `minik8s status` lists it (store-1), all components of a kind (apiserver), a node (node-1),
@@ -111,14 +113,14 @@ def kill(faults: "ClusterFaults", cluster: Cluster, target: str, lasts_s: float 
         if lasts_s is None:
             click.echo(faults.kill(target))
         else:
-            _last(faults.killed(target), lasts_s)
+            _hold_fault_and_report(faults.killed(target), lasts_s)
 
 
 @command.command()
 @_target
 @_for
-@_on_cluster
-def pause(faults: "ClusterFaults", cluster: Cluster, target: str, lasts_s: float) -> None:
+@_with_cluster_flags
+def pause(faults: "ClusterFaultInjector", cluster: Cluster, target: str, lasts_s: float) -> None:
     """Pause a component with SIGSTOP for a while. Its connections stay open, and it does not respond.
 
     TARGET is a component as `minik8s status` lists it (store-1), all components of a kind (apiserver), a node (node-1),
@@ -127,13 +129,13 @@ def pause(faults: "ClusterFaults", cluster: Cluster, target: str, lasts_s: float
     \b
     minik8s fault pause apiserver-0 --for 5s
     """
-    _last(faults.paused(target), lasts_s)
+    _hold_fault_and_report(faults.paused(target), lasts_s)
 
 
 @command.command()
 @_target
-@_on_cluster
-def resume(faults: "ClusterFaults", cluster: Cluster, target: str) -> None:
+@_with_cluster_flags
+def resume(faults: "ClusterFaultInjector", cluster: Cluster, target: str) -> None:
     """Resume a paused component: from another terminal, or after `fault pause` itself was killed.
 
     TARGET is the one that was paused. `leader` resumes all paused store members.
@@ -146,8 +148,8 @@ def resume(faults: "ClusterFaults", cluster: Cluster, target: str) -> None:
 
 @command.command()
 @_target
-@_on_cluster
-def restart(faults: "ClusterFaults", cluster: Cluster, target: str) -> None:
+@_with_cluster_flags
+def restart(faults: "ClusterFaultInjector", cluster: Cluster, target: str) -> None:
     """Restart components with SIGTERM, one after the other, and wait until each is ready again.
 
     TARGET is a component as `minik8s status` lists it (store-1), all components of a kind (apiserver), a node (node-1),
@@ -165,8 +167,8 @@ def restart(faults: "ClusterFaults", cluster: Cluster, target: str) -> None:
 @command.command()
 @_target
 @_for
-@_on_cluster
-def cut(faults: "ClusterFaults", cluster: Cluster, target: str, lasts_s: float) -> None:
+@_with_cluster_flags
+def cut(faults: "ClusterFaultInjector", cluster: Cluster, target: str, lasts_s: float) -> None:
     """Partition a store member from the other members, or an API server from the store.
 
     TARGET is a store member (store-1), `leader` for the store's leader, or an API server (apiserver-0). Clients can
@@ -175,7 +177,7 @@ def cut(faults: "ClusterFaults", cluster: Cluster, target: str, lasts_s: float) 
     \b
     minik8s fault cut leader --for 10s
     """
-    _last(faults.cut(target), lasts_s)
+    _hold_fault_and_report(faults.cut(target), lasts_s)
 
 
 @command.command()
@@ -196,27 +198,27 @@ def cut(faults: "ClusterFaults", cluster: Cluster, target: str, lasts_s: float) 
     "time. The command may end later, when the last target is healthy again.",
 )
 @click.option("--dry-run", is_flag=True, help="Print the schedule, and inject no faults.  [default: inject them]")
-@_on_cluster
-def schedule(faults: "ClusterFaults", cluster: Cluster, seed: int, lasts_s: float, dry_run: bool) -> None:
+@_with_cluster_flags
+def schedule(faults: "ClusterFaultInjector", cluster: Cluster, seed: int, lasts_s: float, dry_run: bool) -> None:
     """Inject random faults, one after the other, and print how long writes failed for each.
 
     \b
     minik8s fault schedule --seed 7 --for 60s
     """
     if dry_run:
-        for step in fault_schedule.steps(cluster, seed):
+        for step in fault_schedule.generate_schedule(cluster, seed):
             if step.at_s + step.lasts_s > lasts_s:
                 break
             click.echo(step)
         return
-    for line in faults.scheduled(seed, Event(), lasts_s):
+    for line in faults.run_schedule(seed, Event(), lasts_s):
         click.echo(line)
 
 
 command.add_command(api)
 
 
-def _last(fault: "AbstractContextManager[Outage]", lasts_s: float) -> None:
+def _hold_fault_and_report(fault: "AbstractContextManager[Outage]", lasts_s: float) -> None:
     """Keeps the fault active for this time, and prints its effect on writes."""
     with fault as outage:
         Event().wait(lasts_s)

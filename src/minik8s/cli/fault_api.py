@@ -9,10 +9,10 @@ import click
 
 from minik8s.api.fault_injection.faults import KINDS, Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter
-from minik8s.cli.options.request import request_flags
-from minik8s.cli.options.values import DURATION, errors_as_messages
-from minik8s.cli.options.which_cluster import cluster_flags, select
-from minik8s.cluster.directory.cluster import ClusterError, load
+from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.option_types import DURATION, errors_as_messages
+from minik8s.cli.options.request import request_filter_flags
+from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 
 _ABOUT = """Inject faults into selected API requests, and print which requests were hit.
 
@@ -24,14 +24,14 @@ minik8s fault api conflict --resources configmaps --times 2
 minik8s fault api slow --delay 3s --user-agent 'kopf*' --for 1m"""
 
 
-def _help() -> str:
+def _build_help_text() -> str:
     kinds = "\n".join(f"{kind:<15} {what}" for kind, (what, _) in KINDS.items())
     return f"{_ABOUT}\n\n\b\n{kinds}\n\n{_EXAMPLES}"
 
 
-@click.command(name="api", help=_help())
+@click.command(name="api", help=_build_help_text())
 @click.argument("kind", type=click.Choice([*KINDS]), metavar="KIND")
-@request_flags
+@request_filter_flags
 @click.option(
     "--times",
     default=0,
@@ -89,15 +89,15 @@ def _help() -> str:
 def command(
     name: str | None, data_dir: Path | None, kind: str, meant: RequestFilter, lasts_s: float, **numbers: Any
 ) -> None:
+    from minik8s.cluster.faults.api_faults import inject_api_fault
     from minik8s.cluster.faults.outage import FaultError  # imported late, because it loads gRPC
-    from minik8s.cluster.faults.requests import api_fault
 
     with errors_as_messages(FaultError, ClusterError, ValueError):
-        directory = select(name, data_dir)
-        cluster = load(directory)
+        directory = select_cluster_directory(name, data_dir)
+        cluster = load_cluster(directory)
         if cluster is None:
             raise ClusterError(f"{directory.name} is a node of a cluster on another machine: run this command there")
-        with api_fault(cluster, directory, Fault(kind, meant, **numbers)) as struck:
+        with inject_api_fault(cluster, directory, Fault(kind, meant, **numbers)) as struck:
             with suppress(KeyboardInterrupt):
                 Event().wait(lasts_s)
             for hit in struck.hits:

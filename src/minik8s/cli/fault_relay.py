@@ -4,15 +4,15 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.component import component
-from minik8s.cluster.directory.cluster import Cluster, load
+from minik8s.cli.options.component import runs_component
+from minik8s.cluster.directory.cluster import Cluster, load_cluster
 from minik8s.cluster.faults.fault_relay import FaultRelay, RelayedPort
 from minik8s.kit.process.run import Component
 
 
 @click.command()
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False, exists=True))
-@component
+@runs_component
 def command(directory: Path) -> Component:
     """Relay connections between store members, and from API servers to them, so that `minik8s fault cut` can cut them.
 
@@ -21,15 +21,15 @@ def command(directory: Path) -> Component:
     \b
     minik8s fault-relay ~/.local/share/minik8s/default
     """
-    cluster = load(directory)
+    cluster = load_cluster(directory)
     if cluster is None or not cluster.links:
         raise click.ClickException(
             f"{directory} does not contain a cluster that was created with minik8s up --fault-injection"
         )
-    return FaultRelay(directory, lambda: _routes(load(directory) or cluster))
+    return FaultRelay(directory, lambda: _relayed_ports(load_cluster(directory) or cluster))
 
 
-def _routes(cluster: Cluster) -> list[RelayedPort]:
+def _relayed_ports(cluster: Cluster) -> list[RelayedPort]:
     return [
         RelayedPort(
             port=cluster.ports[f"{name}/{kind}-link"],

@@ -11,28 +11,35 @@ import click
 import msgspec
 
 from minik8s.api.redaction import Redactor
-from minik8s.api.syntax.duration import duration_s
-from minik8s.cli.options.values import errors_as_messages
-from minik8s.cli.options.which_cluster import cluster_flags, select
+from minik8s.api.syntax.duration import parse_duration_s
+from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.option_types import errors_as_messages
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.clients.request_log import logged_until_now
-from minik8s.cluster.clients.revisions import version_of
-from minik8s.cluster.clients.store_members import CallError, watch
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load
+from minik8s.cluster.clients.revisions import to_object_version
+from minik8s.cluster.clients.store_members import CallError, watch_key_range
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
 from minik8s.kubectl.connection.yaml_text import dump_yaml
-from minik8s.kubectl.output.tabwriter import align
-from minik8s.timeline.build import Records
-from minik8s.timeline.collect import read
+from minik8s.kubectl.output.tabwriter import align_columns
+from minik8s.timeline.build import TimelineSources
+from minik8s.timeline.collect import read_records
 from minik8s.timeline.field_changes import field_changes
-from minik8s.timeline.object_versions import ListedVersion, as_it_was, key_of, only, versions_of, with_revision
-from minik8s.timeline.secrets import listed_secrets, new_redactor, read_secrets
-from minik8s.timeline.times import milliseconds
+from minik8s.timeline.object_versions import (
+    VersionWithPredecessor,
+    as_it_was,
+    find_store_key,
+    records_for_key,
+    versions_of,
+    with_resource_version,
+)
+from minik8s.timeline.revision_times import parse_time_ms
+from minik8s.timeline.secret_collection import list_secrets, new_redactor, read_secrets
 
 _HEADER = "REVISION\tTIME\tUSER\tPROGRAM\tREQUEST\tCHANGED"
 _REVIEWS = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
@@ -116,39 +123,41 @@ def command(
         raise click.UsageError("--follow cannot be used with --at or --output")
     try:
         with errors_as_messages(ClusterError, CallError):
-            directory = select(name, data_dir)
-            cluster = load(directory)
+            directory = select_cluster_directory(name, data_dir)
+            cluster = load_cluster(directory)
             if cluster is None:
                 raise ClusterError(f"{directory.name} is a node of another machine's cluster: run this command there")
             if not is_running(directory):
                 raise ClusterError(f"cluster {cluster.name} is not running: minik8s up --name {cluster.name}")
-            kubectl = _kubectl(cluster, kubeconfig, context, namespace)
-            everything = read(cluster, directory)
-            records, redactor = _records(kubectl, everything, words), new_redactor()
+            kubectl = _kubectl_context(cluster, kubeconfig, context, namespace)
+            everything = read_records(cluster, directory)
+            records, redactor = _object_records(kubectl, everything, words), new_redactor()
             if not show_secrets:
-                redactor.add(read_secrets(cluster, directory, everything.versions))
+                redactor.remember_secret_values(read_secrets(cluster, directory, everything.versions))
             if at or output:
-                versions = [_at(records, at)] if at else [each for each in versions_of(records) if each.after]
+                versions = (
+                    [_find_version_at(records, at)] if at else [each for each in versions_of(records) if each.after]
+                )
                 is_complete = show_secrets or any(each.identity.kind == "Secret" for each in versions)
-                shown = versions if is_complete else [_redacted(each, redactor) for each in versions]
-                click.echo(_as_text(shown, output or "yaml"), nl=False)
+                shown = versions if is_complete else [_redact_version(each, redactor) for each in versions]
+                click.echo(_format_versions(shown, output or "yaml"), nl=False)
                 if shown != versions:
                     click.echo("Warning: values of Secrets are hidden; --show-secrets prints them", err=True)
                 return
             widths: list[int] = []
-            rows = [row(_redacted(each, redactor)) for each in versions_of(records)]
-            click.echo(align("\n".join([_HEADER, *rows]), remembered=widths))
+            rows = [format_version_row(_redact_version(each, redactor)) for each in versions_of(records)]
+            click.echo(align_columns("\n".join([_HEADER, *rows]), remembered=widths))
             if follow:
-                api = ApiClient(cluster.api_url, Certificates(cluster, directory / "pki").admin())
-                for version in _new_versions(cluster, directory, records):
-                    redactor.add([] if show_secrets else listed_secrets(api))
-                    click.echo(align(row(_redacted(version, redactor)), remembered=widths))
+                api = ApiClient(cluster.api_url, ClusterCertificates(cluster, directory / "pki").admin_identity())
+                for version in _watch_new_versions(cluster, directory, records):
+                    redactor.remember_secret_values([] if show_secrets else list_secrets(api))
+                    click.echo(align_columns(format_version_row(_redact_version(version, redactor)), remembered=widths))
     except CommandError as error:
         click.echo(error.message(), err=True)
         sys.exit(error.code)
 
 
-def _kubectl(cluster: Cluster, kubeconfig: str, context: str, namespace: str) -> CommandContext:
+def _kubectl_context(cluster: Cluster, kubeconfig: str, context: str, namespace: str) -> CommandContext:
     """Return the API of this cluster for the user of a kubeconfig."""
     context = context or ("" if kubeconfig else cluster.context)
     values = {"kubeconfig": kubeconfig or cluster.kubeconfig, "context": context, "namespace": namespace}
@@ -157,19 +166,19 @@ def _kubectl(cluster: Cluster, kubeconfig: str, context: str, namespace: str) ->
     return CommandContext(parsed)
 
 
-def _records(kubectl: CommandContext, records: Records, words: tuple[str, ...]) -> Records:
+def _object_records(kubectl: CommandContext, records: TimelineSources, words: tuple[str, ...]) -> TimelineSources:
     """Return the records of one object. Raises CommandError if there are none, or if the user may not read it."""
     parts = words[0].split("/") if len(words) == 1 else list(words)
     if len(parts) != 2 or not all(parts) or "/" in "".join(parts):
         raise CommandError("name one object, such as pod/web")
-    resource, name = kubectl.discovery.find(parts[0]), parts[1]
+    resource, name = kubectl.discovery.find_resource(parts[0]), parts[1]
     namespace = kubectl.namespace if resource.is_namespaced else ""
     _check_permission(kubectl, resource, namespace, name)
-    key = key_of(records.versions, resource.plural, resource.group, namespace, name)
+    key = find_store_key(records.versions, resource.plural, resource.group, namespace, name)
     if not key:
         place = f" in namespace {namespace}" if namespace else ""
         raise CommandError(f'no version of {resource.plural} "{name}"{place} is known')
-    return only(records, key)
+    return records_for_key(records, key)
 
 
 def _check_permission(kubectl: CommandContext, resource: DiscoveredResource, namespace: str, name: str) -> None:
@@ -185,16 +194,18 @@ def _check_permission(kubectl: CommandContext, resource: DiscoveredResource, nam
         "kind": "SelfSubjectAccessReview",
         "spec": {"resourceAttributes": wanted},
     }
-    if not kubectl.rest.call("POST", _REVIEWS, review)["status"]["allowed"]:
+    if not kubectl.rest.request_document("POST", _REVIEWS, review)["status"]["allowed"]:
         place = f' in the namespace "{namespace}"' if namespace else ""
         raise CommandError(f'you may not get {resource.plural} "{name}"{place}, so you cannot see its history')
 
 
-def _redacted(version: ListedVersion, redactor: Redactor) -> ListedVersion:
-    return version._replace(before=redactor.document(version.before), after=redactor.document(version.after))
+def _redact_version(version: VersionWithPredecessor, redactor: Redactor) -> VersionWithPredecessor:
+    return version._replace(
+        before=redactor.redact_document(version.before), after=redactor.redact_document(version.after)
+    )
 
 
-def row(version: ListedVersion) -> str:
+def format_version_row(version: VersionWithPredecessor) -> str:
     """Return the line of a table for a version, with tabs between the columns."""
     change, request = version.change, version.request
     made = datetime.fromtimestamp(change.at_ms / 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
@@ -213,10 +224,10 @@ def row(version: ListedVersion) -> str:
     return "\t".join(re.sub(r"[^\x20-\x7e\xa0-\U0010ffff]", " ", cell) for cell in cells)
 
 
-def _at(records: Records, at: str) -> ListedVersion:
+def _find_version_at(records: TimelineSources, at: str) -> VersionWithPredecessor:
     """Return the version at a revision or a time. Raises CommandError if there was no object."""
     revision = int(at) if at.isdecimal() else None
-    at_ms = records.now_ms if revision is not None else _moment_ms(at, records.now_ms)
+    at_ms = records.now_ms if revision is not None else _parse_time_ms(at, records.now_ms)
     version = as_it_was(versions_of(records), revision=revision, at_ms=at_ms)
     if version is None:
         raise CommandError(f"no version from {at} or earlier is known")
@@ -225,35 +236,39 @@ def _at(records: Records, at: str) -> ListedVersion:
     return version
 
 
-def _moment_ms(at: str, now_ms: float) -> float:
+def _parse_time_ms(at: str, now_ms: float) -> float:
     try:
-        return now_ms - duration_s(at) * 1000
+        return now_ms - parse_duration_s(at) * 1000
     except ValueError:
         pass
     try:
-        return milliseconds(at)
+        return parse_time_ms(at)
     except ValueError:
         raise CommandError(f"--at {at}: use a resourceVersion, a time such as 2026-01-02T15:04:05Z, or 5m") from None
 
 
-def _as_text(versions: Iterable[ListedVersion], output: str) -> str:
-    documents = [with_revision(version) for version in versions]
+def _format_versions(versions: Iterable[VersionWithPredecessor], output: str) -> str:
+    documents = [with_resource_version(version) for version in versions]
     if output == "yaml":
         return "---\n".join(map(dump_yaml, documents))
     one = documents[0] if len(documents) == 1 else {"kind": "List", "apiVersion": "v1", "items": documents}
     return msgspec.json.format(msgspec.json.encode(one), indent=4).decode() + "\n"
 
 
-def _new_versions(cluster: Cluster, directory: Path, records: Records) -> Iterator[ListedVersion]:
+def _watch_new_versions(
+    cluster: Cluster, directory: Path, records: TimelineSources
+) -> Iterator[VersionWithPredecessor]:
     """Yield the versions that are made from now on."""
-    identity = Certificates(cluster, directory / "pki").store_client()
+    identity = ClusterCertificates(cluster, directory / "pki").store_client_identity()
     last = records.versions[-1]
     key = f"/registry/{last.key}".encode()
-    with watch(cluster.store_urls[0], identity, key, key + b"\0", first_revision=last.revision + 1) as responses:
+    with watch_key_range(
+        cluster.store_urls[0], identity, key, key + b"\0", first_revision=last.revision + 1
+    ) as responses:
         for response in responses:
             now_ms = time.time() * 1000
             time.sleep(_LOGGED_S)
-            new = [version_of(event.kv) for event in response.events]
+            new = [to_object_version(event.kv) for event in response.events]
             records = msgspec.structs.replace(
                 records,
                 versions=[*records.versions, *new],

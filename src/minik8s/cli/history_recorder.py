@@ -8,9 +8,9 @@ from pathlib import Path
 import click
 
 from minik8s.cluster.clients.store_members import CallError
-from minik8s.cluster.directory.cluster import load
+from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.kit.process.log import get_logger
-from minik8s.timeline.record import record
+from minik8s.timeline.version_recording import archive_new_versions
 
 log = get_logger(__name__)
 
@@ -22,9 +22,9 @@ log = get_logger(__name__)
 )
 def command(name: str, data_dir: Path) -> None:
     """Save the versions of a cluster's objects before the store is compacted."""
-    cluster = load(data_dir / name)
+    cluster = load_cluster(data_dir / name)
     assert cluster
     try:
-        record(cluster, data_dir / name)
+        archive_new_versions(cluster, data_dir / name)
     except (CallError, OSError) as error:  # The next run continues at the same revision.
         log.warning("cannot save old versions of objects", error=str(error))

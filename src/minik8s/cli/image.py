@@ -16,16 +16,16 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from minik8s.cli.options.registry import limit_flags, registry_flags
-from minik8s.cli.options.which_cluster import cluster_flags, select
-from minik8s.cluster.directory.cluster import ClusterError, image_pool, load
-from minik8s.kit.process.python import PYTHON
+from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.registry import image_limit_flags, registry_flags
+from minik8s.cluster.directory.cluster import ClusterError, image_pool_directory, load_cluster
+from minik8s.kit.process.python_command import PYTHON
 from minik8s.kit.rootless import run_as_namespace_root
 
 if TYPE_CHECKING:
     from minik8s.node.runtime.images.image import Image
     from minik8s.node.runtime.images.limits import ImageLimits
-    from minik8s.node.runtime.images.registry_hosts import Registries
+    from minik8s.node.runtime.images.registry_hosts import RegistriesConfig
     from minik8s.node.runtime.images.store import ImageStore
 
     OpenStore = Callable[..., ImageStore]
@@ -35,7 +35,7 @@ _AGAIN = "from minik8s.cli.main import main; main()"
 _LINE_START = "\r\x1b[K"  # Returns to the start of the line and clears it.
 
 
-def _images(command: Callable[..., None]) -> Callable[..., None]:
+def _with_image_store(command: Callable[..., None]) -> Callable[..., None]:
     """Adds the flags that select a cluster or a single runtime. The command gets its image store."""
 
     @cluster_flags
@@ -48,23 +48,23 @@ def _images(command: Callable[..., None]) -> Callable[..., None]:
     )
     @wraps(command)
     def with_store(*args: Any, name: str | None, data_dir: Path | None, root: Path | None, **options: Any) -> None:
-        from minik8s.node.runtime.images.content import own_part
+        from minik8s.node.runtime.images.content_store import own_subdirectory
         from minik8s.node.runtime.images.store import ImageStore
 
         try:
             directory = root or _cluster_directory(name, data_dir)
-            if os.getuid() != 0 and (cluster := load(directory)) and cluster.is_rootless:
+            if os.getuid() != 0 and (cluster := load_cluster(directory)) and cluster.is_rootless:
                 # The files belong to many users, who only exist in the user namespace of the cluster.
                 raise SystemExit(run_as_namespace_root.run([*PYTHON, "-c", _AGAIN, *sys.argv[1:]]))
         except ClusterError as error:
             raise click.ClickException(str(error)) from error
-        pool = None if root else own_part(image_pool(directory))
+        pool = None if root else own_subdirectory(image_pool_directory(directory))
         command(*args, open_store=partial(ImageStore, directory / "images", pool=pool), **options)
 
     return with_store
 
 
-def _from_daemons(command: Callable[..., None]) -> Callable[..., None]:
+def _with_docker_save_fallback(command: Callable[..., None]) -> Callable[..., None]:
     """Converts `load IMAGE` to `docker save IMAGE | minik8s image load -`.
 
     Within the namespace of a rootless cluster, Docker and podman would look for the images of another user.
@@ -77,17 +77,20 @@ def _from_daemons(command: Callable[..., None]) -> Callable[..., None]:
             return
         if file.startswith(("/", ".")) or file.endswith((".tar", ".tar.gz", ".tgz")):  # cannot be an image name
             raise click.ClickException(f'there is no file "{file}"')
-        from minik8s.node.runtime.errors import RuntimeFault
+        from minik8s.node.runtime.errors import CriCallError
         from minik8s.node.runtime.images import docker_and_podman
 
         flags = [f"--{name.replace('_', '-')}={value}" for name, value in options.items() if value]
         try:
-            with docker_and_podman.saved(
-                docker_and_podman.owner(file, [daemon] if daemon else docker_and_podman.installed()), file
+            with docker_and_podman.export_image(
+                docker_and_podman.daemon_with_image(
+                    file, [daemon] if daemon else docker_and_podman.installed_daemons()
+                ),
+                file,
             ) as archive:
                 line = [*PYTHON, "-c", _AGAIN, "image", "load", "-", *flags]
                 raise SystemExit(subprocess.run(line, stdin=archive, check=False).returncode)
-        except (RuntimeFault, OSError) as error:
+        except (CriCallError, OSError) as error:
             raise click.ClickException(str(error)) from error
 
     return with_archive
@@ -96,10 +99,10 @@ def _from_daemons(command: Callable[..., None]) -> Callable[..., None]:
 def _cluster_directory(name: str | None, data_dir: Path | None) -> Path:
     hint = "use a cluster made with minik8s up --engine oci, or a runtime's --root"
     try:
-        directory = select(name, data_dir)
+        directory = select_cluster_directory(name, data_dir)
     except ClusterError as error:
         raise ClusterError(f"{error}: {hint}") from error
-    cluster = load(directory)
+    cluster = load_cluster(directory)
     if cluster is not None and cluster.engine == "fake":
         raise ClusterError(f"cluster {cluster.name} has simulated pods and no images: {hint}")
     return directory
@@ -121,7 +124,7 @@ def command() -> None:
 
 
 @command.command("list")
-@_images
+@_with_image_store
 def list_images(open_store: "OpenStore") -> None:
     """List the images with their IDs and sizes."""
     click.echo(f"{'IMAGE':<60} {'ID':<13} SIZE")
@@ -146,9 +149,9 @@ def list_images(open_store: "OpenStore") -> None:
     help="Name for the image, such as web:1, instead of the names in the archive. Only for archives with one "
     "image; required if that has no name.  [default: the names in the archive]",
 )
-@_from_daemons
-@limit_flags
-@_images
+@_with_docker_save_fallback
+@image_limit_flags
+@_with_image_store
 def load_archive(file: str, tag: str, limits: "ImageLimits", open_store: "OpenStore") -> None:
     """Load images from an archive, or an image from a running Docker or podman.
 
@@ -166,7 +169,7 @@ def load_archive(file: str, tag: str, limits: "ImageLimits", open_store: "OpenSt
 
     if file == "-" and sys.stdin.isatty():
         raise click.ClickException("standard input is a terminal: docker save IMAGE | minik8s image load -")
-    for image in _run(load()):
+    for image in _run_and_report_errors(load()):
         click.echo(f"loaded {', '.join(image.repo_tags)}")
 
 
@@ -179,9 +182,11 @@ def load_archive(file: str, tag: str, limits: "ImageLimits", open_store: "OpenSt
     "[default: the login for this registry in the files of --registry-login; if there is none, anonymous]",
 )
 @registry_flags
-@limit_flags
-@_images
-def pull(image: str, username: str, registries: "Registries", limits: "ImageLimits", open_store: "OpenStore") -> None:
+@image_limit_flags
+@_with_image_store
+def pull(
+    image: str, username: str, registries: "RegistriesConfig", limits: "ImageLimits", open_store: "OpenStore"
+) -> None:
     """Pull IMAGE, such as busybox:1 or ghcr.io/org/app:v2, from its registry.
 
     You do not need --username if you have logged in by `docker login` or `podman login`.
@@ -192,7 +197,7 @@ def pull(image: str, username: str, registries: "Registries", limits: "ImageLimi
     async def fetch() -> str:
         store = open_store(registries, limits=limits)
         progress = PullProgress()
-        showing = asyncio.create_task(_show(progress)) if sys.stderr.isatty() else None
+        showing = asyncio.create_task(_print_progress(progress)) if sys.stderr.isatty() else None
         try:
             return (await store.pull(image, RegistryCredentials(username, password), progress)).id
         finally:
@@ -201,12 +206,12 @@ def pull(image: str, username: str, registries: "Registries", limits: "ImageLimi
                 click.echo(_LINE_START, nl=False, err=True)
 
     password = click.prompt("Password", hide_input=True, err=True) if username else ""
-    click.echo(f"pulled {image} ({_run(fetch())})")
+    click.echo(f"pulled {image} ({_run_and_report_errors(fetch())})")
 
 
 @command.command()
 @click.argument("image")
-@_images
+@_with_image_store
 def remove(image: str, open_store: "OpenStore") -> None:
     """Remove IMAGE, named by one of its names or its ID, with all its names. Containers that use it keep running."""
 
@@ -216,7 +221,7 @@ def remove(image: str, open_store: "OpenStore") -> None:
         await store.remove(image)
         return is_known
 
-    if not _run(forget()):
+    if not _run_and_report_errors(forget()):
         raise click.ClickException(f'image "{image}" not found')
     click.echo(f"removed {image}")
 
@@ -249,27 +254,27 @@ def build_archive(image: str, items: tuple[str, ...], output: Path, line: str) -
     minik8s image build site:1 busybox ./html:/www --command "httpd -f -h /www" --output site.tar
     minik8s image build py:1 /usr/bin/python3 /usr/lib/python3.11:/usr/lib/python3.11 --output py.tar
     """
-    from minik8s.node.runtime.images.build import build, parse_item
+    from minik8s.node.runtime.images.build import build_image, parse_item
 
     async def write() -> None:
-        build(output, image, [parse_item(item) for item in items], shlex.split(line))
+        build_image(output, image, [parse_item(item) for item in items], shlex.split(line))
 
-    _run(write())
+    _run_and_report_errors(write())
     click.echo(f"wrote {output} ({output.stat().st_size / _MB:.1f}MB)")
 
 
-async def _show(progress: object) -> None:
+async def _print_progress(progress: object) -> None:
     """Prints the progress in a single line, which it updates until it is cancelled."""
     while True:
         click.echo(f"{_LINE_START}{progress}", nl=False, err=True)
         await asyncio.sleep(0.2)
 
 
-def _run(work: Coroutine[Any, Any, Any]) -> Any:
+def _run_and_report_errors(work: Coroutine[Any, Any, Any]) -> Any:
     """Runs the coroutine and returns its result. Errors end the command with a message."""
-    from minik8s.node.runtime.errors import RuntimeFault
+    from minik8s.node.runtime.errors import CriCallError
 
     try:
         return asyncio.run(work)
-    except (RuntimeFault, OSError, ValueError) as error:
+    except (CriCallError, OSError, ValueError) as error:
         raise click.ClickException(str(error)) from error

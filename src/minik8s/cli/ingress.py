@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from minik8s.cli.options.client import client_flags, connect
-from minik8s.cli.options.component import allow_open_files, component, leader_flags
-from minik8s.cli.options.values import PORT, to_address
+from minik8s.cli.options.client import build_grpc_transport, client_flags
+from minik8s.cli.options.component import allow_open_files, leader_election_flags, runs_component
+from minik8s.cli.options.option_types import PORT, validate_ip_address
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
@@ -25,11 +25,11 @@ Example:
   curl -H 'Host: web.example' 127.0.0.1:8080"""
 )
 @client_flags
-@leader_flags
+@leader_election_flags
 @click.option(
     "--bind-address",
     default="127.0.0.1",
-    callback=to_address,
+    callback=validate_ip_address,
     show_default=True,
     metavar="IP",
     help="IP address at which the ingress controller listens, and which it writes to the status of Ingresses.",
@@ -71,7 +71,7 @@ Example:
     "handles several times as many requests as the built-in proxy. Ignored without --gateway-cidr.  [default: the "
     "built-in proxy serves all ports]",
 )
-@component
+@runs_component
 def command(
     leader_elect: bool,
     timing: "LeaderElectionTiming",
@@ -95,7 +95,7 @@ def command(
     from minik8s.node.ingress.ingress import Config, IngressController
 
     allow_open_files()
-    client = Client(connect(**server), field_manager="ingress-controller")
+    client = Client(build_grpc_transport(**server), field_manager="ingress-controller")
     try:
         IPv4Network(gateway_cidr or "0.0.0.0/0")
     except ValueError as error:

@@ -13,17 +13,17 @@ import msgspec
 
 from minik8s.api.errors import StatusError
 from minik8s.cli.options.extra_config import extra_config_of_joining
-from minik8s.cli.options.values import errors_as_messages
+from minik8s.cli.options.option_types import errors_as_messages
 from minik8s.cluster import control_plane_membership, doctor
 from minik8s.cluster.control_plane_membership import JoinRequest
-from minik8s.cluster.directory import deletion, node_record, renewal
-from minik8s.cluster.directory.addresses import is_here
+from minik8s.cluster.directory import certificate_renewal, deletion, node_record
+from minik8s.cluster.directory.addresses import is_local_address
 from minik8s.cluster.directory.cluster import RECORD, ClusterError, default_data_directory
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.machines.control_plane_bundle import BundleError
-from minik8s.cluster.machines.discovery import DiscoveryError, JoinCredentials, enroll
+from minik8s.cluster.machines.token_discovery import DiscoveryError, JoinCredentials, enroll_node
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.startup.waiting import StartupError
+from minik8s.cluster.startup.wait_until_ready import StartupError
 from minik8s.kit.time.clock import SystemClock
 from minik8s.kubectl.connection.kubeconfig import KubeconfigError
 
@@ -165,7 +165,7 @@ def command(
     with errors_as_messages(ClusterError, StartupError, DiscoveryError, BundleError, StatusError, KubeconfigError):
         if os.getuid() != 0:
             raise StartupError("this machine cannot join as a node: root is required")
-        if error := doctor.fault("oci", doctor.look()):
+        if error := doctor.engine_unavailable_reason("oci", doctor.collect_machine_facts()):
             raise StartupError(f"this machine cannot join as a node: {error}")
         directory = (data_dir or default_data_directory()).absolute() / name
         if (directory / RECORD).exists():
@@ -180,10 +180,10 @@ def command(
                 )
             if not certificate_key:
                 raise click.UsageError("--certificate-key is missing: minik8s token create --control-plane prints it")
-            credentials = _credentials(endpoint, token, pins, unpinned=unpinned)
+            credentials = _build_join_credentials(endpoint, token, pins, unpinned=unpinned)
             join_request = JoinRequest(
                 machine=node_name.lower(),
-                ip=_address(node_ip, endpoint),
+                ip=_resolve_node_ip(node_ip, endpoint),
                 directory=directory,
                 kubeconfig=str(kubeconfig_file.absolute()) if kubeconfig_file else "",
                 control_plane_endpoint=control_plane_endpoint,
@@ -193,8 +193,8 @@ def command(
                 join_request, credentials, certificate_key, progress, wait_s
             )
             if is_node:
-                control_plane_membership.become_node(cluster, directory, credentials, wait_s)
-                progress.say(f"node {cluster.machine} is Ready after {progress.total_s:.2f} s")
+                control_plane_membership.join_as_node(cluster, directory, credentials, wait_s)
+                progress.print_line(f"node {cluster.machine} is Ready after {progress.elapsed_s:.2f} s")
             return
         of_control_plane = {
             "--certificate-key": certificate_key,
@@ -203,9 +203,11 @@ def command(
             "--control-plane-endpoint": control_plane_endpoint,
         }
         for flag in (flag for flag, value in of_control_plane.items() if value):
-            progress.say(f"{flag} has no effect without --control-plane")
+            progress.print_line(f"{flag} has no effect without --control-plane")
         former = record
-        if record and renewal.is_over(node_record.identity(directory).cert_file, SystemClock().now_s()):
+        if record and certificate_renewal.is_expired(
+            node_record.node_client_identity(directory).cert_file, SystemClock().now_s()
+        ):
             record = None
         if former and not record and not token:
             raise ClusterError(
@@ -213,31 +215,33 @@ def command(
                 "--print-join-command there, and the printed command here"
             )
         if record is None:
-            credentials = _credentials(endpoint, token, pins, unpinned=unpinned)
-            node, ip = node_name.lower(), _address(node_ip, endpoint)
+            credentials = _build_join_credentials(endpoint, token, pins, unpinned=unpinned)
+            node, ip = node_name.lower(), _resolve_node_ip(node_ip, endpoint)
             if former:
-                node, ip = former.node, former.ip if is_here(former.ip) else ip
-            with deletion.whole(directory):
-                record = asyncio.run(_within(wait_s, enroll(credentials, node, ip, directory)))
+                node, ip = former.node, former.ip if is_local_address(former.ip) else ip
+            with deletion.create_or_roll_back(directory):
+                record = asyncio.run(_run_with_timeout(wait_s, enroll_node(credentials, node, ip, directory)))
                 record = msgspec.structs.replace(record, extra_config=former.extra_config if former else {})
                 node_record.save(record, directory)
-            progress.say(f"node {record.node} ({record.ip}) received a certificate of the cluster at {record.url}")
+            progress.print_line(
+                f"node {record.node} ({record.ip}) received a certificate of the cluster at {record.url}"
+            )
         elif endpoint and f"https://{endpoint}" != record.url:
             raise ClusterError(
                 f"this machine is a node of {record.url}: run minik8s down --name {name} --delete, then join"
             )
-        if not is_here(record.ip):
+        if not is_local_address(record.ip):
             raise StartupError(
                 f"this machine does not have the address {record.ip} any more, at which the cluster reaches it: "
                 f"restore it, or run minik8s down --name {name} --delete and join with a new token"
             )
         if extra_config is not None:
-            record = node_record.configure(record, extra_config, directory)
+            record = node_record.update_extra_config(record, extra_config, directory)
         node_components.start(record, directory, wait_s)
-    progress.say(f"node {record.node} is Ready after {progress.total_s:.2f} s")
+    progress.print_line(f"node {record.node} is Ready after {progress.elapsed_s:.2f} s")
 
 
-def _credentials(endpoint: str, token: str, pins: tuple[str, ...], *, unpinned: bool) -> JoinCredentials:
+def _build_join_credentials(endpoint: str, token: str, pins: tuple[str, ...], *, unpinned: bool) -> JoinCredentials:
     host, _, port = endpoint.rpartition(":")
     if not host or not port.isdecimal() or not 0 < int(port) < 65536:
         raise click.UsageError(
@@ -252,7 +256,7 @@ def _credentials(endpoint: str, token: str, pins: tuple[str, ...], *, unpinned: 
     return JoinCredentials(url=f"https://{endpoint}", token=token, pins=pins)
 
 
-async def _within(wait_s: float, work: Awaitable[node_record.NodeRecord]) -> node_record.NodeRecord:
+async def _run_with_timeout(wait_s: float, work: Awaitable[node_record.NodeRecord]) -> node_record.NodeRecord:
     try:
         async with asyncio.timeout(wait_s):
             return await work
@@ -260,16 +264,16 @@ async def _within(wait_s: float, work: Awaitable[node_record.NodeRecord]) -> nod
         raise DiscoveryError(f"waited {wait_s:g} s for the cluster to accept this machine") from None
 
 
-def _address(address: str, endpoint: str) -> str:
+def _resolve_node_ip(address: str, endpoint: str) -> str:
     """Returns the address at which other machines reach this one.
 
     Raises StartupError if this machine does not have it.
     """
-    if address and not (_is_ipv4(address) and is_here(address)):
+    if address and not (_is_ipv4(address) and is_local_address(address)):
         raise StartupError(
             f"this machine does not have the address {address}: use one of its own addresses for --node-ip"
         )
-    return address or _own_address(endpoint)
+    return address or _source_address_for(endpoint)
 
 
 def _is_ipv4(address: str) -> bool:
@@ -280,7 +284,7 @@ def _is_ipv4(address: str) -> bool:
     return True
 
 
-def _own_address(endpoint: str) -> str:
+def _source_address_for(endpoint: str) -> str:
     """Returns the address from which this machine reaches the endpoint. It sends no packets."""
     host, _, port = endpoint.rpartition(":")
     with socket.socket(type=socket.SOCK_DGRAM) as probe:

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from minik8s.cli.apiserver import apiserver_flags, build
-from minik8s.cli.options.component import component
+from minik8s.cli.apiserver import apiserver_flags, build_apiserver
+from minik8s.cli.options.component import runs_component
 from minik8s.kit.process.run import Component
 
 if TYPE_CHECKING:
@@ -31,14 +31,14 @@ WITHOUT_EFFECT = frozenset(
 """Flags of kube-apiserver that are accepted and have no effect."""
 
 
-def translate(args: Sequence[str], switches: Iterable[str]) -> tuple[list[str], list[str]]:
+def translate_arguments(args: Sequence[str], switches: Iterable[str]) -> tuple[list[str], list[str]]:
     """Converts kube-apiserver's arguments to ours, and returns those without an effect.
 
     `switches` are our flags that take no value.
     """
     ours: list[str] = []
     idle: list[str] = []
-    for arg in _joined(args):
+    for arg in _join_flag_values(args):
         flag, sign, value = arg.partition("=")
         name = flag.lstrip("-")
         if name in WITHOUT_EFFECT:
@@ -56,7 +56,7 @@ def translate(args: Sequence[str], switches: Iterable[str]) -> tuple[list[str], 
     return ours, idle
 
 
-def _joined(args: Iterable[str]) -> list[str]:
+def _join_flag_values(args: Iterable[str]) -> list[str]:
     """Converts `--flag value` to `--flag=value`: an argument that is not a flag is the value of the previous one."""
     joined: list[str] = []
     for arg in args:
@@ -67,7 +67,7 @@ def _joined(args: Iterable[str]) -> list[str]:
     return joined
 
 
-class _WithControllers:
+class _ApiServerWithControllers:
     """An API server and controllers in one process. The controllers call the API without a network."""
 
     name = "apiserver"
@@ -104,11 +104,11 @@ class _WithControllers:
     is_flag=True,
     help="Run controllers and garbage collection in the same process.  [default: run only the API server]",
 )
-@component
+@runs_component
 def command(with_controllers: bool, **flags: Any) -> Component:
     """An API server that takes kube-apiserver's command line."""
-    server = build(**flags)
-    return _WithControllers(server) if with_controllers else server
+    server = build_apiserver(**flags)
+    return _ApiServerWithControllers(server) if with_controllers else server
 
 
 # Ports of several API servers would conflict, and tools that know kube-apiserver do not set this one.
@@ -118,7 +118,7 @@ next(param for param in command.params if param.name == "grpc_port").default = 0
 def main() -> None:
     """Entry point of the program `kube-apiserver`."""
     switches = {name for param in command.params if getattr(param, "is_flag", False) for name in param.opts}
-    args, idle = translate(sys.argv[1:], {name.lstrip("-") for name in switches})
+    args, idle = translate_arguments(sys.argv[1:], {name.lstrip("-") for name in switches})
     if idle:
         sys.stderr.write(f"flags without an effect in minik8s: --{', --'.join(idle)}\n")
     command.main(args, prog_name="kube-apiserver")

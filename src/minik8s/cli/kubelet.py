@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from minik8s.cli.options.client import client_flags, connect
-from minik8s.cli.options.component import component
+from minik8s.cli.options.client import build_grpc_transport, client_flags
+from minik8s.cli.options.component import runs_component
 from minik8s.cli.options.eviction import eviction_flags
 from minik8s.cli.options.node import (
     allowed_unsafe_sysctls_flag,
@@ -20,7 +20,7 @@ from minik8s.cli.options.node import (
     node_labels_flag,
     restart_backoff_flag,
 )
-from minik8s.cli.options.values import PORT, POSITIVE_DURATION, pairs
+from minik8s.cli.options.option_types import PORT, POSITIVE_DURATION, parse_key_value_pairs
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.data import ids
 from minik8s.kit.linux import kernel
@@ -29,7 +29,7 @@ from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
 
 if TYPE_CHECKING:
-    from minik8s.node.kubelet.images.image_gc import ImagePolicy
+    from minik8s.node.kubelet.images.image_gc import ImageGcPolicy
     from minik8s.node.kubelet.pod_eviction.eviction_manager import EvictionPolicy
     from minik8s.node.kubelet.pods.cgroups import Driver
     from minik8s.node.kubelet.pods.host_component import Follow
@@ -242,7 +242,7 @@ Example:
     help="Cgroup driver of the container runtime. Ignored if the runtime reports its driver, as containerd does from "
     "2.0 on.",
 )
-@component
+@runs_component
 def command(
     hostname_override: str,
     node_ip: str,
@@ -271,7 +271,7 @@ def command(
     container_log_max_size: str,
     container_log_max_files: int,
     eviction: "EvictionPolicy",
-    images: "ImagePolicy",
+    images: "ImageGcPolicy",
     allowed_unsafe_sysctls: tuple[str, ...],
     memory_volumes: bool,
     cgroups_per_qos: bool,
@@ -283,78 +283,95 @@ def command(
 
     Pods continue to run when the kubelet stops, and it manages them again after its next start.
     """
-    from minik8s.client.certificates import of_kubelet
+    from minik8s.client.certificates import kubelet_certificate_spec
     from minik8s.client.client import Client
     from minik8s.node.kubelet.config import Config
     from minik8s.node.kubelet.kubelet import Kubelet
     from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
-    from minik8s.node.kubelet.logs.log_rotation import LogPolicy
+    from minik8s.node.kubelet.logs.log_rotation import LogRotationPolicy
     from minik8s.node.kubelet.node import machine_facts
-    from minik8s.node.kubelet.node.node import HostFacts
+    from minik8s.node.kubelet.node.node_object import StaticNodeInfo
     from minik8s.node.kubelet.spec.dns import ClusterDns
 
-    node_ips = _addresses("--node-ip", node_ip)
+    node_ips = _parse_ip_addresses("--node-ip", node_ip)
     if not node_ips or len({":" in ip for ip in node_ips}) < len(node_ips):
         raise click.BadParameter(f"{node_ip!r} is not an address, or one of each IP family", param_hint="--node-ip")
-    machine = HostFacts(
+    machine = StaticNodeInfo(
         name=hostname_override.lower(),
         ip=node_ips[0],
         secondary_ip="".join(node_ips[1:]),
         port=port,
-        capacity=machine_facts.capacity(root_dir.absolute()) | _quantities("--node-capacity", node_capacity),
-        labels=pairs("--node-labels", node_labels, has_empty_values=True),
+        capacity=machine_facts.machine_capacity(root_dir.absolute())
+        | _parse_quantities("--node-capacity", node_capacity),
+        labels=parse_key_value_pairs("--node-labels", node_labels, has_empty_values=True),
         pod_cidr=pod_cidr,
         has_cloud=cloud_provider == "external",
         kernel=platform.release(),
         os_image=machine_facts.os_image(),
         architecture={"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine()),
-        machine_id=machine_facts.read("/etc/machine-id"),
-        boot_id=machine_facts.read("/proc/sys/kernel/random/boot_id"),
+        machine_id=machine_facts.read_text_or_empty("/etc/machine-id"),
+        boot_id=machine_facts.read_text_or_empty("/proc/sys/kernel/random/boot_id"),
     )
     rotated = {}
     if rotate_certificates:
-        rotated[_combined(server["client_certificate"], server["client_key"])] = of_kubelet(machine.name)
+        rotated[_combined_pem_path(server["client_certificate"], server["client_key"])] = kubelet_certificate_spec(
+            machine.name
+        )
     if rotate_server_certificates:
-        rotated[_combined(tls_cert_file, tls_private_key_file)] = of_kubelet(machine.name, [machine.name, machine.ip])
+        rotated[_combined_pem_path(tls_cert_file, tls_private_key_file)] = kubelet_certificate_spec(
+            machine.name, [machine.name, machine.ip]
+        )
     is_root = os.geteuid() == 0
-    has_memory_volumes = _is_had("--memory-volumes", memory_volumes and is_root, kernel.may_mount)
+    has_memory_volumes = _should_enable_feature("--memory-volumes", memory_volumes and is_root, kernel.may_mount)
     config = Config(
         machine=machine,
         root=root_dir.absolute(),
         runtime_endpoint=container_runtime_endpoint,
         identity=Identity(tls_cert_file, tls_private_key_file, client_ca_file),
         crash_loop=CrashLoopPolicy(first_s=container_restart_backoff, max_s=30 * container_restart_backoff),
-        dns=ClusterDns(_addresses("--cluster-dns", cluster_dns), cluster_domain, services_in_hosts_file),
+        dns=ClusterDns(_parse_ip_addresses("--cluster-dns", cluster_dns), cluster_domain, services_in_hosts_file),
         eviction=eviction,
         images=images,
-        logs=LogPolicy(_bytes("--container-log-max-size", container_log_max_size), container_log_max_files),
+        logs=LogRotationPolicy(
+            _parse_size_bytes("--container-log-max-size", container_log_max_size), container_log_max_files
+        ),
         sync_s=sync_frequency,
         manifests=pod_manifest_path.absolute() if pod_manifest_path else None,
-        components=components_of(cluster_dir, machine.name),
+        components=host_component_watcher(cluster_dir, machine.name),
         local_volumes=local_volumes_dir.absolute() if local_volumes_dir else None,
         storage_network=storage_network,
-        resolv_conf=machine_facts.resolv_conf() if resolv_conf is None else Path(resolv_conf) if resolv_conf else None,
+        resolv_conf=machine_facts.resolv_conf_path()
+        if resolv_conf is None
+        else Path(resolv_conf)
+        if resolv_conf
+        else None,
         rotated=rotated,
         allowed_sysctls=allowed_unsafe_sysctls,
-        runs_as_root=is_root and not kernel.is_confined(),
+        runs_as_root=is_root and not kernel.is_in_user_namespace(),
         has_memory_volumes=has_memory_volumes,
         propagates_mounts=has_memory_volumes,  # Otherwise it cannot mount, or pods are programs of this machine.
-        has_pod_cgroups=_is_had("--cgroups-per-qos", cgroups_per_qos and is_root, kernel.may_create_cgroups),
+        has_pod_cgroups=_should_enable_feature(
+            "--cgroups-per-qos", cgroups_per_qos and is_root, kernel.may_create_cgroups
+        ),
         cgroup_parents=tuple(filter(None, cgroup_root.split("/"))),
         cgroup_driver=cgroup_driver,
     )
-    client = Client(connect(**server), field_manager="kubelet")
+    client = Client(build_grpc_transport(**server), field_manager="kubelet")
     return Kubelet(config, client, clock=SystemClock(), rng=ids.system_random())
 
 
-def components_of(cluster_dir: str, node: str) -> "Follow | None":
+def host_component_watcher(cluster_dir: str, node: str) -> "Follow | None":
     """Returns what follows the components that a node shows; None without a directory."""
     from minik8s.cluster.processes import host_components
 
-    return functools.partial(host_components.follow, Path(cluster_dir).absolute(), node) if cluster_dir else None
+    return (
+        functools.partial(host_components.watch_host_components, Path(cluster_dir).absolute(), node)
+        if cluster_dir
+        else None
+    )
 
 
-def _is_had(flag: str, is_wanted: bool, may: Callable[[], bool]) -> bool:
+def _should_enable_feature(flag: str, is_wanted: bool, may: Callable[[], bool]) -> bool:
     """Whether to enable a feature that is the default for root.
 
     In a container that forbids it, the feature is disabled, and pods run as for users without root.
@@ -365,7 +382,7 @@ def _is_had(flag: str, is_wanted: bool, may: Callable[[], bool]) -> bool:
     return is_wanted
 
 
-def _combined(certificate: Path | None, key: Path | None) -> Path:
+def _combined_pem_path(certificate: Path | None, key: Path | None) -> Path:
     if certificate is None or certificate != key:
         raise click.UsageError(
             "with certificate rotation, certificate and key must be in one file: use the same path for both flags"
@@ -373,30 +390,30 @@ def _combined(certificate: Path | None, key: Path | None) -> Path:
     return certificate
 
 
-def _bytes(flag: str, text: str) -> int:
+def _parse_size_bytes(flag: str, text: str) -> int:
     from minik8s.api.syntax import quantity
 
     try:
-        if (amount := quantity.whole(text)) > 0:
+        if (amount := quantity.integer_value(text)) > 0:
             return amount
         raise ValueError("it must be greater than 0")
     except ValueError as error:
         raise click.BadParameter(f"{text!r}: {error}", param_hint=flag) from error
 
 
-def _quantities(flag: str, text: str) -> dict[str, str]:
+def _parse_quantities(flag: str, text: str) -> dict[str, str]:
     from minik8s.api.syntax import quantity
 
-    amounts = pairs(flag, text)
+    amounts = parse_key_value_pairs(flag, text)
     for name, amount in amounts.items():
         try:
-            quantity.whole(amount)
+            quantity.integer_value(amount)
         except ValueError as error:
             raise click.BadParameter(f"{name}={amount}: {error}", param_hint=flag) from error
     return amounts
 
 
-def _addresses(flag: str, text: str) -> tuple[str, ...]:
+def _parse_ip_addresses(flag: str, text: str) -> tuple[str, ...]:
     try:
         return tuple(str(ip_address(address.strip())) for address in text.split(",") if address)
     except ValueError as error:

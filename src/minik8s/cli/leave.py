@@ -4,15 +4,15 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.values import errors_as_messages
-from minik8s.cli.options.which_cluster import cluster_flags, select
+from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.option_types import errors_as_messages
 from minik8s.cluster import control_plane_membership
 from minik8s.cluster.directory import deletion, node_record
-from minik8s.cluster.directory.cluster import ClusterError, load
+from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.machines import node_components
-from minik8s.cluster.processes.component_locks import locked
+from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.startup.waiting import StartupError
+from minik8s.cluster.startup.wait_until_ready import StartupError
 from minik8s.kubectl.connection.kubeconfig import KubeconfigError
 
 
@@ -29,14 +29,16 @@ def command(name: str | None, data_dir: Path | None) -> None:
     """
     progress = StartupProgress()
     with errors_as_messages(ClusterError, StartupError, KubeconfigError):
-        directory = select(name, data_dir)
-        if cluster := load(directory):
+        directory = select_cluster_directory(name, data_dir)
+        if cluster := load_cluster(directory):
             control_plane_membership.leave_control_plane(cluster, directory, progress)
-            progress.say(f"left cluster {cluster.name} ({progress.total_s:.2f} s)")
+            progress.print_line(f"left cluster {cluster.name} ({progress.elapsed_s:.2f} s)")
             return
         node = node_record.load(directory)
         assert node is not None, "select only returns directories with a record"
         node_components.stop(node, directory)
-        with locked(directory.parent):
+        with lock_data_directory(directory.parent):
             deletion.delete(directory)
-        progress.say(f"left the cluster at {node.url}; to delete the Node, run there: kubectl delete node {node.node}")
+        progress.print_line(
+            f"left the cluster at {node.url}; to delete the Node, run there: kubectl delete node {node.node}"
+        )

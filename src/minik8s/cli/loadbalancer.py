@@ -4,22 +4,22 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.component import component
-from minik8s.cli.options.values import FILE
+from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.option_types import FILE
 from minik8s.cluster.loadbalancer.apiservers import Address
-from minik8s.cluster.loadbalancer.balancer import ApiServerBalancer, Config
+from minik8s.cluster.loadbalancer.balancer import ApiServerBalancer, LoadBalancerConfig
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.process.run import Component
 
 
-def _server(text: str) -> tuple[Address, Address | None]:
+def _parse_backend(text: str) -> tuple[Address, Address | None]:
     """Parses an API server's REST address, with the gRPC port if there is one."""
     rest, _, grpc_port = text.partition("/")
-    address = _address(rest)
-    return address, _address(f"{address[0]}:{grpc_port}") if grpc_port else None
+    address = _parse_host_port(rest)
+    return address, _parse_host_port(f"{address[0]}:{grpc_port}") if grpc_port else None
 
 
-def _address(text: str) -> Address:
+def _parse_host_port(text: str) -> Address:
     host, colon, port = text.strip().rpartition(":")
     if not (colon and host and port.isdecimal() and 0 < int(port) < 65536):
         raise click.BadParameter(f"{text!r} is not HOST:PORT")
@@ -98,7 +98,7 @@ def _address(text: str) -> Address:
     "it does not exist. Ignored without --client-certificate, and with --fixed-backends.  [default: start with "
     "--backends]",
 )
-@component
+@runs_component
 def command(
     listen: str,
     advertise: str,
@@ -124,19 +124,19 @@ def command(
                 "--client-certificate, --client-key and --certificate-authority must be used together"
             )
         identity = Identity(client_certificate, client_key, ca_file)
-    servers = dict(map(_server, backends.split(",")))
+    servers = dict(map(_parse_backend, backends.split(",")))
     if grpc_listen and not all(servers.values()):
         raise click.UsageError("--grpc-listen: each server in --backends needs a gRPC port, as in 127.0.0.1:6443/6444")
-    config = Config(
-        listen=_address(listen),
-        advertised=_address(advertise) if advertise else None,
-        grpc_listen=_address(grpc_listen) if grpc_listen else None,
+    config = LoadBalancerConfig(
+        listen=_parse_host_port(listen),
+        advertised=_parse_host_port(advertise) if advertise else None,
+        grpc_listen=_parse_host_port(grpc_listen) if grpc_listen else None,
         backends=tuple(servers),
         grpc_backends=servers,
         ca_file=ca_file,
         identity=identity,
         follows=not fixed_backends,
-        endpoint=_address(endpoint) if endpoint else None,
+        endpoint=_parse_host_port(endpoint) if endpoint else None,
         memory=remember if identity and not fixed_backends else None,
     )
     return ApiServerBalancer(config)

@@ -93,16 +93,16 @@ class _LazyGroup(click.Group):
             return None
         module = "minik8s.kubectl.click_command" if name == "kubectl" else f"minik8s.cli.{name.replace('-', '_')}"
         if module not in sys.modules:
-            _import(module, is_component=name in GROUPS[_COMPONENTS])
+            _import_without_gc(module, is_component=name in GROUPS[_COMPONENTS])
         return sys.modules[module].command
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
         if args[0] not in {*COMMANDS, *OLD_COMMANDS} and not args[0].startswith("-") and not ctx.resilient_parsing:
-            from minik8s.cli.suggestions import suggestions
+            from minik8s.cli.command_suggestions import suggest_commands
 
-            meant = " or ".join(f"`{line}`" for line in suggestions(args, COMMANDS))
+            meant = " or ".join(f"`{line}`" for line in suggest_commands(args, COMMANDS))
             ctx.fail(f"No such command {args[0]!r}." + (f" Did you mean {meant}?" if meant else ""))
         return super().resolve_command(ctx, args)
 
@@ -130,7 +130,7 @@ class _LazyGroup(click.Group):
                 formatter.write_dl([(name.ljust(width), description) for name, description in commands.items()])
 
 
-def _import(module: str, *, is_component: bool) -> None:
+def _import_without_gc(module: str, *, is_component: bool) -> None:
     """Import the module of a command without garbage collection, as its objects never become garbage. The collector
     also ignores them later."""
     is_collecting = gc.isenabled()

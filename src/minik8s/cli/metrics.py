@@ -5,9 +5,9 @@ from typing import Any
 
 import click
 
-from minik8s.cli.options.client import client_flags, connect
-from minik8s.cli.options.component import component
-from minik8s.cli.options.values import DURATION, FILE, PORT
+from minik8s.cli.options.client import build_grpc_transport, client_flags
+from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.option_types import DURATION, FILE, PORT
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
@@ -66,7 +66,7 @@ Example:
     show_default=True,
     help="Interval at which the metrics are read from each kubelet, while clients request them. At least 100ms.",
 )
-@component
+@runs_component
 def command(
     bind_address: str,
     secure_port: int,
@@ -84,7 +84,7 @@ def command(
     """
     if not metric_resolution >= 0.1:
         raise click.UsageError("--metric-resolution: must be at least 100ms")
-    transport = connect(**server)
+    transport = build_grpc_transport(**server)
     if not server["client_certificate"]:
         raise click.UsageError("--client-certificate is missing: kubelets only respond to authenticated clients")
     from minik8s.client.client import Client

@@ -12,10 +12,10 @@ import click
 from click.core import ParameterSource
 
 from minik8s.api.syntax import quantity
-from minik8s.api.syntax.names import dns_subdomain_faults
+from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.cli import kubelet as kubelets_command
-from minik8s.cli.options.client import connect
-from minik8s.cli.options.component import allow_open_files, component
+from minik8s.cli.options.client import build_grpc_transport
+from minik8s.cli.options.component import allow_open_files, runs_component
 from minik8s.cli.options.node import (
     allowed_unsafe_sysctls_flag,
     cloud_provider_flag,
@@ -23,7 +23,7 @@ from minik8s.cli.options.node import (
     node_labels_flag,
     restart_backoff_flag,
 )
-from minik8s.cli.options.values import FILE, POSITIVE_DURATION, addresses, pairs
+from minik8s.cli.options.option_types import FILE, POSITIVE_DURATION, parse_key_value_pairs, parse_named_addresses
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
@@ -169,7 +169,7 @@ Example:
     "`short`, for large simulations: a pod is running and ready with its first status, is deleted without a last "
     "one, and has events only about problems.",
 )
-@component
+@runs_component
 def command(
     instances: str,
     root_dir: Path,
@@ -197,25 +197,25 @@ def command(
     """
     from minik8s.client.client import Client
     from minik8s.node.kubelet.config import Config
-    from minik8s.node.kubelet.devices.simulated_devices import SimulatedDevices
+    from minik8s.node.kubelet.devices.simulated_devices import SimulatedDevicePublisher
     from minik8s.node.kubelet.kubelet import Kubelet
     from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
-    from minik8s.node.kubelet.node.node import HostFacts
+    from minik8s.node.kubelet.node.node_object import StaticNodeInfo
     from minik8s.node.runtime import server as runtime
 
     allow_open_files()
-    capacity = _capacity(node_capacity)
-    labels = pairs("--node-labels", node_labels, has_empty_values=True)
+    capacity = _parse_node_capacity(node_capacity)
+    labels = parse_key_value_pairs("--node-labels", node_labels, has_empty_values=True)
     clock, rng = SystemClock(), ids.system_random()
     crash_loop = CrashLoopPolicy(first_s=container_restart_backoff, max_s=30 * container_restart_backoff)
     kubelets: dict[str, Kubelet] = {}
     runtimes, offers = [], []
-    slices = _device_slices(devices, device_slices)
-    addresses_of_nodes = addresses("--instances", instances)
-    authority = _certificate(certificates_dir, "ca.crt")
+    slices = _resource_slice_specs(devices, device_slices)
+    addresses_of_nodes = parse_named_addresses("--instances", instances)
+    authority = _certificate_path(certificates_dir, "ca.crt")
     if bool(proxy_client_cert_file) != bool(proxy_client_key_file):
         raise click.UsageError("--proxy-client-cert-file and --proxy-client-key-file must be used together")
-    shared = proxy_client_cert_file and connect(
+    shared = proxy_client_cert_file and build_grpc_transport(
         server=server,
         certificate_authority=authority,
         client_certificate=proxy_client_cert_file,
@@ -223,13 +223,15 @@ def command(
     )
     for name, ips in addresses_of_nodes.items():
         home = root_dir / name
-        certificate, key = (_certificate(certificates_dir, f"{name}.{kind}") for kind in ("crt", "key"))
+        certificate, key = (_certificate_path(certificates_dir, f"{name}.{kind}") for kind in ("crt", "key"))
         transport = (
             shared.acting_as(f"system:node:{name}", ("system:nodes",))
             if shared
-            else connect(server=server, certificate_authority=authority, client_certificate=certificate, client_key=key)
+            else build_grpc_transport(
+                server=server, certificate_authority=authority, client_certificate=certificate, client_key=key
+            )
         )
-        machine = HostFacts(
+        machine = StaticNodeInfo(
             name=name,
             ip=ips[0],
             port=10250,
@@ -248,7 +250,7 @@ def command(
             has_fake_runtime=True,
             missing=missing,
             # All components are on this machine, so the first node shows them.
-            components=None if kubelets else kubelets_command.components_of(cluster_dir, name),
+            components=None if kubelets else kubelets_command.host_component_watcher(cluster_dir, name),
             allowed_sysctls=allowed_unsafe_sysctls,
             completion=completion,
             has_short_lifecycle=pod_lifecycle == "short",
@@ -263,7 +265,7 @@ def command(
             home.mkdir(parents=True, exist_ok=True, mode=0o700)
             offering.touch()
         if offering.exists():
-            offers.append(SimulatedDevices(client, name, slices, rng))
+            offers.append(SimulatedDevicePublisher(client, name, slices, rng))
         kubelets[name] = Kubelet(
             config,
             client,
@@ -274,7 +276,7 @@ def command(
     return SimulatedNodes(kubelets, runtimes, offers, concurrent_starts)
 
 
-def _certificate(directory: Path, name: str) -> Path:
+def _certificate_path(directory: Path, name: str) -> Path:
     """Returns a file of --certificates-dir. Raises click.UsageError if it cannot be read."""
     file = directory / name
     try:
@@ -284,9 +286,9 @@ def _certificate(directory: Path, name: str) -> Path:
     return file
 
 
-def _capacity(text: str) -> dict[str, str]:
+def _parse_node_capacity(text: str) -> dict[str, str]:
     """Returns the capacity of each node."""
-    capacity = pairs("--node-capacity", text)
+    capacity = parse_key_value_pairs("--node-capacity", text)
     for name, amount in capacity.items():
         try:
             quantity.parse(amount)
@@ -295,16 +297,16 @@ def _capacity(text: str) -> dict[str, str]:
     return _CAPACITY | capacity
 
 
-def _device_slices(devices: str, file: Path | None) -> list[dict[str, Any]]:
+def _resource_slice_specs(devices: str, file: Path | None) -> list[dict[str, Any]]:
     """Returns the ResourceSlice specs of each node."""
-    from minik8s.node.kubelet.devices.simulated_devices import simulated_devices
+    from minik8s.node.kubelet.devices.simulated_devices import simulated_slice_specs
 
     counts = {}
-    for driver, count in pairs("--devices", devices).items():
-        if not count.isdecimal() or dns_subdomain_faults(driver):
+    for driver, count in parse_key_value_pairs("--devices", devices).items():
+        if not count.isdecimal() or dns_subdomain_errors(driver):
             raise click.UsageError(f"--devices: {driver}={count}: expected the domain of a driver and a number")
         counts[driver] = int(count)
-    specs = simulated_devices(counts)
+    specs = simulated_slice_specs(counts)
     if file is None:
         return specs
     import yaml

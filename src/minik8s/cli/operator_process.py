@@ -17,56 +17,58 @@ import click
 import msgspec
 
 from minik8s.cluster.directory.cluster import ClusterError
-from minik8s.cluster.processes import process
+from minik8s.cluster.processes import process_identity
 from minik8s.cluster.processes.supervisor_state import read_state
-from minik8s.install import applying
+from minik8s.install import apply_objects
 from minik8s.install.errors import InstallError
-from minik8s.install.installation import Installation
+from minik8s.install.installation_plan import InstallationPlan
 from minik8s.install.local_pod import why_shared_ports
-from minik8s.install.running import log_of, running
-from minik8s.kit.process.python import PYTHON
+from minik8s.install.operator_runner import log_path_of, run_operators
+from minik8s.kit.process.python_command import PYTHON
 from minik8s.testing import exit_guard
 from minik8s.testing.cluster import existing
 from minik8s.testing.cluster_handle import KubectlError
-from minik8s.timeline.secrets import redactor_of
+from minik8s.timeline.secret_collection import redactor_of
 
 _READY = "ready"
 _POLL_EVERY_S, _STOP_S = 0.2, 10.0
 
 
-def install(directory: Path, installation: Installation, report: Callable[[str], None]) -> None:
+def install_operator(directory: Path, installation: InstallationPlan, report: Callable[[str], None]) -> None:
     """Install an operator in a running cluster, and return when its programs are ready. Raises ClickException."""
     cluster = existing(directory)
     try:
-        applying.install(cluster, installation, report)
+        apply_objects.install(cluster, installation, report)
         if installation.containers:
-            _start(directory, installation)
+            _start_background_process(directory, installation)
     except (InstallError, KubectlError) as error:
         if installation.containers:
             with suppress(KubectlError):  # Without a program, they would refuse requests.
-                applying.delete_webhooks(cluster, installation)
+                apply_objects.delete_webhooks(cluster, installation)
         redactor = redactor_of(cluster.record, directory)  # The error quotes the program's log, or a manifest.
-        redactor.add(installation.documents)
-        text = redactor.text(str(error))
+        redactor.remember_secret_values(installation.documents)
+        text = redactor.redact_text(str(error))
         raise click.ClickException(f"the cluster runs, but the operator does not: {text}") from error
     if installation.containers and (reason := why_shared_ports(installation, cluster.record.engine)):
         report(f"the operator uses the ports of this machine, because {reason}")
     for container in installation.containers:
-        report(f"{container} runs as `{' '.join(container.command)}`; its log: {log_of(directory, container)}")
+        report(f"{container} runs as `{' '.join(container.command)}`; its log: {log_path_of(directory, container)}")
     if not installation.containers:
         report("the manifests of --install are applied")
 
 
-def _start(directory: Path, installation: Installation) -> None:
+def _start_background_process(directory: Path, installation: InstallationPlan) -> None:
     first = installation.containers[0]
-    file = directory / applying.FOLDER / f"{first.namespace}.{first.workload}.json"
+    file = directory / apply_objects.FOLDER / f"{first.namespace}.{first.workload}.json"
     with suppress(FileNotFoundError, msgspec.DecodeError):
-        process.stop([msgspec.json.decode(file.read_bytes(), type=process.Process)], _STOP_S)
+        process_identity.stop_processes(
+            [msgspec.json.decode(file.read_bytes(), type=process_identity.Process)], _STOP_S
+        )
     line, pipe = [*PYTHON, "-m", __name__, str(directory)], subprocess.PIPE
     with file.with_suffix(".log").open("wb") as log:
         child = subprocess.Popen(line, stdin=pipe, stdout=pipe, stderr=log, start_new_session=True)
     assert child.stdin and child.stdout
-    file.write_bytes(msgspec.json.encode(process.find(child.pid)))
+    file.write_bytes(msgspec.json.encode(process_identity.find_process(child.pid)))
     with child.stdin:
         child.stdin.write(msgspec.json.encode(installation))
     with child.stdout:
@@ -79,12 +81,12 @@ def _start(directory: Path, installation: Installation) -> None:
 
 def _main(directory: Path) -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
-    installation = msgspec.json.decode(sys.stdin.buffer.read(), type=Installation)
+    installation = msgspec.json.decode(sys.stdin.buffer.read(), type=InstallationPlan)
     output = os.fdopen(os.dup(sys.stdout.fileno()), "w")
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # `up` reads until no process has its pipe any more.
     try:
         cluster, state = existing(directory), read_state(directory)
-        with exit_guard.kill_at_exit() as mark, running(cluster, installation, {exit_guard.VARIABLE: mark}):
+        with exit_guard.kill_at_exit() as mark, run_operators(cluster, installation, {exit_guard.VARIABLE: mark}):
             with output:
                 output.write(_READY)
             while state and state.supervisor.is_alive():

@@ -5,8 +5,8 @@ from typing import Any
 
 import click
 
-from minik8s.cli.options.client import client_flags, connect
-from minik8s.cli.options.component import component
+from minik8s.cli.options.client import build_grpc_transport, client_flags
+from minik8s.cli.options.component import runs_component
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
@@ -40,15 +40,15 @@ Example:
     show_default=True,
     help="Also enforce NetworkPolicies for the IPv6 addresses of pods. Needs a kernel with IPv6.",
 )
-@component
+@runs_component
 def command(hostname_override: str, cluster_dns: str, ipv6: bool, **server: Any) -> Component:
     """Enforce NetworkPolicies for the pods of a node, with nftables in the node's network.
 
     It needs root. The rules remain when the process stops.
     """
     from minik8s.client.client import Client
-    from minik8s.node.policy.policy import Config, PolicyAgent
+    from minik8s.node.policy.policy import Config, NetworkPolicyAgent
 
-    client = Client(connect(**server), field_manager="network-policies")
+    client = Client(build_grpc_transport(**server), field_manager="network-policies")
     config = Config(node=hostname_override.lower(), dns_ip=cluster_dns, has_ipv6=ipv6)
-    return PolicyAgent(config, client, clock=SystemClock(), rng=ids.system_random())
+    return NetworkPolicyAgent(config, client, clock=SystemClock(), rng=ids.system_random())

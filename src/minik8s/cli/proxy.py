@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from minik8s.cli.options.client import client_flags, connect
-from minik8s.cli.options.component import allow_open_files, component
+from minik8s.cli.options.client import build_grpc_transport, client_flags
+from minik8s.cli.options.component import allow_open_files, runs_component
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
 
 if TYPE_CHECKING:
-    from minik8s.node.proxy.rules import Frontend, FrontendRule
+    from minik8s.node.proxy.rules import FrontendRule, ServiceFrontend
 
 
 @click.command(
@@ -82,7 +82,7 @@ Example:
     "address go to the second. With --proxy-mode nftables or iptables, the first one must not be a loopback address, "
     "which is not forwarded.  [default: none]",
 )
-@component
+@runs_component
 def command(
     proxy_mode: str,
     nodeport_address: str,
@@ -99,7 +99,7 @@ def command(
     end when the proxy stops. In the other modes the kernel forwards connections, also while the proxy is stopped.
     """
     from minik8s.client.client import Client
-    from minik8s.node.proxy.proxy import Config, Proxy
+    from minik8s.node.proxy.proxy import Config, ServiceProxy
 
     is_kernels = proxy_mode != "userspace"
     if is_kernels:
@@ -111,7 +111,7 @@ def command(
         except ValueError as error:
             raise click.BadParameter(f"{proxy_mode} needs one of IPv4: {error}", param_hint="--cluster-cidr") from error
     allow_open_files()
-    client = Client(connect(**server), field_manager="kube-proxy")
+    client = Client(build_grpc_transport(**server), field_manager="kube-proxy")
     config = Config(
         mode=proxy_mode,
         node_ports_ip=nodeport_address,
@@ -119,19 +119,19 @@ def command(
         cluster_cidr=cluster_cidr,
         skips_silent=skip_silent_nodes,
         gate=None if is_kernels else gate,
-        forwards=dict(map(_forward, filter(None, forward.split(",")))),
+        forwards=dict(map(_parse_forward_flag, filter(None, forward.split(",")))),
     )
-    return Proxy(config, client, clock=SystemClock(), rng=ids.system_random())
+    return ServiceProxy(config, client, clock=SystemClock(), rng=ids.system_random())
 
 
-def _forward(text: str) -> "tuple[Frontend, FrontendRule]":
+def _parse_forward_flag(text: str) -> "tuple[ServiceFrontend, FrontendRule]":
     """Parses the flag --forward. Raises BadParameter."""
     from minik8s.node.proxy.endpoints import ServiceEndpoint
-    from minik8s.node.proxy.rules import Frontend, FrontendRule
+    from minik8s.node.proxy.rules import FrontendRule, ServiceFrontend
 
     ends = [end.rpartition(":") for end in text.split("=")]
     if len(ends) != 2 or not all(ip and port.isdecimal() for ip, _, port in ends):
         raise click.BadParameter(f"{text!r} is not IP:PORT=IP:PORT", param_hint="--forward")
     (ip, _, port), (to, _, to_port) = ends
     # External: the address may have other uses, so its other ports are not refused as those of a cluster IP.
-    return Frontend(ip, int(port)), FrontendRule(text, (ServiceEndpoint(to, int(to_port)),), is_external=True)
+    return ServiceFrontend(ip, int(port)), FrontendRule(text, (ServiceEndpoint(to, int(to_port)),), is_external=True)

@@ -4,10 +4,10 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.values import errors_as_messages
-from minik8s.cli.options.which_cluster import cluster_flags, select
+from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.option_types import errors_as_messages
 from minik8s.cluster import control_plane_membership
-from minik8s.cluster.directory.cluster import ClusterError, load
+from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 
 
 @click.command()
@@ -29,8 +29,8 @@ def command(machine: str, name: str | None, data_dir: Path | None, force: bool) 
     minik8s remove-machine 192.0.2.1
     """
     with errors_as_messages(ClusterError):
-        directory = select(name, data_dir)
-        cluster = load(directory)
+        directory = select_cluster_directory(name, data_dir)
+        cluster = load_cluster(directory)
         if cluster is None:
             raise ClusterError(
                 f"{directory} is a node without a control plane: run this command on a control plane machine"

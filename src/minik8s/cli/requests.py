@@ -5,16 +5,16 @@ from pathlib import Path
 import click
 
 from minik8s.api.fault_injection.request_filter import RequestFilter
-from minik8s.cli.options.request import request_flags
-from minik8s.cli.options.table import aligned
-from minik8s.cli.options.values import errors_as_messages
-from minik8s.cli.options.which_cluster import cluster_flags, select
-from minik8s.cluster.clients.request_log import LoggedRequest, requests
-from minik8s.cluster.directory.cluster import ClusterError, load
+from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.request import request_filter_flags
+from minik8s.cli.options.table import format_table
+from minik8s.cluster.clients.request_log import LoggedRequest, read_logged_requests
+from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 
 
 @click.command()
-@request_flags
+@request_filter_flags
 @cluster_flags
 def command(name: str | None, data_dir: Path | None, meant: RequestFilter) -> None:
     """List the API requests of clients, and whether each changed anything.
@@ -27,15 +27,17 @@ def command(name: str | None, data_dir: Path | None, meant: RequestFilter) -> No
     minik8s requests --verbs update,patch --resources 'deployments*'
     """
     with errors_as_messages(ClusterError):
-        directory = select(name, data_dir)
-        cluster = load(directory)
+        directory = select_cluster_directory(name, data_dir)
+        cluster = load_cluster(directory)
         if cluster is None:
             raise ClusterError(f"{directory.name} is a node of a cluster on another machine: run this command there")
         header = ("TIME", "PROGRAM", "VERB", "RESOURCE", "NAMESPACE", "NAME", "CODE", "CHANGED")
-        click.echo("\n".join(aligned([header, *map(_row, requests(cluster, directory, meant))])))
+        click.echo(
+            "\n".join(format_table([header, *map(_request_row, read_logged_requests(cluster, directory, meant))]))
+        )
 
 
-def _row(request: LoggedRequest) -> tuple[str, ...]:
+def _request_row(request: LoggedRequest) -> tuple[str, ...]:
     time = request.at.partition("T")[2].removesuffix("Z")
     program = request.user_agent.partition(" ")[0] or request.user
     changed = ("yes" if request.has_changed else "no") if request.is_write else "-"

@@ -4,14 +4,14 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.backup import FAULTS, passphrase
-from minik8s.cli.options.values import FILE, errors_as_messages
+from minik8s.cli.backup import BACKUP_ERRORS, read_passphrase_file
+from minik8s.cli.options.option_types import FILE, errors_as_messages
 from minik8s.cluster import launch
-from minik8s.cluster.backups.restore import RestoreOptions, restore
-from minik8s.cluster.directory.cluster import check, default_data_directory
+from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster
+from minik8s.cluster.directory.cluster import check_name_and_size, default_data_directory
 from minik8s.cluster.directory.requested_settings import RequestedSettings
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.startup.waiting import StartupError
+from minik8s.cluster.startup.wait_until_ready import StartupError
 from minik8s.kubectl.connection.kubeconfig import KubeconfigError
 
 
@@ -35,7 +35,7 @@ from minik8s.kubectl.connection.kubeconfig import KubeconfigError
     "--passphrase-file",
     "secret",
     type=FILE,
-    callback=passphrase,
+    callback=read_passphrase_file,
     help="File with the passphrase that encrypted the backup. Required if the backup is encrypted, and ignored "
     "otherwise.  [default: none]",
 )
@@ -88,17 +88,17 @@ def command(
     minik8s restore cluster.backup
     minik8s restore cluster.backup --advertise-address 192.0.2.7      on another machine
     """
-    from minik8s.store.backups import new_store
+    from minik8s.store.backups import restore_member_data
 
     progress = StartupProgress()
-    with errors_as_messages(*FAULTS, StartupError, KubeconfigError):
+    with errors_as_messages(*BACKUP_ERRORS, StartupError, KubeconfigError):
         directory = (data_dir or default_data_directory()).absolute() / name
-        check(name, directory, stores=1, apiservers=1, nodes=0)
+        check_name_and_size(name, directory, stores=1, apiservers=1, nodes=0)
         options = RestoreOptions(
             advertise_address=advertise_address,
             kubeconfig=str(kubeconfig_file.absolute()) if kubeconfig_file else "",
             forget_nodes=forget_nodes,
         )
-        restore(file, directory, options, new_store.from_backup, secret)
-        progress.say(f"restored {file} to {directory}")
-        launch.start(directory, RequestedSettings(name=name), progress, wait_s, follow_parent=False)
+        restore_cluster(file, directory, options, restore_member_data.create_from_backup, secret)
+        progress.print_line(f"restored {file} to {directory}")
+        launch.start_cluster(directory, RequestedSettings(name=name), progress, wait_s, follow_parent=False)

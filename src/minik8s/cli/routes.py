@@ -6,8 +6,8 @@ from typing import Any
 
 import click
 
-from minik8s.cli.options.client import client_flags, connect
-from minik8s.cli.options.component import component
+from minik8s.cli.options.client import build_grpc_transport, client_flags
+from minik8s.cli.options.component import runs_component
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
@@ -58,7 +58,7 @@ Example:
     "Machines on the same link then use the tunnel, too. Requires the program `wg`. Refused without --network.  "
     "[default: the tunnel is not encrypted]",
 )
-@component
+@runs_component
 def command(
     cluster_cidr: str, network: str, node_ip: str, gateway: str, key_file: Path | None, **server: Any
 ) -> Component:
@@ -85,13 +85,13 @@ def command(
                 kind(text)
         except ValueError as error:
             raise click.BadParameter(str(error), param_hint=flag) from error
-    key = _key(key_file) if key_file else b""
+    key = _read_wireguard_key(key_file) if key_file else b""
     config = Config(cluster_cidr, tunnel=Tunnel(network, node_ip, key) if network else None, gateway=gateway)
-    client = Client(connect(**server), field_manager="routes")
+    client = Client(build_grpc_transport(**server), field_manager="routes")
     return NodeRouteController(config, client, clock=SystemClock(), rng=ids.system_random())
 
 
-def _key(file: Path) -> bytes:
+def _read_wireguard_key(file: Path) -> bytes:
     try:
         key = file.read_bytes()
     except OSError as error:

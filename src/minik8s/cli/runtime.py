@@ -5,16 +5,16 @@ from typing import TYPE_CHECKING
 
 import click
 
-from minik8s.cli.options.component import component
-from minik8s.cli.options.registry import limit_flags, registry_flags
-from minik8s.cli.options.values import pairs
+from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.option_types import parse_key_value_pairs
+from minik8s.cli.options.registry import image_limit_flags, registry_flags
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
 
 if TYPE_CHECKING:
     from minik8s.node.runtime.images.limits import ImageLimits
-    from minik8s.node.runtime.images.registry_hosts import Registries
+    from minik8s.node.runtime.images.registry_hosts import RegistriesConfig
 
 
 @click.command(
@@ -93,7 +93,7 @@ Example:
     "[default: not shared]",
 )
 @registry_flags
-@limit_flags
+@image_limit_flags
 @click.option(
     "--registry-network",
     type=click.Path(path_type=Path, exists=True),
@@ -107,7 +107,7 @@ Example:
     show_default=True,
     help="Seconds that containers get to stop after SIGTERM when the runtime itself stops. Then they are killed.",
 )
-@component
+@runs_component
 def command(
     listen: str,
     root: Path,
@@ -117,7 +117,7 @@ def command(
     cni_bin_dir: Path,
     cni_conf_dir: Path,
     runtime_handlers: str,
-    registries: "Registries",
+    registries: "RegistriesConfig",
     limits: "ImageLimits",
     registry_network: Path | None,
     mount_namespaces: bool | None,
@@ -129,7 +129,7 @@ def command(
     after its next start.
     """
     from minik8s.node.runtime.engines.engine import EngineOptions
-    from minik8s.node.runtime.images.content import own_part
+    from minik8s.node.runtime.images.content_store import own_subdirectory
     from minik8s.node.runtime.server import Config, RuntimeServer
 
     if not listen.startswith("unix:///"):
@@ -142,12 +142,12 @@ def command(
             mount_namespaces=mount_namespaces,
             cni_bin_dir=cni_bin_dir.absolute(),
             cni_conf_dir=cni_conf_dir.absolute(),
-            runtime_handlers=pairs("--runtime-handlers", runtime_handlers),
+            runtime_handlers=parse_key_value_pairs("--runtime-handlers", runtime_handlers),
             registries=registries,
             image_limits=limits,
             registry_network=registry_network,
             image_dir=image_dir.absolute() if image_dir else None,
-            image_pool=own_part(image_pool.absolute()) if image_pool else None,
+            image_pool=own_subdirectory(image_pool.absolute()) if image_pool else None,
         ),
         stop_grace_s=stop_grace,
     )

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Any
 import click
 from click.core import ParameterSource
 
-from minik8s.cli.options.client import client_flags, connect
-from minik8s.cli.options.component import component, leader_flags
+from minik8s.cli.options.client import build_grpc_transport, client_flags
+from minik8s.cli.options.component import leader_election_flags, runs_component
 from minik8s.kit.data import ids
-from minik8s.kit.net.proxies import of_environment
+from minik8s.kit.net.proxies import settings_from_environment
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
 
@@ -20,14 +20,14 @@ if TYPE_CHECKING:
     from minik8s.control.scheduler.devices.allocator import DeviceSelector
 
 
-def _read(context: click.Context, _: click.Parameter, path: Path | None) -> "Configuration | None":
+def _read_config_file(context: click.Context, _: click.Parameter, path: Path | None) -> "Configuration | None":
     """Callback for --config: returns the settings in the file, which also set the defaults of other flags."""
     if path is None:
         return None
-    from minik8s.control.scheduler.config.reading import read
+    from minik8s.control.scheduler.config.parsing import parse_configuration
 
     try:
-        settings = read(path.read_bytes())
+        settings = parse_configuration(path.read_bytes())
     except (ValueError, OSError) as error:
         raise click.UsageError(f"--config {path}: {error}") from error
     election = settings.leaderElection
@@ -40,7 +40,7 @@ def _read(context: click.Context, _: click.Parameter, path: Path | None) -> "Con
     return settings
 
 
-def _compile_selector(expression: str) -> "DeviceSelector":
+def _compile_device_selector(expression: str) -> "DeviceSelector":
     """Compiles the CEL expression of a DeviceClass or ResourceClaim."""
     from minik8s.control.apiserver.cel.device_selectors import compile_selector  # Imported with the first expression.
 
@@ -54,12 +54,12 @@ Example:
     --client-certificate pki/scheduler.crt --client-key pki/scheduler.key"""
 )
 @client_flags
-@leader_flags
+@leader_election_flags
 @click.option(
     "--config",
     "settings",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
-    callback=_read,
+    callback=_read_config_file,
     is_eager=True,
     help="File with a KubeSchedulerConfiguration: profiles, plugins, extenders and leader election. The "
     "--leader-elect flags take precedence over it.  [default: one profile with the default plugins]",
@@ -72,7 +72,7 @@ Example:
     "--config instead, with a leaderElection.resourceName of its own: otherwise both share a Lease, and one of them "
     "only stands by. Cannot be used with --config, whose profiles have names.",
 )
-@component
+@runs_component
 def command(
     leader_elect: bool,
     timing: "LeaderElectionTiming",
@@ -86,24 +86,24 @@ def command(
     Several instances may run. One is active, the others stand by. Schedulers with other names can run at the same time
     if their configuration files name different Leases.
     """
-    transport = connect(**server)
+    transport = build_grpc_transport(**server)
     from minik8s.client.client import Client
-    from minik8s.control.scheduler.config.reading import completed
+    from minik8s.control.scheduler.config.parsing import with_defaults
     from minik8s.control.scheduler.config.schema import Configuration, Profile
     from minik8s.control.scheduler.scheduler import Config, Scheduler
 
     if settings is None:
-        settings = completed(Configuration(profiles=(Profile(scheduler_name),)))
+        settings = with_defaults(Configuration(profiles=(Profile(scheduler_name),)))
     elif click.get_current_context().get_parameter_source("scheduler_name") is ParameterSource.COMMANDLINE:
         raise click.UsageError("--scheduler-name cannot be used with --config: the file names the profiles")
     try:
         return Scheduler(
-            Config(settings, leader_elect=leader_elect, timing=timing, proxies=of_environment(os.environ)),
+            Config(settings, leader_elect=leader_elect, timing=timing, proxies=settings_from_environment(os.environ)),
             Client(transport, field_manager="kube-scheduler"),
             clock=SystemClock(),
             rng=ids.system_random(),
             identity=identity,
-            compile_selector=_compile_selector,
+            compile_selector=_compile_device_selector,
         )
     except (ValueError, OSError) as error:
         raise click.UsageError(f"--config: {error}") from error

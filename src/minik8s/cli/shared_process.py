@@ -9,7 +9,7 @@ import json
 
 import click
 
-from minik8s.cli.options.component import SharedProcess
+from minik8s.cli.options.component import ComponentGroup
 from minik8s.kit.process import run
 
 
@@ -17,7 +17,7 @@ from minik8s.kit.process import run
 @click.argument("components", nargs=-1)
 def command(components: tuple[str, ...]) -> None:
     """Run several components in this process until a signal, or until one of them ends."""
-    together = SharedProcess()
+    together = ComponentGroup()
     for each in components:
         module, *args = json.loads(each)
         importlib.import_module(module).command.main(args=args, obj=together, standalone_mode=False)

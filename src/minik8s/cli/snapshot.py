@@ -6,18 +6,26 @@ from pathlib import Path
 import click
 import msgspec
 
-from minik8s.cli.options.table import aligned
-from minik8s.cli.options.values import errors_as_messages
-from minik8s.cli.options.which_cluster import cluster_flags, select
+from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.table import format_table
 from minik8s.cluster.directory import node_record
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, check, default_data_directory, load, names, save
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import (
+    Cluster,
+    ClusterError,
+    check_name_and_size,
+    default_data_directory,
+    list_cluster_names,
+    load_cluster,
+    save_cluster,
+)
 from minik8s.cluster.directory.deletion import delete_files
-from minik8s.cluster.processes.component_locks import locked
+from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.snapshots.fork_requests import ForkRequest, request_fork
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.startup.waiting import StartupError
+from minik8s.cluster.startup.wait_until_ready import StartupError
 from minik8s.kubectl.connection import kubeconfig
 
 _FOLDER = ".snapshots"
@@ -25,7 +33,7 @@ _START_S, _FORK_S = 120.0, 60.0
 _ERRORS = (ClusterError, StartupError, kubeconfig.KubeconfigError, OSError)
 
 
-def _data_dir(function: Callable[..., None]) -> Callable[..., None]:
+def _data_dir_flag(function: Callable[..., None]) -> Callable[..., None]:
     return click.option(
         "--data-dir",
         type=click.Path(path_type=Path),
@@ -69,46 +77,46 @@ def save_snapshot(snapshot_name: str, name: str | None, data_dir: Path | None) -
 
     progress = StartupProgress()
     with errors_as_messages(CallError, *_ERRORS):
-        directory = select(name, data_dir)
-        cluster = load(directory)
+        directory = select_cluster_directory(name, data_dir)
+        cluster = load_cluster(directory)
         if cluster is None or not is_running(directory):
             raise ClusterError(f"cluster {directory.name} does not run on this machine: minik8s up starts it")
-        target = _place(snapshot_name, data_dir)
+        target = _snapshot_directory(snapshot_name, data_dir)
         if target.exists():
             raise ClusterError(f"there is a snapshot {snapshot_name} already: minik8s snapshot delete {snapshot_name}")
-        check(snapshot_name, target, stores=1, apiservers=1, nodes=0)
+        check_name_and_size(snapshot_name, target, stores=1, apiservers=1, nodes=0)
         try:
-            _start(snapshot.take(cluster, directory, target), target)
+            _start_snapshot_process(snapshot.take_snapshot(cluster, directory, target), target)
         except BaseException:
             stop_cluster(target)
             delete_files(target)
             raise
-    progress.say(f"saved cluster {cluster.name} as {snapshot_name} ({progress.total_s:.2f} s)")
-    progress.say(f"next: minik8s snapshot fork {snapshot_name} --name NAME")
+    progress.print_line(f"saved cluster {cluster.name} as {snapshot_name} ({progress.elapsed_s:.2f} s)")
+    progress.print_line(f"next: minik8s snapshot fork {snapshot_name} --name NAME")
 
 
 @command.command("list")
-@_data_dir
+@_data_dir_flag
 def list_snapshots(data_dir: Path | None) -> None:
     """List the snapshots on this machine."""
     with errors_as_messages(*_ERRORS):
-        folder = _place("", data_dir)
+        folder = _snapshot_directory("", data_dir)
         rows = [("NAME", "NODES", "STATUS")]
-        for name in names(folder):
-            if cluster := load(folder / name):
+        for name in list_cluster_names(folder):
+            if cluster := load_cluster(folder / name):
                 rows.append((name, str(cluster.nodes), "running" if is_running(folder / name) else "stopped"))
-    click.echo("\n".join(aligned(rows, "   ")) if len(rows) > 1 else f"no snapshots in {folder}")
+    click.echo("\n".join(format_table(rows, "   ")) if len(rows) > 1 else f"no snapshots in {folder}")
 
 
 @command.command("delete")
 @click.argument("snapshot_name", metavar="SNAPSHOT")
-@_data_dir
+@_data_dir_flag
 def delete_snapshot(snapshot_name: str, data_dir: Path | None) -> None:
     """Delete SNAPSHOT. Its forks are stopped; `minik8s up --name NAME` starts them again with their data."""
     from minik8s.cluster.teardown import stop_cluster
 
     with errors_as_messages(*_ERRORS):
-        target, _ = _existing(snapshot_name, data_dir)
+        target, _ = _load_snapshot(snapshot_name, data_dir)
         stop_cluster(target)
         delete_files(target)
     click.echo(f"snapshot {snapshot_name} deleted")
@@ -122,7 +130,7 @@ def delete_snapshot(snapshot_name: str, data_dir: Path | None) -> None:
     help="Name of the new cluster: up to 40 lower-case letters, digits and inner hyphens. A cluster with this "
     "name must not exist yet.",
 )
-@_data_dir
+@_data_dir_flag
 @click.option(
     "--kubeconfig",
     "kubeconfig_file",
@@ -135,44 +143,44 @@ def fork_snapshot(snapshot_name: str, name: str, data_dir: Path | None, kubeconf
     """Start a new cluster with the state of SNAPSHOT. `minik8s down` stops it."""
     progress = StartupProgress()
     with errors_as_messages(*_ERRORS):
-        source, saved = _existing(snapshot_name, data_dir)
+        source, saved = _load_snapshot(snapshot_name, data_dir)
         directory = (data_dir or default_data_directory()).absolute() / name
-        check(name, directory, stores=1, apiservers=1, nodes=0)
+        check_name_and_size(name, directory, stores=1, apiservers=1, nodes=0)
         if not is_running(source):  # The machine was restarted.
-            _start(saved, source)
-        with locked(directory.parent):
-            if load(directory) or node_record.load(directory) or directory.exists():
+            _start_snapshot_process(saved, source)
+        with lock_data_directory(directory.parent):
+            if load_cluster(directory) or node_record.load(directory) or directory.exists():
                 raise ClusterError(f"{directory} exists already: give another --name")
             response = request_fork(source, ForkRequest(str(directory), saves_data=True), _FORK_S)
         if response.error:
             raise ClusterError(f"cannot fork {snapshot_name}: {response.error}")
-        cluster = load(directory)
+        cluster = load_cluster(directory)
         assert cluster
         if kubeconfig_file:
             cluster = msgspec.structs.replace(cluster, kubeconfig=str(kubeconfig_file.absolute()))
-            save(cluster, directory)
-        file = Path(cluster.kubeconfig) if cluster.kubeconfig else kubeconfig.user_file()
-        admin = Certificates(cluster, directory / "pki").admin()
-        kubeconfig.add(file, kubeconfig.entries(cluster.context, cluster.api_url, admin))
-    progress.say(f"ready in {progress.total_s:.2f} s: context {cluster.context} in {file}")
+            save_cluster(cluster, directory)
+        file = Path(cluster.kubeconfig) if cluster.kubeconfig else kubeconfig.user_kubeconfig_path()
+        admin = ClusterCertificates(cluster, directory / "pki").admin_identity()
+        kubeconfig.add_entries(file, kubeconfig.admin_kubeconfig(cluster.context, cluster.api_url, admin))
+    progress.print_line(f"ready in {progress.elapsed_s:.2f} s: context {cluster.context} in {file}")
 
 
-def _place(name: str, data_dir: Path | None) -> Path:
+def _snapshot_directory(name: str, data_dir: Path | None) -> Path:
     return (data_dir or default_data_directory()).absolute() / _FOLDER / name
 
 
-def _existing(name: str, data_dir: Path | None) -> tuple[Path, Cluster]:
+def _load_snapshot(name: str, data_dir: Path | None) -> tuple[Path, Cluster]:
     """Returns the directory of a snapshot and the record of its forks. Raises ClusterError."""
-    place = _place(name, data_dir)
-    cluster = load(place) if name else None
+    place = _snapshot_directory(name, data_dir)
+    cluster = load_cluster(place) if name else None
     if cluster is None:
-        known = ", ".join(names(place.parent)) or "none"
+        known = ", ".join(list_cluster_names(place.parent)) or "none"
         raise ClusterError(f"snapshot {name} does not exist (existing snapshots: {known})")
     return place, cluster
 
 
-def _start(cluster: Cluster, directory: Path) -> None:
+def _start_snapshot_process(cluster: Cluster, directory: Path) -> None:
     from minik8s.cluster.snapshots import snapshot
 
-    supervisor = snapshot.start(cluster, directory, _START_S, follow_parent=False)
+    supervisor = snapshot.start_snapshot_process(cluster, directory, _START_S, follow_parent=False)
     supervisor.returncode = 0  # Python would warn that this process still runs. It is meant to.

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.component import SharedProcess
-from minik8s.cluster.backups import keys_to_drop
+from minik8s.cli.options.component import ComponentGroup
+from minik8s.cluster.backups import keys_dropped_on_restore
 from minik8s.cluster.snapshots.fork_requests import ForkRequest
 from minik8s.cluster.snapshots.fork_server import serve_fork_requests
 from minik8s.cluster.snapshots.snapshot import STORE
@@ -23,9 +23,9 @@ from minik8s.kit.process import run
 from minik8s.kit.process.forkable_loop import ForkableLoop
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import SystemClock
-from minik8s.store.backups import backup, new_store
+from minik8s.store.backups import backup, restore_member_data
 from minik8s.store.errors import EtcdError
-from minik8s.store.local import LocalStore
+from minik8s.store.in_process_store import LocalStore
 from minik8s.store.servers.grpc_server import Server, ServerConfig
 from minik8s.store.state import commands
 from minik8s.wire.etcd import rpc_pb2
@@ -46,11 +46,11 @@ def command(store_port: int, store_identity: tuple[Path, Path, Path], components
     store = LocalStore(clock=SystemClock(), rng=ids.system_random())
     with Path(STORE).open("rb") as file:
         state = backup.read(file)
-    for key, end in keys_to_drop.addresses():
+    for key, end in keys_dropped_on_restore.machine_address_keys():
         state.apply(commands.DELETE_RANGE + rpc_pb2.DeleteRangeRequest(key=key, range_end=end).SerializeToString())
     backup.for_new_cluster(state)
     store.restore(state)
-    together = SharedProcess(store=InProcessStore(store, EtcdError))
+    together = ComponentGroup(store=InProcessStore(store, EtcdError))
     for each in components:
         module, *args = json.loads(each)
         importlib.import_module(module).command.main(args=args, obj=together, standalone_mode=False)
@@ -62,17 +62,17 @@ def command(store_port: int, store_identity: tuple[Path, Path, Path], components
                 group.create_task(part.run())
             group.create_task(store.run())
             group.create_task(served.run())
-            await _settle(together, store)
+            await _wait_until_idle(together, store)
             asyncio.get_running_loop().call_soon(serve_fork_requests, accepted)
 
     accepted: list[ForkRequest] = []
     code = run.run_until_signalled("snapshot", main, ForkableLoop)
     if accepted and accepted[0].saves_data:
-        new_store.write_member_data(store.service.machine, Path("store-0"))
+        restore_member_data.write_member_data(store.service.machine, Path("store-0"))
     raise SystemExit(code)
 
 
-async def _settle(together: SharedProcess, store: LocalStore) -> None:
+async def _wait_until_idle(together: ComponentGroup, store: LocalStore) -> None:
     """Wait until all components are ready, and have nothing to do for a while."""
     mvcc, quiet, revision, thread_cpu_s = store.service.mvcc, 0, 0, 0.0
     for _ in range(_ROUNDS_MAX):

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 import click
 
-from minik8s.cli.options.values import DURATION, PORT
+from minik8s.cli.options.option_types import DURATION, PORT
 from minik8s.cluster.processes.standby import wait_until_unresponsive
 from minik8s.kit.process import log
 
@@ -40,7 +40,7 @@ Example, for the scheduler whose health page is at port 20251:
 def command(port: int, silence_s: float, component: str, arguments: tuple[str, ...]) -> None:
     """Watch a COMPONENT on this machine, and start a second instance with ARGUMENTS when it does not respond."""
     log.configure("info")
-    wait_until_unresponsive(port, own_port=_own_port(arguments), silence_s=silence_s)
+    wait_until_unresponsive(port, own_port=_health_port_argument(arguments), silence_s=silence_s)
     log.get_logger(__name__).warning(
         "active instance does not respond; starting this one", component=component, port=port
     )
@@ -51,6 +51,6 @@ def command(port: int, silence_s: float, component: str, arguments: tuple[str, .
     component_command.main(args=list(arguments), prog_name=f"minik8s {component}")
 
 
-def _own_port(arguments: Sequence[str]) -> int:
+def _health_port_argument(arguments: Sequence[str]) -> int:
     """Returns the component's --health-port, on which this process responds until then; 0: any free port."""
     return int(arguments[arguments.index("--health-port") + 1]) if "--health-port" in arguments else 0

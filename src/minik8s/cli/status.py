@@ -8,29 +8,29 @@ from pathlib import Path
 import click
 import msgspec
 
-from minik8s.cli.options.table import aligned
-from minik8s.cli.options.values import errors_as_messages
-from minik8s.cli.options.which_cluster import cluster_flags, select
-from minik8s.cluster.clients.store_members import StoreMember
+from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.table import format_table
+from minik8s.cluster.clients.store_members import StoreMemberStatus
 from minik8s.cluster.directory import node_record
-from minik8s.cluster.directory.cluster import ClusterError, load
-from minik8s.cluster.status import ComponentStatus, Status, gather, gather_joined
+from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.status import ClusterStatus, ComponentStatus, collect_cluster_status, collect_joined_node_status
 
 
-def render(status: Status) -> str:
+def render_status_tables(status: ClusterStatus) -> str:
     """Returns the status as tables."""
     lines = [f"cluster {status.name}: {'running' if status.running else 'not running'}, {status.api_url}"]
     if status.components:
         header = ("COMPONENT", "PID", "PORT", "GRPC", "RESTARTS", "UPTIME", "RSS", "PSS", "HEALTH")
-        lines += ["", *aligned([header, *map(_component_row, status.components)])]
+        lines += ["", *format_table([header, *map(_component_row, status.components)])]
         total = sum({component.pid: component.pss_kib for component in status.components}.values()) // 1024
         lines.append(f"total memory (shared pages counted once): {total} MiB")
     if status.members:
         columns = ("STORE MEMBER", "ROLE", "TERM", "REVISION", "RAFT INDEX", "VERSION")
-        lines += ["", *aligned([columns, *map(_member_row, status.members)])]
+        lines += ["", *format_table([columns, *map(_member_row, status.members)])]
     if status.nodes:
         rows = [(node.name, "Ready" if node.ready else "NotReady") for node in status.nodes]
-        lines += ["", *aligned([("NODE", "STATUS"), *rows])]
+        lines += ["", *format_table([("NODE", "STATUS"), *rows])]
     if status.faults:
         lines += ["", *(f"not healthy: {error}" for error in status.faults)]
     if status.notes:
@@ -46,20 +46,20 @@ def _component_row(component: ComponentStatus) -> tuple[str, ...]:
         str(component.port or "-"),
         str(component.grpc_port or "-"),
         str(component.restarts),
-        _age(component.uptime_s),
+        _format_age(component.uptime_s),
         *memory,
         component.health,
     )
 
 
-def _member_row(member: StoreMember) -> tuple[str, ...]:
+def _member_row(member: StoreMemberStatus) -> tuple[str, ...]:
     if member.error:
         return member.name, "unreachable", "-", "-", "-", "-"
     role = "leader" if member.is_leader else "follower"
     return member.name, role, str(member.term), str(member.revision), str(member.index), member.version
 
 
-def _age(seconds: float) -> str:
+def _format_age(seconds: float) -> str:
     whole = int(seconds)
     for size, unit in ((86400, "d"), (3600, "h"), (60, "m")):
         if whole >= size:
@@ -80,12 +80,12 @@ def command(name: str | None, data_dir: Path | None, as_json: bool) -> None:
     minik8s status --name b --json
     """
     with errors_as_messages(ClusterError):
-        directory = select(name, data_dir)
-        if cluster := load(directory):
-            status = gather(cluster, directory)
+        directory = select_cluster_directory(name, data_dir)
+        if cluster := load_cluster(directory):
+            status = collect_cluster_status(cluster, directory)
         else:
             node = node_record.load(directory)
             assert node is not None, "select only returns directories with a record"
-            status = gather_joined(node, directory)
-    click.echo(msgspec.json.format(msgspec.json.encode(status)).decode() if as_json else render(status))
+            status = collect_joined_node_status(node, directory)
+    click.echo(msgspec.json.format(msgspec.json.encode(status)).decode() if as_json else render_status_tables(status))
     raise SystemExit(1 if status.faults else 0)

@@ -4,8 +4,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from minik8s.cli.options.client import client_flags, connect
-from minik8s.cli.options.component import component, leader_flags
+from minik8s.cli.options.client import build_grpc_transport, client_flags
+from minik8s.cli.options.component import leader_election_flags, runs_component
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
@@ -28,8 +28,8 @@ Example:
     "responds.",
 )
 @client_flags
-@leader_flags
-@component
+@leader_election_flags
+@runs_component
 def command(
     leader_elect: bool, timing: "LeaderElectionTiming", identity: str, csi_address: str, **server: Any
 ) -> Component:
@@ -38,7 +38,7 @@ def command(
     They replace the sidecar containers external-provisioner, -attacher, -resizer and -snapshotter. Several instances
     may run. One is active, the others stand by.
     """
-    transport = connect(**server)
+    transport = build_grpc_transport(**server)
     from minik8s.client.client import Client
     from minik8s.control.storage.manager import StorageControllers
 

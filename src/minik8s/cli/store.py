@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from minik8s.cli.options.component import component
-from minik8s.cli.options.values import DURATION, POSITIVE_DURATION
+from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION
 from minik8s.kit.crypto import tls
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
@@ -32,7 +32,7 @@ _COLLECTIONS = (10_000, 20, 1_000)
 _switch = partial(click.option, is_flag=False, flag_value=True, default=False, type=bool)
 
 
-class _Store(click.Group):
+class _StoreCommandGroup(click.Group):
     """A click group that runs a store member if no subcommand is given.
 
     Subcommands are imported when they are called.
@@ -52,7 +52,7 @@ class _Store(click.Group):
 
 
 @click.group(
-    cls=_Store,
+    cls=_StoreCommandGroup,
     invoke_without_command=True,
     subcommand_metavar="[COMMAND]",
     epilog="""\b
@@ -259,7 +259,7 @@ Example, a cluster of one without certificates:
     help="Do not sync the Raft log to the disk. Writes are faster, but acknowledged ones are lost if the machine "
     "fails. For stores whose data is temporary.",
 )
-@component
+@runs_component
 def command(
     name: str,
     data_dir: Path | None,
@@ -313,7 +313,7 @@ def command(
         )
     if not client_urls or len(peer_listen_urls) != 1:
         raise click.UsageError("at least one --listen-client-urls and exactly one --listen-peer-urls are required")
-    client_identity = _identity("", client_urls, cert_file, key_file, trusted_ca_file)
+    client_identity = _tls_identity_from_flags("", client_urls, cert_file, key_file, trusted_ca_file)
     if client_identity is None and any(url.startswith("https:") for url in metrics_urls):
         raise click.UsageError("--listen-metrics-urls: https URLs need https URLs in --listen-client-urls")
     if election_timeout < 5 * heartbeat_interval:
@@ -329,7 +329,9 @@ def command(
         joins=initial_cluster_state == "existing",
         client_identity=client_identity,
         client_certificate_required=client_cert_auth,
-        peer_identity=_identity("peer-", peer_listen_urls, peer_cert_file, peer_key_file, peer_trusted_ca_file),
+        peer_identity=_tls_identity_from_flags(
+            "peer-", peer_listen_urls, peer_cert_file, peer_key_file, peer_trusted_ca_file
+        ),
         heartbeat_s=heartbeat_interval / 1000,
         election_timeout_s=election_timeout / 1000,
         request_bytes_max=max_request_bytes,
@@ -337,7 +339,7 @@ def command(
         progress_interval_s=watch_progress_notify_interval,
         quota_bytes=quota_backend_bytes or _QUOTA_BYTES,
         snapshot_entries=snapshot_count,
-        retention=_retention(auto_compaction_mode, auto_compaction_retention),
+        retention=_parse_retention(auto_compaction_mode, auto_compaction_retention),
         unsafe_no_fsync=unsafe_no_fsync,
     )
     member = Member(config, clock=SystemClock(), rng=ids.system_random())
@@ -347,7 +349,7 @@ def command(
     return member
 
 
-def _retention(mode: str, text: str) -> "Retention | None":
+def _parse_retention(mode: str, text: str) -> "Retention | None":
     """Parses --auto-compaction-retention.
 
     As in etcd, a bare number means hours in periodic mode, and 0 disables compaction.
@@ -364,7 +366,7 @@ def _retention(mode: str, text: str) -> "Retention | None":
     return Retention(mode, amount) if amount else None
 
 
-def _identity(
+def _tls_identity_from_flags(
     prefix: str, urls: tuple[str, ...], cert: Path | None, key: Path | None, authority: Path | None
 ) -> tls.Identity | None:
     """Returns the certificates for https URLs; None for http URLs."""

@@ -10,7 +10,7 @@ from typing import Any
 
 import click
 
-from minik8s.cli.options.values import errors_as_messages, option_group
+from minik8s.cli.options.option_types import errors_as_messages, option_group
 from minik8s.kit.crypto.tls import Identity
 
 _FILE = click.Path(path_type=Path, dir_okay=False)
@@ -21,7 +21,7 @@ ENDPOINTS = (
 _NO_TLS = "[default: connect without TLS, which stores with https URLs refuse]"
 
 
-def _flags(endpoints: str, tls_note: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
+def _etcdctl_flags(endpoints: str, tls_note: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
     """Adds the flags to a command. `endpoints` is the help of --endpoints; that of the others ends with `tls_note`."""
     more = f" {tls_note}" if tls_note else ""
     return option_group(
@@ -70,7 +70,7 @@ class StoreClient:
 
         urls = [f"https://{endpoint}" for endpoint in self._endpoints]
         with errors_as_messages(store_members.CallError):
-            return store_members.ask_any(
+            return store_members.call_any_member(
                 urls, self._identity, method, request, kind, timeout_s=timeout_s, silence_s=self._silence_s
             )
 
@@ -80,22 +80,24 @@ class StoreClient:
 
         url = f"https://{self._endpoints[0]}"
         with errors_as_messages(store_members.CallError):
-            yield from store_members.stream(url, self._identity, method, request, kind, silence_s=self._silence_s)
+            yield from store_members.stream_from_member(
+                url, self._identity, method, request, kind, silence_s=self._silence_s
+            )
 
-    def snapshot(self) -> Iterator[bytes]:
+    def stream_snapshot(self) -> Iterator[bytes]:
         """Yields a snapshot of the first endpoint's data in pieces."""
         from minik8s.cluster.clients import store_members
 
         with errors_as_messages():
             try:
-                yield from store_members.snapshot(
+                yield from store_members.stream_snapshot(
                     f"https://{self._endpoints[0]}", self._identity, silence_s=self._silence_s
                 )
             except store_members.CallError as error:
                 raise click.ClickException(f"{error}: nothing was written") from error
 
 
-def store_client(function: Callable[..., None]) -> Callable[..., None]:
+def with_store_client(function: Callable[..., None]) -> Callable[..., None]:
     """Adds etcdctl's flags to a command, which gets a StoreClient as `client`."""
     return store_client_with()(function)
 
@@ -103,7 +105,7 @@ def store_client(function: Callable[..., None]) -> Callable[..., None]:
 def store_client_with(
     *, endpoints: str = ENDPOINTS, tls_note: str = ""
 ) -> Callable[[Callable[..., None]], Callable[..., None]]:
-    """As `store_client`, for commands that use the flags in another way.
+    """As `with_store_client`, for commands that use the flags in another way.
 
     `endpoints` is the help of --endpoints, and `tls_note` is added to that of the flags for certificates.
     """
@@ -119,6 +121,6 @@ def store_client_with(
             function(client=StoreClient(endpoints, identity), **arguments)
 
         command.__name__, command.__doc__ = function.__name__, function.__doc__
-        return _flags(endpoints, tls_note)(command)
+        return _etcdctl_flags(endpoints, tls_note)(command)
 
     return add

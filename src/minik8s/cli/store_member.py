@@ -10,15 +10,15 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
-from minik8s.cli.options.values import errors_as_messages, option_group
-from minik8s.cli.options.which_cluster import complete_cluster, running_components, select
-from minik8s.cli.store_client import ENDPOINTS, StoreClient, store_client, store_client_with
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load
+from minik8s.cli.options.cluster_selection import complete_cluster_name, running_components, select_cluster_directory
+from minik8s.cli.options.option_types import errors_as_messages, option_group
+from minik8s.cli.store_client import ENDPOINTS, StoreClient, store_client_with, with_store_client
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
-from minik8s.cluster.replicas import Replicas
+from minik8s.cluster.replicas import StoreReplicas
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.startup.waiting import StartupError
+from minik8s.cluster.startup.wait_until_ready import StartupError
 
 _REFUSED = "Refused without the arguments NAME and PEER_URL."
 _DATA_DIR = "$XDG_DATA_HOME/minik8s, or ~/.local/share/minik8s"
@@ -33,7 +33,7 @@ _grown_cluster = option_group(
     click.option(
         "--name",
         "cluster",
-        shell_complete=complete_cluster,
+        shell_complete=complete_cluster_name,
         help="Cluster of `minik8s up` on this machine whose store gets another member. Ignored with the argument "
         "NAME.  [default: `default`; if it does not exist, the cluster of the kubeconfig's current context, the only "
         "running one, or the only one]",
@@ -50,7 +50,7 @@ _listed_cluster = option_group(
     click.option(
         "--name",
         "cluster",
-        shell_complete=complete_cluster,
+        shell_complete=complete_cluster_name,
         help="Cluster of `minik8s up` on this machine whose members are listed. --endpoints is then ignored.  "
         "[default: the store at --endpoints if you pass that flag or --cert; otherwise the cluster that `minik8s "
         "status` shows without --name, if it runs, or else the store at 127.0.0.1:2379]",
@@ -61,7 +61,7 @@ _shrunk_cluster = option_group(
     click.option(
         "--name",
         "cluster",
-        shell_complete=complete_cluster,
+        shell_complete=complete_cluster_name,
         help="Cluster of `minik8s up` on this machine whose store loses the member. --endpoints is then ignored.  "
         "[default: the store at --endpoints if you pass that flag; otherwise the cluster that `minik8s status` shows "
         "without --name, if it has this member, or else the store at 127.0.0.1:2379]",
@@ -87,16 +87,18 @@ def command() -> None:
 
 @command.command("list")
 @_listed_cluster
-@store_client
+@with_store_client
 def list_members(client: StoreClient, cluster: str | None, data_dir: Path | None) -> None:
     """List the members: ID, status, name, peer URLs, client URLs, and whether each is a learner."""
-    if directory := _selected(cluster, data_dir) if cluster or data_dir else _running_cluster():
+    if directory := _selected_cluster_directory(cluster, data_dir) if cluster or data_dir else _running_cluster():
         with errors_as_messages(ClusterError):
-            record = _record(directory)
+            record = _load_cluster_record(directory)
             if not is_running(directory):
                 raise ClusterError(f"cluster {record.name} is not running: minik8s up --name {record.name}")
-            client = StoreClient(",".join(record.store_urls), Certificates(record, directory / "pki").store_client())
-    _print(_members(client))
+            client = StoreClient(
+                ",".join(record.store_urls), ClusterCertificates(record, directory / "pki").store_client_identity()
+            )
+    _print_members(_fetch_members(client))
 
 
 @command.command()
@@ -137,7 +139,7 @@ def add(
         for option in ("learner", "endpoints", "cacert", "cert", "key"):
             if context.get_parameter_source(option) is ParameterSource.COMMANDLINE:
                 raise click.UsageError(f"--{option} needs the NAME and PEER_URL of the new member")
-        _change(_selected(cluster, data_dir), Replicas.add, wait_s)
+        _apply_membership_change(_selected_cluster_directory(cluster, data_dir), StoreReplicas.add, wait_s)
         return
     if not peer_url:
         raise click.UsageError(
@@ -158,13 +160,13 @@ def add(
 
 @command.command()
 @click.argument("name")
-@store_client
+@with_store_client
 def promote(client: StoreClient, name: str) -> None:
     """Promote the learner NAME, or the learner with this ID, to a voting member."""
     from minik8s.wire.etcd import rpc_pb2
 
-    request = rpc_pb2.MemberPromoteRequest(ID=_id(client, name))
-    _print(client.call("Cluster/MemberPromote", request, rpc_pb2.MemberPromoteResponse).members)
+    request = rpc_pb2.MemberPromoteRequest(ID=_find_member_id(client, name))
+    _print_members(client.call("Cluster/MemberPromote", request, rpc_pb2.MemberPromoteResponse).members)
 
 
 def _complete_member(ctx: click.Context, param: click.Parameter, incomplete: str) -> list[str]:
@@ -187,23 +189,23 @@ def remove(client: StoreClient, name: str, cluster: str | None, data_dir: Path |
     In a cluster on this machine, the member's process ends and its data is deleted. A member that you started yourself,
     which you can also name by its ID, stops; its data cannot be used again.
     """
-    if directory := _cluster_of(name, cluster, data_dir):
-        _change(directory, lambda replicas: replicas.remove(name))
+    if directory := _find_member_cluster(name, cluster, data_dir):
+        _apply_membership_change(directory, lambda replicas: replicas.remove(name))
         return
     from minik8s.wire.etcd import rpc_pb2
 
-    request = rpc_pb2.MemberRemoveRequest(ID=_id(client, name))
-    _print(client.call("Cluster/MemberRemove", request, rpc_pb2.MemberRemoveResponse).members)
+    request = rpc_pb2.MemberRemoveRequest(ID=_find_member_id(client, name))
+    _print_members(client.call("Cluster/MemberRemove", request, rpc_pb2.MemberRemoveResponse).members)
 
 
-def _change(directory: Path, change: Callable[[Replicas], object], wait_s: float = 60.0) -> None:
+def _apply_membership_change(directory: Path, change: Callable[[StoreReplicas], object], wait_s: float = 60.0) -> None:
     """Adds or removes store members of the cluster in `directory`."""
     with errors_as_messages(ClusterError, StartupError):
-        change(Replicas(_record(directory), directory, StartupProgress(), wait_s))
+        change(StoreReplicas(_load_cluster_record(directory), directory, StartupProgress(), wait_s))
 
 
-def _record(directory: Path) -> Cluster:
-    cluster = load(directory)
+def _load_cluster_record(directory: Path) -> Cluster:
+    cluster = load_cluster(directory)
     if cluster is None:
         raise ClusterError(f"{directory} is a node of a cluster on another machine, and has no store")
     return cluster
@@ -215,48 +217,48 @@ def _running_cluster() -> Path | None:
     if any(context.get_parameter_source(flag) is not ParameterSource.DEFAULT for flag in ("endpoints", "cert")):
         return None
     try:
-        directory = select(None, None)
-        return directory if load(directory) and is_running(directory) else None
+        directory = select_cluster_directory(None, None)
+        return directory if load_cluster(directory) and is_running(directory) else None
     except ClusterError:
         return None
 
 
-def _selected(name: str | None, data_dir: Path | None) -> Path:
+def _selected_cluster_directory(name: str | None, data_dir: Path | None) -> Path:
     try:
-        return select(name, data_dir)
+        return select_cluster_directory(name, data_dir)
     except ClusterError as error:
         raise click.ClickException(str(error)) from error
 
 
-def _cluster_of(member: str, name: str | None, data_dir: Path | None) -> Path | None:
+def _find_member_cluster(member: str, name: str | None, data_dir: Path | None) -> Path | None:
     """Returns the cluster with this name, or the one with this member. Returns None if --endpoints is given."""
     if name or data_dir:
-        return _selected(name, data_dir)
+        return _selected_cluster_directory(name, data_dir)
     if click.get_current_context().get_parameter_source("endpoints") is not ParameterSource.DEFAULT:
         return None
     try:
-        directory = select(None, None)
-        cluster = load(directory)
+        directory = select_cluster_directory(None, None)
+        cluster = load_cluster(directory)
     except ClusterError:
         return None
     return directory if cluster and member in cluster.store_names else None
 
 
-def _members(client: StoreClient):  # type: ignore[no-untyped-def]  # messages, imported when they are needed
+def _fetch_members(client: StoreClient):  # type: ignore[no-untyped-def]  # messages, imported when they are needed
     from minik8s.wire.etcd import rpc_pb2
 
     request = rpc_pb2.MemberListRequest(linearizable=True)
     return client.call("Cluster/MemberList", request, rpc_pb2.MemberListResponse).members
 
 
-def _id(client: StoreClient, name: str) -> int:
-    ids = [member.ID for member in _members(client) if name in (member.name, f"{member.ID:x}")]
+def _find_member_id(client: StoreClient, name: str) -> int:
+    ids = [member.ID for member in _fetch_members(client) if name in (member.name, f"{member.ID:x}")]
     if not ids:
         raise click.ClickException(f"member {name} does not exist")
     return int(ids[0])
 
 
-def _print(members) -> None:  # type: ignore[no-untyped-def]
+def _print_members(members) -> None:  # type: ignore[no-untyped-def]
     for member in members:
         state = "started" if member.name else "unstarted"
         fields = [f"{member.ID:x}", state, member.name, ",".join(member.peerURLs), ",".join(member.clientURLs)]

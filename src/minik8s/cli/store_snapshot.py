@@ -32,7 +32,7 @@ def save(client: StoreClient, file: Path) -> None:
     try:
         with part.open("wb") as target:
             part.chmod(0o600)
-            for piece in client.snapshot():
+            for piece in client.stream_snapshot():
                 target.write(piece)
             target.flush()
             os.fsync(target.fileno())
@@ -61,7 +61,7 @@ def status(file: Path, write_out: str) -> None:
 
     from minik8s.store.backups import backup
 
-    summary = backup.summary(_read(file), file.stat().st_size)
+    summary = backup.snapshot_summary(_read_snapshot_file(file), file.stat().st_size)
     if write_out == "json":
         fields = {
             "hash": summary.hash,
@@ -113,13 +113,13 @@ def restore(file: Path, name: str, data_dir: Path | None, bump_revision: int, ma
     """
     if bool(bump_revision) != mark_compacted:
         raise click.UsageError("--bump-revision and --mark-compacted must be used together")
-    from minik8s.store.backups import backup, new_store
+    from minik8s.store.backups import backup, restore_member_data
 
-    machine = _read(file)
+    machine = _read_snapshot_file(file)
     backup.for_new_cluster(machine, skipped_revisions=bump_revision)
     directory = data_dir or Path(f"{name}.etcd")
     try:
-        new_store.write_member_data(machine, directory)
+        restore_member_data.write_member_data(machine, directory)
     except FileExistsError as error:
         raise click.ClickException(f"{directory} is not empty: use another --data-dir") from error
     except OSError as error:
@@ -127,7 +127,7 @@ def restore(file: Path, name: str, data_dir: Path | None, bump_revision: int, ma
     click.echo(f"Restored revision {machine.space.mvcc.revision} to {directory}")
 
 
-def _read(file: Path):  # type: ignore[no-untyped-def]  # a Machine, which is not imported until it is needed
+def _read_snapshot_file(file: Path):  # type: ignore[no-untyped-def]  # a Machine, which is not imported until it is needed
     from minik8s.kit.process.format_versions import NewerFormat
     from minik8s.store.backups import backup
 

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.extra_config import parse_flags
+from minik8s.cli.options.extra_config import parse_extra_config
 from minik8s.cli.options.installation import InstallFlags, install_flags
-from minik8s.cli.options.values import DURATION, POSITIVE_DURATION, errors_as_messages
-from minik8s.cli.sweep_file import NAME as FILE_NAME
-from minik8s.cli.sweep_file import SweepFile, read_file
+from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION, errors_as_messages
+from minik8s.cli.sweep_config_file import NAME as FILE_NAME
+from minik8s.cli.sweep_config_file import SweepConfigFile, read_sweep_file
 from minik8s.cluster.directory.cluster import ClusterError
 
 _INTERRUPTED = 130  # as shells report a program that was interrupted
@@ -145,7 +145,7 @@ def _parse_shard(context: click.Context, parameter: click.Parameter, text: str) 
 @click.option(
     "--extra-config",
     multiple=True,
-    callback=parse_flags,
+    callback=parse_extra_config,
     metavar="COMPONENT.FLAG=VALUE",
     help="Set a flag of a component of the test clusters, as `minik8s up --extra-config` does. To test a replacement "
     "of built-in controllers, turn these off: controllers.controllers=*,-deployment,-replicaset. May be repeated.  "
@@ -178,7 +178,7 @@ def _parse_shard(context: click.Context, parameter: click.Parameter, text: str) 
     "file",
     type=click.Path(dir_okay=False, path_type=Path),
     is_eager=True,
-    callback=read_file,
+    callback=read_sweep_file,
     help="File with defaults for the flags of the scenario and for PROGRAM, and with the accepted findings. Its paths "
     f"are relative to the working directory.  [default: {FILE_NAME}, if it exists]",
 )
@@ -224,7 +224,7 @@ def command(
     ignore: Sequence[str],
     budget_s: float | None,
     shard: tuple[int, int],
-    file: SweepFile,
+    file: SweepConfigFile,
     save: bool,
     accept: str | None,
     junit: Path | None,
@@ -247,16 +247,16 @@ def command(
     The exit code is 1 if the sweep finds something that does harm, 3 if it could not try everything or disturbed
     nothing, and 130 if it was interrupted. It always prints what it has found.
     """
-    from minik8s.cli import sweep_kinds, sweep_project
+    from minik8s.cli import sweep_disturbance_flags, sweep_project
     from minik8s.cli.sweep_output import SweepOutput
-    from minik8s.cluster.startup.waiting import StartupError  # imported late, because it loads gRPC
+    from minik8s.cluster.startup.wait_until_ready import StartupError  # imported late, because it loads gRPC
     from minik8s.install.errors import InstallError
     from minik8s.sweep import known_findings
     from minik8s.sweep.observation.differences import Exemptions
-    from minik8s.sweep.observation.secret_values import secrets_in
+    from minik8s.sweep.observation.secret_redaction import secrets_in
     from minik8s.sweep.reports.pages import record_timeline
-    from minik8s.sweep.setup.scenario import Scenario, manifests, wait
-    from minik8s.sweep.sweep import Sweep, SweepError, selection
+    from minik8s.sweep.setup.scenario import Scenario, idle_step, manifest_steps
+    from minik8s.sweep.sweep import Sweep, SweepError, parse_selection
     from minik8s.sweep.verdict.schedule import Shard
     from minik8s.testing.cluster_handle import KubectlError
 
@@ -267,13 +267,15 @@ def command(
             raise ValueError(f"there is no file {file.path}; --save writes it")
         if accept is not None and not accept.strip():
             raise ValueError("--accept needs the reason why the findings are acceptable")
-        sweep_kinds.check(kinds, only, has_changes=has_changes, has_upgrade=upgrade_from is not None)
-        project = sweep_project.SweptProject(install, [*filter(None, [applied]), *then], program)
-        project = sweep_project.completed(project, namespace, has_crds=bool(crds))
-        steps, deletion = manifests(project.steps, namespace)
+        sweep_disturbance_flags.check_disturbance_flags(
+            kinds, only, has_changes=has_changes, has_upgrade=upgrade_from is not None
+        )
+        project = sweep_project.ProjectUnderTest(install, [*filter(None, [applied]), *then], program)
+        project = sweep_project.infer_missing_flags(project, namespace, has_crds=bool(crds))
+        steps, deletion = manifest_steps(project.steps, namespace)
         scenario = Scenario(
             (),
-            steps or [("wait", wait)],
+            steps or [("wait", idle_step)],
             deletion,
             crds,
             given,
@@ -281,11 +283,11 @@ def command(
             engine=engine,
             extra_config=extra_config or {},
         )
-        scenario = sweep_project.with_programs(scenario, project, instances)
-        scenario = sweep_kinds.with_inputs(scenario, project.program, upgrade_from)
+        scenario = sweep_project.add_project_programs(scenario, project, instances)
+        scenario = sweep_disturbance_flags.add_scenario_inputs(scenario, project.program, upgrade_from)
         wanted = clusters or min(max(_CLUSTERS, sweep_project.clusters_in_memory()), _CLUSTERS_MAX)
-        clusters_max = sweep_project.possible_clusters(scenario, wanted)
-        known = known_findings.file_for(scenario)
+        clusters_max = sweep_project.max_parallel_clusters(scenario, wanted)
+        known = known_findings.findings_file(scenario)
         if report:
             scenario = replace(scenario, on_unexpected=record_timeline)
         sweep = Sweep(
@@ -294,7 +296,7 @@ def command(
             clusters_max=clusters_max,
             recover_s=recover_s,
             has_changes=has_changes,
-            only=[*map(selection, only)],
+            only=[*map(parse_selection, only)],
             kinds=kinds,
             first=known_findings.load(known),
             exemptions=Exemptions(ignore, file.accepted),
@@ -309,18 +311,20 @@ def command(
             file.save(click.get_current_context())
             click.echo(f"wrote {file.path}", err=True)
         try:
-            with sweep.secrets.hidden_in(InstallError, KubectlError):  # They quote the program's log, or a manifest.
+            with sweep.secrets.redact_errors(
+                InstallError, KubectlError
+            ):  # They quote the program's log, or a manifest.
                 result = sweep.run()
         except KeyboardInterrupt:
             click.echo("interrupted before the first disturbance", err=True)
             sys.exit(_INTERRUPTED)
-        if problem := known_findings.remember(known, result, sweep.first):
+        if problem := known_findings.remember_findings(known, result, sweep.first):
             click.echo(problem, err=True)
     output = SweepOutput(result, ["minik8s", *sys.argv[1:]], sweep.secrets)
-    output.print(is_json=is_json)
+    output.print_result(is_json=is_json)
     with errors_as_messages():  # At last: if a file cannot be written, the findings are printed nevertheless.
-        output.write(junit, report)
-        output.accept(file, accept)
+        output.write_report_files(junit, report)
+        output.accept_findings(file, accept)
     if result.is_interrupted:
         sys.exit(_INTERRUPTED)
     sys.exit(bool(result.findings) if result.is_complete else _INCOMPLETE)

@@ -14,17 +14,17 @@ import click
 from click.core import ParameterSource
 
 from minik8s.cli.options.installation import InstallFlags, split_programs
-from minik8s.install import discovery
+from minik8s.install import manifest_discovery
 from minik8s.install.errors import InstallError
 from minik8s.install.local_pod import why_shared_ports
-from minik8s.install.rendering import Document, render
+from minik8s.install.manifest_rendering import Document, render
 from minik8s.sweep.setup.scenario import Scenario
 
 _CLUSTER_BYTES = 512 * 2**20
 """The share of the memory for one cluster with its programs. They usually need a third of it."""
 
 
-class SweptProject(NamedTuple):
+class ProjectUnderTest(NamedTuple):
     """What a sweep installs, applies and runs."""
 
     install: InstallFlags
@@ -32,7 +32,7 @@ class SweptProject(NamedTuple):
     program: Sequence[str]
 
 
-def completed(given: SweptProject, namespace: str, *, has_crds: bool) -> SweptProject:
+def infer_missing_flags(given: ProjectUnderTest, namespace: str, *, has_crds: bool) -> ProjectUnderTest:
     """Find what the command line leaves out, and print the whole command. Raises InstallError with all that is missing.
 
     A program without --install is left as it is: it may be a script that needs no manifests.
@@ -45,18 +45,23 @@ def completed(given: SweptProject, namespace: str, *, has_crds: bool) -> SweptPr
     added, missing = [], []
     documents: Sequence[Document] = []
     for path in install.paths:
-        documents = [*documents, *discovery.checked(path, render(path, namespace=namespace, values=install.values))]
+        documents = [
+            *documents,
+            *manifest_discovery.require_complete_objects(
+                path, render(path, namespace=namespace, values=install.values)
+            ),
+        ]
     if not install.paths:
-        paths, documents = discovery.find_manifests(Path())
+        paths, documents = manifest_discovery.find_manifests(Path())
         install = replace(install, paths=paths)
         added += [word for path in paths for word in ("--install", str(path))]
     try:
-        steps = steps or [discovery.find_sample(Path(), documents)]
+        steps = steps or [manifest_discovery.find_sample(Path(), documents)]
         added += [] if given.steps else ["--apply", str(steps[0])]
     except InstallError as error:
         missing.append(str(error))
     try:
-        program = program or discovery.find_program(Path(), documents)
+        program = program or manifest_discovery.find_program(Path(), documents)
     except InstallError as error:
         missing.append(str(error))
     own = takewhile(lambda word: word not in ("--", *given.program[:1]), sys.argv[1:])
@@ -69,18 +74,22 @@ def completed(given: SweptProject, namespace: str, *, has_crds: bool) -> SweptPr
         if value and not context.params[name]:  # --save writes it, too.
             context.params[name] = value
             context.set_parameter_source(name, ParameterSource.COMMANDLINE)
-    return SweptProject(install, steps, program)
+    return ProjectUnderTest(install, steps, program)
 
 
-def with_programs(scenario: Scenario, project: SweptProject, instances: int) -> Scenario:
+def add_project_programs(scenario: Scenario, project: ProjectUnderTest, instances: int) -> Scenario:
     """Return a scenario with the project's programs and installation, and print what replaces its containers."""
     programs: Sequence[Sequence[str]] = split_programs(project.program)
-    if installation := project.install.load(programs, scenario.namespace):
+    if installation := project.install.load_installation(programs, scenario.namespace):
         programs = [container.command for container in installation.containers]
         for container in installation.containers:
-            _report(f"{container} runs as `{shlex.join(container.command)}`")
+            _print_to_stderr(f"{container} runs as `{shlex.join(container.command)}`")
     return replace(
-        scenario, programs=[*programs] * instances, installation=installation, manifests=project.steps, report=_report
+        scenario,
+        programs=[*programs] * instances,
+        installation=installation,
+        manifests=project.steps,
+        report=_print_to_stderr,
     )
 
 
@@ -92,7 +101,7 @@ def clusters_in_memory(cgroup_limit: Path = Path("/sys/fs/cgroup/memory.max")) -
     return memory_bytes // _CLUSTER_BYTES
 
 
-def possible_clusters(scenario: Scenario, wanted: int) -> int:
+def max_parallel_clusters(scenario: Scenario, wanted: int) -> int:
     """Return how many clusters can run at the same time, and print why if they are fewer. Raises InstallError."""
     installation = scenario.installation
     if not installation or not (reason := why_shared_ports(installation, scenario.engine)):
@@ -102,9 +111,9 @@ def possible_clusters(scenario: Scenario, wanted: int) -> int:
     if len(scenario.programs) > len(installation.containers):
         raise InstallError(f"--instances would share the ports of this machine, because {reason}")
     if wanted > 1:
-        _report(f"one cluster runs at a time: the program uses the ports of this machine, because {reason}")
+        _print_to_stderr(f"one cluster runs at a time: the program uses the ports of this machine, because {reason}")
     return 1
 
 
-def _report(line: str) -> None:
+def _print_to_stderr(line: str) -> None:
     click.echo(line, err=True)

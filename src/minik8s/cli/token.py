@@ -9,17 +9,17 @@ from typing import Any
 
 import click
 
-from minik8s.cli.options.values import DURATION, errors_as_messages
-from minik8s.cli.options.which_cluster import cluster_flags, select
+from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.option_types import DURATION, errors_as_messages
 from minik8s.cluster.clients.api import ApiClient
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.machines import tokens
 from minik8s.cluster.machines.control_plane_bundle import bundle_of_cluster
 
 _NODE_S, _CONTROL_PLANE_S = 24 * 3600.0, 2 * 3600.0
 
-Finder = Callable[[], tuple[Cluster, Certificates]]
+Finder = Callable[[], tuple[Cluster, ClusterCertificates]]
 """Returns a cluster and its certificates. Only programs that import this type from earlier releases use it."""
 
 
@@ -41,29 +41,29 @@ for _option in command.params:  # The subcommands have these flags, too. Earlier
         _option.hidden = True
 
 
-def _on_cluster(function: Callable[..., None]) -> Callable[..., None]:
+def _with_cluster_flags(function: Callable[..., None]) -> Callable[..., None]:
     """Adds the flags that select a cluster. The function gets the `cluster`, and its `certificates`."""
 
     @functools.wraps(function)  # wraps keeps the flags that the function already has.
     def called(name: str | None, data_dir: Path | None, **arguments: Any) -> None:
         group_name, group_data_dir = click.get_current_context().obj
-        cluster, certificates = _find(name or group_name, data_dir or group_data_dir)
+        cluster, certificates = _find_joinable_cluster(name or group_name, data_dir or group_data_dir)
         function(cluster=cluster, certificates=certificates, **arguments)
 
     return cluster_flags(called)
 
 
-def _find(name: str | None, data_dir: Path | None) -> tuple[Cluster, Certificates]:
+def _find_joinable_cluster(name: str | None, data_dir: Path | None) -> tuple[Cluster, ClusterCertificates]:
     """Returns the cluster that machines can join, and its certificates."""
     with errors_as_messages(ClusterError):
-        directory = select(name, data_dir)
-        cluster = load(directory)
+        directory = select_cluster_directory(name, data_dir)
+        cluster = load_cluster(directory)
     if cluster is None or not cluster.advertise_address:
         error = "does not accept other machines" if cluster else "is on another machine"
         raise click.ClickException(
             f"cluster {directory.name} {error}: use a cluster made with minik8s up --engine oci --advertise-address IP"
         )
-    return cluster, Certificates(cluster, directory / "pki")
+    return cluster, ClusterCertificates(cluster, directory / "pki")
 
 
 @command.command()
@@ -91,10 +91,10 @@ def _find(name: str | None, data_dir: Path | None) -> tuple[Cluster, Certificate
     "several store members on this machine, of which `minik8s up` makes three without --stores: `minik8s up --stores "
     "1` leaves one.  [default: a token for nodes]",
 )
-@_on_cluster
+@_with_cluster_flags
 def create(
     cluster: Cluster,
-    certificates: Certificates,
+    certificates: ClusterCertificates,
     ttl: float | None,
     description: str,
     print_join_command: bool,
@@ -112,14 +112,16 @@ def create(
             key = tokens.publish_control_plane_bundle(api, token, bundle_of_cluster(cluster, certificates.directory))
             more = f" --control-plane --certificate-key {key}"
     address = cluster.advertised_url.removeprefix("https://")
-    pin = f"--discovery-token-ca-cert-hash {tokens.fingerprint(certificates.authority()[0].read_bytes())}"
+    pin = (
+        f"--discovery-token-ca-cert-hash {tokens.ca_fingerprint(certificates.ca_certificate_and_key()[0].read_bytes())}"
+    )
     is_shown = print_join_command or control_plane
     click.echo(f"minik8s join {address} --token {token} {pin}{more}" if is_shown else token)
 
 
 @command.command("list")
-@_on_cluster
-def list_tokens(cluster: Cluster, certificates: Certificates) -> None:
+@_with_cluster_flags
+def list_tokens(cluster: Cluster, certificates: ClusterCertificates) -> None:
     """List the bootstrap tokens."""
     with _api_client(cluster, certificates) as api:
         listed = tokens.list_tokens(api)
@@ -130,8 +132,8 @@ def list_tokens(cluster: Cluster, certificates: Certificates) -> None:
 
 @command.command()
 @click.argument("token")
-@_on_cluster
-def delete(cluster: Cluster, certificates: Certificates, token: str) -> None:
+@_with_cluster_flags
+def delete(cluster: Cluster, certificates: ClusterCertificates, token: str) -> None:
     """Delete the bootstrap token TOKEN, named completely or by its ID, the part before the dot."""
     identifier = token.partition(".")[0]
     with _api_client(cluster, certificates) as api:
@@ -140,10 +142,10 @@ def delete(cluster: Cluster, certificates: Certificates, token: str) -> None:
 
 
 @contextlib.contextmanager
-def _api_client(cluster: Cluster, certificates: Certificates) -> Iterator[ApiClient]:
+def _api_client(cluster: Cluster, certificates: ClusterCertificates) -> Iterator[ApiClient]:
     """Yields a client for the cluster's API. Errors of the API end the command with a message."""
     try:
-        yield ApiClient(cluster.api_url, certificates.admin())
+        yield ApiClient(cluster.api_url, certificates.admin_identity())
     except tokens.TokenNotSignedError as error:
         raise click.ClickException(str(error)) from error
     except (OSError, http.client.HTTPException) as error:

@@ -8,15 +8,15 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.values import errors_as_messages
-from minik8s.cli.options.which_cluster import cluster_flags, select
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load
+from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
 from minik8s.ui.recorder import WatchedCluster
 from minik8s.ui.server import serve
-from minik8s.ui.user_api import UserAccess
+from minik8s.ui.user_api import UserApiCredentials
 
 _TOKEN_BYTES = 24
 
@@ -55,19 +55,19 @@ def command(name: str | None, data_dir: Path | None, port: int, kubeconfig: str,
     minik8s ui --name b --port 8080
     """
     with errors_as_messages(ClusterError, OSError):
-        directory = select(name, data_dir)
-        cluster = load(directory)
+        directory = select_cluster_directory(name, data_dir)
+        cluster = load_cluster(directory)
         if cluster is None:
             raise ClusterError(f"{directory.name} is a node of a cluster on another machine: run this command there")
         try:
-            access, namespace = _access(cluster, kubeconfig, context)
+            access, namespace = _load_user_access(cluster, kubeconfig, context)
         except CommandError as error:
             raise ClusterError(error.message()) from error
         with suppress(KeyboardInterrupt, asyncio.CancelledError):
-            asyncio.run(_serve(WatchedCluster(cluster, directory), access, namespace, port))
+            asyncio.run(_serve_page(WatchedCluster(cluster, directory), access, namespace, port))
 
 
-async def _serve(watched: WatchedCluster, access: UserAccess, namespace: str, port: int) -> None:
+async def _serve_page(watched: WatchedCluster, access: UserApiCredentials, namespace: str, port: int) -> None:
     """Serve the page until SIGINT or SIGTERM. Then all faults that the page has started are ended."""
     task = asyncio.current_task()
     assert task
@@ -75,11 +75,11 @@ async def _serve(watched: WatchedCluster, access: UserAccess, namespace: str, po
     await serve(watched, access, namespace, secrets.token_urlsafe(_TOKEN_BYTES), port, click.echo)
 
 
-def _access(cluster: Cluster, kubeconfig: str, context: str) -> tuple[UserAccess, str]:
+def _load_user_access(cluster: Cluster, kubeconfig: str, context: str) -> tuple[UserApiCredentials, str]:
     """Return the credentials of a context, and its namespace. Raises CommandError."""
     flags = [f"--context={context or cluster.context}"]
     if file := kubeconfig or cluster.kubeconfig:
         flags.append(f"--kubeconfig={file}")
     kubectl = CommandContext(parse(GLOBAL_FLAGS, flags)[1])
     rest = kubectl.rest
-    return UserAccess(kubectl.access.server, rest.tls, rest.headers), kubectl.namespace
+    return UserApiCredentials(kubectl.access.server, rest.tls, rest.headers), kubectl.namespace

@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING
 import click
 
 from minik8s.api import releases
+from minik8s.cli.options.cluster_selection import complete_cluster_name
 from minik8s.cli.options.external_store import external_store_flags
 from minik8s.cli.options.extra_config import extra_config
-from minik8s.cli.options.groups import GroupedCommand
+from minik8s.cli.options.flag_groups import CommandWithFlagGroups
 from minik8s.cli.options.installation import InstallFlags, install_flags, split_programs
-from minik8s.cli.options.values import SIZE, RenamedOption, errors_as_messages
-from minik8s.cli.options.which_cluster import complete_cluster
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, ExternalStore, default_data_directory, load
+from minik8s.cli.options.option_types import SIZE, RenamedOption, errors_as_messages
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, ExternalStore, default_data_directory, load_cluster
 from minik8s.cluster.directory.requested_settings import (
     ENGINES,
     IP_FAMILIES,
@@ -20,16 +20,16 @@ from minik8s.cluster.directory.requested_settings import (
     RequestedSettings,
     resolve_settings,
 )
-from minik8s.cluster.launch import Launch, start
+from minik8s.cluster.launch import ClusterLauncher, start_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.startup.waiting import StartupError
+from minik8s.cluster.startup.wait_until_ready import StartupError
 from minik8s.kit.process.errors import StartError
 from minik8s.kubectl.connection import kubeconfig
 
 if TYPE_CHECKING:
-    from minik8s.cluster.force_new_cluster import LostCluster
-    from minik8s.install.installation import Installation
+    from minik8s.cluster.force_new_cluster import ForceNewClusterResult
+    from minik8s.install.installation_plan import InstallationPlan
 
 _GROUPS = {
     "Name and files": ("--name", "--kubeconfig", "--data-dir"),
@@ -43,11 +43,11 @@ _GROUPS = {
 }
 
 
-@click.command(cls=GroupedCommand, groups=_GROUPS)
+@click.command(cls=CommandWithFlagGroups, groups=_GROUPS)
 @click.option(
     "--name",
     default="default",
-    shell_complete=complete_cluster,
+    shell_complete=complete_cluster_name,
     show_default=True,
     help="Name of the cluster to create, or to start if it exists: up to 40 lower-case letters, digits and "
     "inner hyphens. Its context in the kubeconfig is `minik8s-NAME`.",
@@ -255,7 +255,7 @@ def command(
         raise click.UsageError(f"Got unexpected extra argument ({program[0]}){hint}")
     if program and engine == "oci":
         raise click.UsageError("the nodes of --engine oci cannot reach a PROGRAM of this machine: use --engine fake")
-    installation = install.load(split_programs(program), "default")
+    installation = install.load_installation(split_programs(program), "default")
     progress = StartupProgress()
     settings = RequestedSettings(
         name=name,
@@ -280,56 +280,58 @@ def command(
     with errors_as_messages(ClusterError, kubeconfig.KubeconfigError, StartupError, StartError):
         directory = (data_dir or default_data_directory()).absolute() / name
         if wait_s is None:
-            existing = load(directory)
-            wait_s = _wait_s(nodes if nodes is not None or existing is None else existing.nodes)
+            existing = load_cluster(directory)
+            wait_s = _startup_timeout_s(nodes if nodes is not None or existing is None else existing.nodes)
         if is_running(directory) and not force_new_cluster:
-            progress.say(f"cluster {name} is already running{', in the background' if foreground else ''}")
-            launch = Launch(resolve_settings(directory, settings), directory, progress, stores=stores)
-            launch.confirm(wait_s)
+            progress.print_line(f"cluster {name} is already running{', in the background' if foreground else ''}")
+            launch = ClusterLauncher(resolve_settings(directory, settings), directory, progress, stores=stores)
+            launch.ensure_ready(wait_s)
             if gateway_api:
                 launch.install_gateway_api(wait_s)
-            _install(installation, directory, progress)
+            _install_operator(installation, directory, progress)
             return
         lost = _restart_store(directory, progress) if force_new_cluster else None
         try:
-            launch, supervisor = start(directory, settings, progress, wait_s, follow_parent=foreground)
+            launch, supervisor = start_cluster(directory, settings, progress, wait_s, follow_parent=foreground)
             if lost:
-                _forget_machines(lost, launch.cluster, directory, progress)
+                _remove_lost_machines(lost, launch.cluster, directory, progress)
             if gateway_api:
                 launch.install_gateway_api(wait_s)
         except KeyboardInterrupt as error:
             raise click.ClickException("interrupted: the cluster was stopped, and its data remains") from error
-        _install(installation, directory, progress)
+        _install_operator(installation, directory, progress)
         if foreground:
-            launch.stay(supervisor)
+            launch.run_in_foreground(supervisor)
 
 
-def _install(installation: "Installation | None", directory: Path, progress: StartupProgress) -> None:
+def _install_operator(installation: "InstallationPlan | None", directory: Path, progress: StartupProgress) -> None:
     if installation:
         from minik8s.cli import operator_process
 
-        operator_process.install(directory, installation, progress.say)
+        operator_process.install_operator(directory, installation, progress.print_line)
 
 
-def _wait_s(nodes: int | None) -> float:
+def _startup_timeout_s(nodes: int | None) -> float:
     """Returns how long to wait for a cluster with this number of nodes; None: the default."""
     return 60.0 + 0.3 * max(0, (nodes or 0) - 100)
 
 
-def _restart_store(directory: Path, progress: StartupProgress) -> "LostCluster":
+def _restart_store(directory: Path, progress: StartupProgress) -> "ForceNewClusterResult":
     from minik8s.cluster import force_new_cluster
-    from minik8s.store.backups import new_store
+    from minik8s.store.backups import restore_member_data
 
-    lost = force_new_cluster.restart_alone(directory, new_store.from_members)
-    progress.say(f"the store starts with the data of {lost.best}; data that only other members had is lost")
+    lost = force_new_cluster.rebuild_store_locally(directory, restore_member_data.create_from_members)
+    progress.print_line(f"the store starts with the data of {lost.best}; data that only other members had is lost")
     return lost
 
 
-def _forget_machines(lost: "LostCluster", cluster: Cluster, directory: Path, progress: StartupProgress) -> None:
+def _remove_lost_machines(
+    lost: "ForceNewClusterResult", cluster: Cluster, directory: Path, progress: StartupProgress
+) -> None:
     from minik8s.cluster import force_new_cluster
 
-    force_new_cluster.forget(lost, cluster, directory)
+    force_new_cluster.delete_lost_machines(lost, cluster, directory)
     for machine in lost.machines:
-        progress.say(
+        progress.print_line(
             f"removed {machine} from the control plane; to use it again, run there: minik8s down --delete, then join"
         )

@@ -4,12 +4,12 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.values import errors_as_messages
-from minik8s.cli.options.which_cluster import cluster_flags, select
+from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
+from minik8s.cli.options.option_types import errors_as_messages
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.startup.waiting import StartupError
-from minik8s.cluster.upgrade import upgrade
+from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.cluster.upgrade import upgrade_cluster
 from minik8s.kubectl.connection.kubeconfig import KubeconfigError
 
 
@@ -35,8 +35,8 @@ def command(name: str | None, data_dir: Path | None, wait_s: float) -> None:
     """
     progress = StartupProgress()
     with errors_as_messages(ClusterError, StartupError, KubeconfigError):
-        directory = select(name, data_dir)
-        upgrade(directory, progress, wait_s)
-    progress.say(
-        f"all components of {directory.name} on this machine have the installed version ({progress.total_s:.2f} s)"
+        directory = select_cluster_directory(name, data_dir)
+        upgrade_cluster(directory, progress, wait_s)
+    progress.print_line(
+        f"all components of {directory.name} on this machine have the installed version ({progress.elapsed_s:.2f} s)"
     )

@@ -28,12 +28,12 @@ def command(history: Path, as_json: bool) -> None:
     The check covers linearizability, watches, reads of earlier revisions, and equal hashes of all members. The exit
     code is 0 if there is no violation, 1 if there is one, and 2 if the file is not a history.
     """
-    from minik8s.store.verify.history import BadHistory, read
+    from minik8s.store.verify.history import BadHistory, read_history
     from minik8s.store.verify.report import verify
 
     try:
         with click.open_file(str(history), "rb") as lines:
-            report = verify(read(lines))
+            report = verify(read_history(lines))
     except BadHistory as error:
         raise click.UsageError(f"{history} is not a history: {error}") from error
     if as_json:
@@ -61,4 +61,4 @@ def command(history: Path, as_json: bool) -> None:
         click.echo(f"linearizable: {verdict}; lost writes: {report.lost}; violations: {len(report.violations)}")
     for violation in report.violations[:20]:
         click.echo(f"  {violation}", err=as_json)
-    raise SystemExit(0 if report.is_good else 1)
+    raise SystemExit(0 if report.has_passed else 1)

@@ -6,13 +6,13 @@ import sys
 import click
 import msgspec
 
-from minik8s.cli.options.table import aligned
+from minik8s.cli.options.table import format_table
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
 from minik8s.why.diagnosis import Diagnosis
+from minik8s.why.diagnosis_runner import diagnose_denied_action, diagnose_object
 from minik8s.why.permissions import UserAction
-from minik8s.why.reading import why_denied, why_object
 
 _VERBS = frozenset(
     "get list watch create update patch delete deletecollection impersonate bind escalate approve sign use".split()  # noqa: SIM905
@@ -124,19 +124,19 @@ def command(
         _, values = parse(GLOBAL_FLAGS, [*flags, *own])
         kubectl = CommandContext(values)
         if words[0].lower() in _VERBS and len(words) > 1:
-            action = requested_action(kubectl, words, as_, as_group, is_everywhere=all_namespaces)
-            diagnosis = why_denied(kubectl, action, is_own=not as_)
+            action = parse_user_action(kubectl, words, as_, as_group, is_everywhere=all_namespaces)
+            diagnosis = diagnose_denied_action(kubectl, action, is_own=not as_)
         elif as_ or as_group or all_namespaces:
             raise CommandError("--as, --as-group and --all-namespaces need a verb: minik8s why --as alice list pods")
         else:
-            diagnosis = why_object(kubectl, *_object(words))
+            diagnosis = diagnose_object(kubectl, *_parse_kind_and_name(words))
     except CommandError as error:
-        click.echo(printable(error.message()), err=True)
+        click.echo(to_printable_line(error.message()), err=True)
         sys.exit(error.code)
-    click.echo(as_json(diagnosis, flags) if output == "json" else as_text(diagnosis, flags))
+    click.echo(format_diagnosis_json(diagnosis, flags) if output == "json" else format_diagnosis_text(diagnosis, flags))
 
 
-def _object(words: tuple[str, ...]) -> tuple[str, str]:
+def _parse_kind_and_name(words: tuple[str, ...]) -> tuple[str, str]:
     """Returns kind and name of `pod/web` and `pod web`."""
     parts = words[0].split("/") if len(words) == 1 else list(words)
     if len(parts) != 2 or not all(parts) or "/" in "".join(parts):
@@ -144,19 +144,19 @@ def _object(words: tuple[str, ...]) -> tuple[str, str]:
     return parts[0], parts[1]
 
 
-def requested_action(
+def parse_user_action(
     kubectl: CommandContext, words: tuple[str, ...], user: str, groups: tuple[str, ...], *, is_everywhere: bool
 ) -> UserAction:
     """Returns the action that `VERB RESOURCE[/SUBRESOURCE] [NAME]` describes."""
     if len(words) > 3:
         raise CommandError("name one resource, such as: list pods")
     kind, _, below = words[1].partition("/")
-    resource = kubectl.discovery.find(kind)
+    resource = kubectl.discovery.find_resource(kind)
     name = words[2] if len(words) == 3 else ""
     subresource = below if below in resource.subresources else ""
     if not user:
         review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
-        answer = kubectl.rest.call("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", review)
+        answer = kubectl.rest.request_document("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", review)
         user = answer["status"]["userInfo"]["username"]
         groups = tuple(answer["status"]["userInfo"].get("groups") or ())
     else:
@@ -176,24 +176,28 @@ def requested_action(
     )
 
 
-def as_text(diagnosis: Diagnosis, flags: list[str]) -> str:
+def format_diagnosis_text(diagnosis: Diagnosis, flags: list[str]) -> str:
     """Formats an answer: the cause, the command, and then the details.
 
     Unless its command is sure to help, the second line is a comment, so that a shell can always run it.
     """
-    command = diagnosis.fix.text(flags) if diagnosis.fix else ""
-    if command != printable(command):
+    command = diagnosis.fix.command_line(flags) if diagnosis.fix else ""
+    if command != to_printable_line(command):
         command = ""  # It would not be the same command on a terminal.
-    lines = [printable(diagnosis.cause), printable(_second_line(diagnosis, command))]
+    lines = [to_printable_line(diagnosis.cause), to_printable_line(_format_fix_line(diagnosis, command))]
     if command and diagnosis.advice:
-        lines += ["", printable(diagnosis.advice)]
+        lines += ["", to_printable_line(diagnosis.advice)]
     for section in diagnosis.details:
-        rows = [tuple(map(printable, row)) for row in section.rows]
-        lines += ["", f"{printable(section.title)}:", *(f"  {line}" for line in aligned([section.header, *rows]))]
+        rows = [tuple(map(to_printable_line, row)) for row in section.rows]
+        lines += [
+            "",
+            f"{to_printable_line(section.title)}:",
+            *(f"  {line}" for line in format_table([section.header, *rows])),
+        ]
     return "\n".join(lines)
 
 
-def _second_line(diagnosis: Diagnosis, command: str) -> str:
+def _format_fix_line(diagnosis: Diagnosis, command: str) -> str:
     if command:
         return f"# If {diagnosis.assumption}: {command}" if diagnosis.assumption else command
     if diagnosis.is_healthy:
@@ -204,14 +208,14 @@ def _second_line(diagnosis: Diagnosis, command: str) -> str:
     return f"# {diagnosis.advice or 'No single command is known to help.'}"
 
 
-def as_json(diagnosis: Diagnosis, flags: list[str]) -> str:
+def format_diagnosis_json(diagnosis: Diagnosis, flags: list[str]) -> str:
     """Formats an answer as JSON. The command is `fix`, or `conditional_fix` if it depends on the `assumption`."""
-    command = diagnosis.fix.text(flags) if diagnosis.fix else None
+    command = diagnosis.fix.command_line(flags) if diagnosis.fix else None
     assumption = diagnosis.assumption if command else ""
     commands = {"fix": None if assumption else command, "conditional_fix": command if assumption else None}
     return json.dumps(msgspec.to_builtins(diagnosis) | commands | {"assumption": assumption}, indent=2)
 
 
-def printable(text: str) -> str:
+def to_printable_line(text: str) -> str:
     """Returns text from the cluster as one line without control characters."""
     return "".join(char if char.isprintable() else " " for char in text)

@@ -33,7 +33,7 @@ class CertificateSpec:
     hosts: tuple[str, ...] = ()
 
 
-def of_kubelet(node: str, hosts: Iterable[str] = ()) -> CertificateSpec:
+def kubelet_certificate_spec(node: str, hosts: Iterable[str] = ()) -> CertificateSpec:
     """Describe the certificate of a kubelet: a serving certificate for `hosts`, or without hosts a client
     certificate."""
     kind, usage = ("kubelet-serving", "server auth") if hosts else ("kube-apiserver-client-kubelet", "client auth")
@@ -46,7 +46,7 @@ async def request_certificate(client: Client, wish: CertificateSpec) -> bytes:
 
     Returns certificate and key in one PEM file. Raises StatusError, RefusedError.
     """
-    key, request = await asyncio.to_thread(tls.new_request, user=wish.user, groups=wish.groups, hosts=wish.hosts)
+    key, request = await asyncio.to_thread(tls.new_key_and_csr, user=wish.user, groups=wish.groups, hosts=wish.hosts)
     spec = {
         "request": base64.b64encode(request).decode(),
         "signerName": wish.signer,

@@ -10,7 +10,7 @@ from typing import Any, Generic, TypeVar
 
 import msgspec
 
-from minik8s.api.encoding.decoding import reader
+from minik8s.api.encoding.decoding import model_decoder
 from minik8s.api.kind import Kind, T
 from minik8s.api.request import JSON, MERGE_PATCH, Request, Response
 from minik8s.client.transport import Transport, WatchStream
@@ -51,8 +51,8 @@ class Client:
 
     async def get(self, kind: Kind[T], name: str, *, namespace: str = "") -> T:
         """Read an object consistently. Raises StatusError NotFound."""
-        response = await self._call("get", kind, namespace, name)
-        return reader(kind.model)(response.body)
+        response = await self._send_request("get", kind, namespace, name)
+        return model_decoder(kind.model)(response.body)
 
     async def list(
         self,
@@ -64,14 +64,14 @@ class Client:
         page_size: int = 0,
     ) -> ObjectList[T]:
         """List all matching objects at one revision, in pages of `page_size` objects (0: without pages)."""
-        query = _present(labelSelector=label_selector, fieldSelector=field_selector)
+        query = _non_empty_parameters(labelSelector=label_selector, fieldSelector=field_selector)
         if page_size:
             query["limit"] = str(page_size)
         items: list[T] = []
         while True:
-            response = await self._call("list", kind, namespace, query=query)
+            response = await self._send_request("list", kind, namespace, query=query)
             page = msgspec.json.decode(response.body, type=_RawList)
-            items += map(reader(kind.model), page.items or ())
+            items += map(model_decoder(kind.model), page.items or ())
             if not page.metadata.continue_:
                 return ObjectList(items, int(page.metadata.resourceVersion))
             query["continue"] = page.metadata.continue_
@@ -87,23 +87,27 @@ class Client:
     ) -> WatchStream:
         """Watch all changes after `revision`. Raises StatusError Expired if the server's history does not go back that
         far."""
-        query = _present(labelSelector=label_selector, fieldSelector=field_selector)
+        query = _non_empty_parameters(labelSelector=label_selector, fieldSelector=field_selector)
         query |= {"watch": "1", "resourceVersion": str(revision), "allowWatchBookmarks": "true"}
-        return await self.transport.watch(_request("watch", kind, namespace, query=query))
+        return await self.transport.watch(_build_request("watch", kind, namespace, query=query))
 
     async def create(self, kind: Kind[T], obj: T | Mapping[str, Any], *, namespace: str = "") -> T:
         """Create an object, and return it as stored. apiVersion and kind are filled in. Raises StatusError
         AlreadyExists, Invalid, …"""
         document = msgspec.to_builtins(obj) | {"apiVersion": kind.api_version, "kind": kind.name}
         namespace = namespace or (document.get("metadata") or {}).get("namespace", "")
-        response = await self._call("create", kind, namespace, body=_encode(document), query=self._manager())
-        return reader(kind.model)(response.body)
+        response = await self._send_request(
+            "create", kind, namespace, body=_encode(document), query=self._field_manager_query()
+        )
+        return model_decoder(kind.model)(response.body)
 
     async def create_subresource(
         self, kind: Kind[T], name: str, subresource: str, body: Mapping[str, Any], *, namespace: str = ""
     ) -> Response:
         """Send a POST request to a subresource: pods/binding, pods/eviction, serviceaccounts/token."""
-        return await self._call("create", kind, namespace, name, subresource, body=_encode(body), query=self._manager())
+        return await self._send_request(
+            "create", kind, namespace, name, subresource, body=_encode(body), query=self._field_manager_query()
+        )
 
     async def patch(
         self,
@@ -117,11 +121,11 @@ class Client:
     ) -> T:
         """Patch an object, and return it. With metadata.resourceVersion in the patch, a concurrent change raises
         Conflict."""
-        query = self._manager()
-        response = await self._call(
+        query = self._field_manager_query()
+        response = await self._send_request(
             "patch", kind, namespace, name, subresource, _encode(patch), query=query, content_type=patch_type
         )
-        return reader(kind.model)(response.body)
+        return model_decoder(kind.model)(response.body)
 
     async def delete(
         self,
@@ -150,17 +154,17 @@ class Client:
             options["preconditions"] = preconditions
         if grace_period_s is not None:
             options["gracePeriodSeconds"] = grace_period_s
-        return (await self._call("delete", kind, namespace, name, body=_encode(options))).revision
+        return (await self._send_request("delete", kind, namespace, name, body=_encode(options))).revision
 
     async def current_revision(self, kind: Kind[Any]) -> int:
         """Return the newest revision of the whole store, from a consistent list of at most one `kind`."""
-        response = await self._call("list", kind, "", query={"limit": "1"})
+        response = await self._send_request("list", kind, "", query={"limit": "1"})
         return int(msgspec.json.decode(response.body, type=_RawList).metadata.resourceVersion)
 
-    def _manager(self) -> dict[str, str]:
+    def _field_manager_query(self) -> dict[str, str]:
         return {"fieldManager": self._field_manager}
 
-    async def _call(
+    async def _send_request(
         self,
         verb: str,
         kind: Kind[Any],
@@ -172,11 +176,11 @@ class Client:
         query: Mapping[str, str] | None = None,
         content_type: str = JSON,
     ) -> Response:
-        request = _request(verb, kind, namespace, name, subresource, body, query=query, content_type=content_type)
+        request = _build_request(verb, kind, namespace, name, subresource, body, query=query, content_type=content_type)
         return await self.transport.call(request)
 
 
-def _request(
+def _build_request(
     verb: str,
     kind: Kind[Any],
     namespace: str,
@@ -201,5 +205,5 @@ def _request(
     )
 
 
-def _present(**query: str) -> dict[str, str]:
+def _non_empty_parameters(**query: str) -> dict[str, str]:
     return {name: value for name, value in query.items() if value}

@@ -14,9 +14,9 @@ from msgspec import Raw, field
 from msgspec.structs import astuple, replace
 
 from minik8s.api.core_v1 import PODS, HostIP, Pod, PodCondition, PodSpec, PodStatus
-from minik8s.api.encoding.decoding import reader
+from minik8s.api.encoding.decoding import model_decoder
 from minik8s.api.meta_v1 import ObjectMeta, OwnerReference
-from minik8s.kit.data.shared_strings import shared
+from minik8s.kit.data.string_interning import intern_string
 
 # How many different texts of each part are remembered. Beyond that, the least recently used one is no longer shared.
 _TEXTS_MAX = 1024
@@ -35,12 +35,16 @@ class CompactPod(Pod):
 
     @staticmethod
     def from_json(text: bytes | Raw) -> "CompactPod":
-        """Decodes a pod, for `decoding.reader`. Raises msgspec.ValidationError for values of a wrong type."""
+        """Decodes a pod, for `decoding.model_decoder`. Raises msgspec.ValidationError for values of a wrong type."""
         try:
             parts = _decode_parts(text)
-            meta, spec, status = _metadata(parts.metadata), _spec(bytes(parts.spec)), _status(parts.status)
+            meta, spec, status = (
+                _decode_metadata(parts.metadata),
+                _decode_spec(bytes(parts.spec)),
+                _decode_status(parts.status),
+            )
         except msgspec.ValidationError:  # A required field is missing, which is rare.
-            pod = reader(Pod)(text)
+            pod = model_decoder(Pod)(text)
             meta, spec, status = pod.metadata and replace(pod.metadata, managedFields=None), pod.spec, pod.status
         return CompactPod(metadata=meta, spec=spec, status=status)
 
@@ -48,7 +52,7 @@ class CompactPod(Pod):
 COMPACT_PODS = PODS.read_as(CompactPod)
 
 
-class _Metadata(ObjectMeta):
+class _RawPodMetadata(ObjectMeta):
     """The metadata of a pod, with shared parts as JSON."""
 
     labels: Raw = _NULL
@@ -57,58 +61,58 @@ class _Metadata(ObjectMeta):
     managedFields: None = field(default=None, name="-managedFields")  # No key has this name, so the value is skipped.
 
 
-class _Status(PodStatus):
+class _RawPodStatus(PodStatus):
     """The status of a pod, with shared parts as JSON."""
 
     conditions: Raw = _NULL
     hostIPs: Raw = _NULL
 
 
-class _Parts(msgspec.Struct):
+class _RawPod(msgspec.Struct):
     """A pod whose shared parts are not decoded yet."""
 
-    metadata: _Metadata
+    metadata: _RawPodMetadata
     spec: Raw
-    status: _Status
+    status: _RawPodStatus
 
 
-def _shared(model: Any) -> Callable[[bytes], Any]:
+def _interning_decoder(model: Any) -> Callable[[bytes], Any]:
     """Returns a decoder that returns the same object for the same text."""
     return lru_cache(_TEXTS_MAX)(msgspec.json.Decoder(model).decode)
 
 
-_decode_parts = msgspec.json.Decoder(_Parts).decode
-_labels = _shared(dict[str, str] | None)
-_annotations = _shared(dict[str, str] | None)
-_owners = _shared(list[OwnerReference] | None)
-_conditions = _shared(list[PodCondition] | None)
-_host_ips = _shared(list[HostIP] | None)
-_template = _shared(PodSpec)
+_decode_parts = msgspec.json.Decoder(_RawPod).decode
+_labels = _interning_decoder(dict[str, str] | None)
+_annotations = _interning_decoder(dict[str, str] | None)
+_owners = _interning_decoder(list[OwnerReference] | None)
+_conditions = _interning_decoder(list[PodCondition] | None)
+_host_ips = _interning_decoder(list[HostIP] | None)
+_template = _interning_decoder(PodSpec)
 
 
-def _metadata(raw: _Metadata) -> ObjectMeta:
+def _decode_metadata(raw: _RawPodMetadata) -> ObjectMeta:
     meta = ObjectMeta(*astuple(raw))
     meta.labels = _labels(bytes(raw.labels))
     meta.annotations = _annotations(bytes(raw.annotations))
     meta.ownerReferences = _owners(bytes(raw.ownerReferences))
-    meta.namespace = meta.namespace and shared(meta.namespace)
-    meta.generateName = meta.generateName and shared(meta.generateName)
+    meta.namespace = meta.namespace and intern_string(meta.namespace)
+    meta.generateName = meta.generateName and intern_string(meta.generateName)
     return meta
 
 
-def _status(raw: _Status) -> PodStatus:
+def _decode_status(raw: _RawPodStatus) -> PodStatus:
     status = PodStatus(*astuple(raw))
     status.conditions = _conditions(bytes(raw.conditions))
     status.hostIPs = _host_ips(bytes(raw.hostIPs))
-    status.phase = status.phase and shared(status.phase)
+    status.phase = status.phase and intern_string(status.phase)
     for container in status.containerStatuses or ():
-        container.image, container.imageID = shared(container.image), shared(container.imageID)
+        container.image, container.imageID = intern_string(container.image), intern_string(container.imageID)
         for mount in container.volumeMounts or ():
-            mount.mountPath = shared(mount.mountPath)
+            mount.mountPath = intern_string(mount.mountPath)
     return status
 
 
-def _spec(text: bytes) -> PodSpec:
+def _decode_spec(text: bytes) -> PodSpec:
     """Decodes a template with placeholders for the node and the token volume, and returns a copy with their names."""
     node, volume = _NODE_NAME.search(text), _TOKEN_VOLUME.search(text)
     masked = text.replace(node[0], b'"nodeName":"?"', 1) if node else text
@@ -119,7 +123,7 @@ def _spec(text: bytes) -> PodSpec:
     if volume and _name_token_volume(spec, volume[1].decode()) != text.count(volume[1]):
         return _template(text)
     if node:
-        spec.nodeName = shared(node[1].decode())
+        spec.nodeName = intern_string(node[1].decode())
     return spec
 
 

@@ -67,7 +67,7 @@ class Reconciler(Protocol):
 Controller = Reconciler  # The public name.
 
 
-def _not_running(*_: Any, **__: Any) -> Any:
+def _raise_not_running(*_: Any, **__: Any) -> Any:
     raise RuntimeError("the manager is not running")
 
 
@@ -85,8 +85,8 @@ class Context(Generic[C]):
         """The informers requested since this was last cleared. `manager` uses it to find out what a controller
         reads."""
         # Let a controller watch further kinds while it runs, and stop to watch them. Set by `manager`.
-        self.follow: Callable[[str, Watch], Informer[Any]] = _not_running
-        self.unfollow: Callable[..., None] = _not_running  # (informer, *, is_gone)
+        self.follow: Callable[[str, Watch], Informer[Any]] = _raise_not_running
+        self.unfollow: Callable[..., None] = _raise_not_running  # (informer, *, is_gone)
 
     @property
     def informers(self) -> Mapping[str, Informer[Any]]:

@@ -51,7 +51,7 @@ class Writes:
 
     async def create(self, kind: Kind[T], obj: T | Mapping[str, Any], *, namespace: str = "") -> T:
         """Create an object, as Client.create."""
-        return await self._noted(kind, self._client.create(kind, obj, namespace=namespace))
+        return await self._await_and_record_write(kind, self._client.create(kind, obj, namespace=namespace))
 
     async def patch(
         self,
@@ -67,36 +67,36 @@ class Writes:
         call = self._client.patch(
             kind, name, patch, namespace=namespace, patch_type=patch_type, subresource=subresource
         )
-        return await self._noted(kind, call)
+        return await self._await_and_record_write(kind, call)
 
     async def delete(self, kind: Kind[Any], name: str, **options: Any) -> None:
         """Delete an object, as Client.delete. An object that does not exist is not an error."""
         try:
             revision = await self._client.delete(kind, name, **options)
         except StatusError as error:
-            self._doubt(kind, error)
+            self._record_uncertain_write(kind, error)
             if error.reason != "NotFound":
                 raise
             # It may have been deleted by a write that the informer does not show yet.
             self.doubtful.add(kind.plural)
             return
-        self._note(kind, revision)
+        self._record_revision(kind, revision)
 
-    async def _noted(self, kind: Kind[T], call: Awaitable[T]) -> T:
+    async def _await_and_record_write(self, kind: Kind[T], call: Awaitable[T]) -> T:
         try:
             obj: Any = await call
         except StatusError as error:
-            self._doubt(kind, error)
+            self._record_uncertain_write(kind, error)
             raise
-        self._note(kind, int(obj.metadata.resourceVersion or 0))
+        self._record_revision(kind, int(obj.metadata.resourceVersion or 0))
         return obj
 
-    def _note(self, kind: Kind[Any], revision: int) -> None:
+    def _record_revision(self, kind: Kind[Any], revision: int) -> None:
         if not revision:
             self.doubtful.add(kind.plural)
         self.floors[kind.plural] = max(self.floors.get(kind.plural, 0), revision)
 
-    def _doubt(self, kind: Kind[Any], error: StatusError) -> None:
+    def _record_uncertain_write(self, kind: Kind[Any], error: StatusError) -> None:
         # "Conflict" and "already exists" prove that the informer is behind. After a lost response it may be.
         if error.code not in _REFUSALS or error.code == 409:
             self.doubtful.add(kind.plural)
@@ -136,19 +136,19 @@ class Controller:
         try:
             async with TaskGroup() as tasks:
                 for _ in range(self._workers):
-                    tasks.create_task(self._work())
+                    tasks.create_task(self._run_worker())
         finally:
             self.queue.close()
 
-    async def _work(self) -> None:
+    async def _run_worker(self) -> None:
         while True:
             key = await self.queue.get()
             try:
-                await self._process(key)
+                await self._process_key(key)
             finally:
                 self.queue.done(key)
 
-    async def _process(self, key: str) -> None:
+    async def _process_key(self, key: str) -> None:
         try:
             await self._wait_for_own_writes(key)
         except (StatusError, TimeoutError) as error:

@@ -18,7 +18,7 @@ _FINER_MODES = _MODES | {
 }
 
 
-def capability(
+def build_volume_capability(
     mode: str,
     *,
     is_finer: bool,
@@ -43,10 +43,10 @@ def capability(
     return volume_capability
 
 
-def of_volume(volume: PersistentVolume, *, is_finer: bool) -> csi.VolumeCapability:
+def persistent_volume_capability(volume: PersistentVolume, *, is_finer: bool) -> csi.VolumeCapability:
     """Return the capability for a PersistentVolume. As upstream, only the first access mode counts."""
     assert volume.spec is not None and volume.spec.csi is not None
-    return capability(
+    return build_volume_capability(
         next(iter(volume.spec.accessModes or ("ReadWriteOnce",))),
         is_finer=is_finer,
         fs_type=volume.spec.csi.fsType or "",

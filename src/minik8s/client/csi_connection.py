@@ -10,7 +10,7 @@ from typing import Any
 from google.protobuf.message import Message
 
 from minik8s.kit.rpc.channel import Channel
-from minik8s.kit.rpc.protobuf import ProtobufMethods
+from minik8s.kit.rpc.protobuf_calls import ProtobufServiceClient
 from minik8s.kit.rpc.status import RpcError
 from minik8s.wire.csi import csi_pb2, registration_pb2
 
@@ -20,7 +20,7 @@ _UNDECIDED = frozenset({"CANCELLED", "DEADLINE_EXCEEDED", "UNAVAILABLE", "RESOUR
 
 _INFEASIBLE = frozenset({"INVALID_ARGUMENT", "OUT_OF_RANGE", "NOT_FOUND"})
 
-_CALLS = ProtobufMethods(
+_CALLS = ProtobufServiceClient(
     service for protocol in (csi_pb2, registration_pb2) for service in protocol.DESCRIPTOR.services_by_name.values()
 )
 
@@ -55,7 +55,7 @@ class CsiConnection:
     async def call(self, request: Message, *, timeout_s: float = CALL_TIMEOUT_S) -> Any:
         """Send a request, and return the response. Raises CsiConnectionError."""
         try:
-            return await _CALLS.ask(self._channel, request, timeout_s=timeout_s)
+            return await _CALLS.call_unary(self._channel, request, timeout_s=timeout_s)
         except RpcError as error:
             raise CsiConnectionError(error.code.name, error.text) from error
 

@@ -20,7 +20,7 @@ REMEMBERED_MAX = 1000
 
 
 @dataclass(frozen=True, slots=True)
-class Caller:
+class AuthenticatedUser:
     """The user of a request: name, groups, UID and extra fields."""
 
     name: str
@@ -36,7 +36,7 @@ class DelegatingAuthorizer:
         self._client = client
         self._results: ExpiringCache[object, Any] = ExpiringCache(REMEMBERED_MAX, clock)
 
-    async def caller_of(self, token: str) -> Caller | None:
+    async def authenticate_token(self, token: str) -> AuthenticatedUser | None:
         """Return the user of a bearer token, or None if it is invalid. Raises StatusError if the API does not
         respond."""
         cached = self._results.get(token)
@@ -47,10 +47,10 @@ class DelegatingAuthorizer:
         if user is None:
             return None
         extra = tuple((key, tuple(values)) for key, values in (user.extra or {}).items())
-        caller = Caller(user.username or "", tuple(user.groups or ()), user.uid or "", extra)
+        caller = AuthenticatedUser(user.username or "", tuple(user.groups or ()), user.uid or "", extra)
         return self._results.put(token, caller, TOKEN_S)
 
-    async def allows(self, caller: Caller, attributes: Mapping[str, str]) -> bool:
+    async def allows(self, caller: AuthenticatedUser, attributes: Mapping[str, str]) -> bool:
         """Whether a user has a permission. `attributes` are the resourceAttributes of a SubjectAccessReview. Raises
         StatusError."""
         question = caller, tuple(sorted(attributes.items()))

@@ -7,7 +7,7 @@ each type at once, and then one every 5 minutes; events beyond that are counted,
 
 from dataclasses import dataclass, replace
 
-from minik8s.api.syntax.names import dns_subdomain_faults
+from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.kit.data.bounded_cache import BoundedCache
 from minik8s.kit.time.clock import Clock, timestamp
 
@@ -59,16 +59,16 @@ class EventCorrelator:
         """Counts an event. Returns the Event to write, or None if the budget of its object is used up."""
         now_s = self._clock.monotonic_s()
         similar, message = replace(key, message="", field_path=""), key.message
-        if self._is_combined(similar, message, now_s):
+        if self._should_aggregate(similar, message, now_s):
             key, message = similar, f"(combined from similar events): {message}"
         if last := self._events.get(key):
             event = CorrelatedEvent(last.name, message, last.count + 1, last.first_timestamp)
         else:
-            event = CorrelatedEvent(self._new_name(key.name), message, 1, timestamp(self._clock))
+            event = CorrelatedEvent(self._new_event_name(key.name), message, 1, timestamp(self._clock))
         self._events.put(key, event)
-        return event if self._take_token(replace(similar, reason=""), now_s) else None
+        return event if self._take_rate_limit_token(replace(similar, reason=""), now_s) else None
 
-    def _is_combined(self, similar: EventKey, message: str, now_s: float) -> bool:
+    def _should_aggregate(self, similar: EventKey, message: str, now_s: float) -> bool:
         messages, last_s = self._messages.get(similar, ([], now_s))
         if now_s - last_s > _SIMILAR_FOR_S:
             messages = []
@@ -77,15 +77,15 @@ class EventCorrelator:
         self._messages.put(similar, (messages[1 - _SIMILAR_MAX :], now_s))
         return len(messages) >= _SIMILAR_MAX
 
-    def _take_token(self, source: EventKey, now_s: float) -> bool:
+    def _take_rate_limit_token(self, source: EventKey, now_s: float) -> bool:
         tokens, at_s = self._budgets.get(source, (_BURST, now_s))
         tokens = min(_BURST, tokens + (now_s - at_s) * _REFILL_PER_S)
         self._budgets.put(source, (tokens - 1 if tokens >= 1 else tokens, now_s))
         return tokens >= 1
 
-    def _new_name(self, object_name: str) -> str:
+    def _new_event_name(self, object_name: str) -> str:
         # As upstream, the name contains the time to be unique. Two events at the same time need different names, too.
         self._number = max(self._number + 1, int(self._clock.now_s() * 1e9))
         name = f"{object_name}.{self._number:x}"
         # The object's name may be too long, or not allowed here (a role).
-        return f"event.{self._number:x}" if dns_subdomain_faults(name) else name
+        return f"event.{self._number:x}" if dns_subdomain_errors(name) else name

@@ -68,12 +68,12 @@ class EventRecorder:
                 self.dropped += 1
                 continue
             try:
-                await self._write(note, event)
+                await self._write_event(note, event)
             except StatusError as error:
                 # As upstream, an Event that cannot be written is dropped: the namespace may be gone.
                 log.debug("event not written", reason=note.reason, object=note.name, error=error.message)
 
-    async def _write(self, note: EventKey, event: CorrelatedEvent) -> None:
+    async def _write_event(self, note: EventKey, event: CorrelatedEvent) -> None:
         now = timestamp(self._clock)
         namespace = note.namespace or "default"
         if event.count > 1:
@@ -84,9 +84,9 @@ class EventRecorder:
             except StatusError as error:
                 if error.reason != "NotFound":  # It has expired, or was never written.
                     raise
-        await self._client.create(EVENTS, self._document(note, event, namespace, now))
+        await self._client.create(EVENTS, self._build_event_document(note, event, namespace, now))
 
-    def _document(self, note: EventKey, event: CorrelatedEvent, namespace: str, now: str) -> dict[str, Any]:
+    def _build_event_document(self, note: EventKey, event: CorrelatedEvent, namespace: str, now: str) -> dict[str, Any]:
         involved = {"kind": note.kind, "name": note.name, "uid": note.uid, "apiVersion": note.api_version}
         if note.namespace:
             involved["namespace"] = note.namespace

@@ -22,7 +22,7 @@ from typing import Any, ClassVar, Generic
 import msgspec
 
 from minik8s.api import errors
-from minik8s.api.encoding.decoding import reader
+from minik8s.api.encoding.decoding import model_decoder
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind, T
 from minik8s.api.meta_v1 import key_of
@@ -80,14 +80,14 @@ class Store(Generic[T]):
             old = self.items.get(key)
             if old is None:
                 changes.append(Change("ADDED", key, None, new))
-            elif _uid(old) != _uid(new):
+            elif _object_uid(old) != _object_uid(new):
                 changes += [Change("DELETED", key, old, old), Change("ADDED", key, None, new)]
-            elif _revision(old) < _revision(new):
+            elif _object_revision(old) < _object_revision(new):
                 changes.append(Change("MODIFIED", key, old, new))
         for start in range(0, len(changes) or 1, _STEP_CHANGES):
             step = changes[start : start + _STEP_CHANGES]
             for change in step:
-                self._take(change)
+                self._apply_change(change)
             if start + _STEP_CHANGES >= len(changes):
                 self.revision, self.must_list = revision, False
             yield step
@@ -105,7 +105,7 @@ class Store(Generic[T]):
             change = Change("DELETED", key, old, obj)
         else:
             change = Change("MODIFIED" if old else "ADDED", key, old, obj)
-        self._take(change)
+        self._apply_change(change)
         return change
 
     def advance(self, revision: int) -> None:
@@ -134,12 +134,12 @@ class Store(Generic[T]):
         self._buckets[name] = {} if buckets is None else buckets
         self._prefixes[name] = prefix
         for key, obj in self.items.items():
-            self._index(name, key, None, obj)
+            self._update_index(name, key, None, obj)
 
     def remove_index(self, name: str) -> None:
         """Remove an index, and this store's objects from its buckets."""
         for key, obj in self.items.items():
-            self._index(name, key, obj, None)
+            self._update_index(name, key, obj, None)
         del self._indexes[name], self._buckets[name], self._prefixes[name]
 
     def by_index(self, name: str, value: str) -> list[T]:
@@ -150,16 +150,16 @@ class Store(Generic[T]):
         """Return the objects with `value` in an index by key, without a copy. Do not keep the result over an await."""
         return self._buckets[name].get(value) or {}
 
-    def _take(self, change: Change[T]) -> None:
+    def _apply_change(self, change: Change[T]) -> None:
         gone = change.type == "DELETED"
         if gone:
             del self.items[change.key]
         else:
             self.items[change.key] = change.new
         for name in self._indexes:
-            self._index(name, change.key, change.old, None if gone else change.new)
+            self._update_index(name, change.key, change.old, None if gone else change.new)
 
-    def _index(self, name: str, key: str, old: T | None, new: T | None) -> None:
+    def _update_index(self, name: str, key: str, old: T | None, new: T | None) -> None:
         values = self._indexes[name]
         before = values(old) if old is not None else ()
         after = values(new) if new is not None else ()
@@ -203,7 +203,7 @@ class Informer(Generic[T]):
         self._clock = clock
         self._backoff = Backoff(rng, first_s=0.1, max_s=5.0)
         self._handlers = list(self.observers)
-        self._decode = reader(kind.model)
+        self._decode = model_decoder(kind.model)
         self._stream: WatchStream | None = None
         self._moved = asyncio.Event()  # set and replaced whenever `revision` grows
 
@@ -222,7 +222,7 @@ class Informer(Generic[T]):
 
     def clear(self) -> None:
         """Report all objects as deleted, because their kind was deleted. Call it after `run`."""
-        self._notify(self.store.replace([], self.revision))
+        self._notify_handlers(self.store.replace([], self.revision))
 
     def add_index(self, name: str, values: Callable[[T], Iterable[str]], **shared: Any) -> None:
         """Make `by_index(name, value)` find objects for which `values(obj)` has `value`. `shared` as in Store."""
@@ -252,16 +252,16 @@ class Informer(Generic[T]):
         while True:
             try:
                 if self.store.must_list:
-                    await self._list()
-                await self._follow()
+                    await self._list_and_replace()
+                await self._watch_events()
             except StatusError as error:
                 self.store.fail(error)
-                delay_s = self._backoff.next_s()
+                delay_s = self._backoff.next_delay_s()
                 if self._backoff.attempts > 3:
                     log.warning("watch interrupted", kind=self.kind.name, reason=error.reason, error=error.message)
                 await sleep(delay_s)
 
-    async def _list(self) -> None:
+    async def _list_and_replace(self) -> None:
         listed = await self._client.list(
             self.kind,
             namespace=self._namespace,
@@ -273,13 +273,13 @@ class Informer(Generic[T]):
             # This happens when etcd was restored from an old backup, or a cache in front of it is stale.
             raise errors.timeout(f"the list is at revision {listed.revision}, but {self.revision} has been seen")
         for changes in self.store.replace_in_steps(listed.items, listed.revision):
-            self._notify(changes)
+            self._notify_handlers(changes)
             if self.store.must_list:
                 await sleep(0)  # The handlers of 100,000 pods take so long that the process would lose its Lease.
-        self._wake()
+        self._wake_revision_waiters()
         self.synced.set()
 
-    async def _follow(self) -> None:
+    async def _watch_events(self) -> None:
         """Apply the events of one watch until it ends."""
         stream = await self._client.watch(
             self.kind,
@@ -292,31 +292,31 @@ class Informer(Generic[T]):
         self._stream = stream
         try:
             async for event in stream:
-                self._step(event)
+                self._handle_watch_event(event)
         finally:
             self._stream = None
             await stream.close()
             # If a server ends every watch quickly, do not send requests in a tight loop.
             if self._clock.monotonic_s() - opened_s >= 1.0:
                 self._backoff.reset()
-        await sleep(self._backoff.next_s())
+        await sleep(self._backoff.next_delay_s())
 
-    def _step(self, event: WatchEvent) -> None:
+    def _handle_watch_event(self, event: WatchEvent) -> None:
         if event.type == "ERROR":
             raise errors.from_status(msgspec.json.decode(event.object))
         if event.type == "BOOKMARK":
             self.store.advance(event.revision)
         else:
             change = self.store.apply(event.type, self._decode(event.object), event.revision)
-            self._notify([change] if change else [])
-        self._wake()
+            self._notify_handlers([change] if change else [])
+        self._wake_revision_waiters()
 
-    def _notify(self, changes: Iterable[Change[T]]) -> None:
+    def _notify_handlers(self, changes: Iterable[Change[T]]) -> None:
         for change in changes:
             for handler in self._handlers:
                 handler(change.type, change.old, change.new)
 
-    def _wake(self) -> None:
+    def _wake_revision_waiters(self) -> None:
         self._moved.set()
         self._moved = asyncio.Event()
 
@@ -331,9 +331,9 @@ async def reach_all(informers: Iterable[Informer[Any]], revision: int) -> None:
         raise group.exceptions[0] from None
 
 
-def _uid(obj: Any) -> str | None:
+def _object_uid(obj: Any) -> str | None:
     return obj.metadata.uid
 
 
-def _revision(obj: Any) -> int:
+def _object_revision(obj: Any) -> int:
     return int(obj.metadata.resourceVersion or 0)

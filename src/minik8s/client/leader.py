@@ -5,7 +5,7 @@ machines are never compared: a candidate measures with its own clock how long th
 that cannot renew for `renew_deadline_s` (less than the duration) stops working before another one can start. Every
 write contains the resourceVersion, so that only one of two candidates succeeds. A leader that is stopped releases the
 Lease, and the next one takes over within `retry_period_s`. If it was killed, this takes `lease_duration_s`, or no time
-if the next candidate has the same identity (`file_locks.keep`).
+if the next candidate has the same identity (`file_locks.reserve_stored_identity`).
 """
 
 import asyncio
@@ -20,8 +20,8 @@ from minik8s.api.coordination_v1 import LEASES, Lease
 from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
 from minik8s.kit.process.log import get_logger
+from minik8s.kit.time.aligned_ticks import until_tick_s
 from minik8s.kit.time.clock import Clock, micro_timestamp, without_offset
-from minik8s.kit.time.shared_ticks import until_tick_s
 
 log = get_logger(__name__)
 
@@ -112,15 +112,15 @@ class LeaderElection:
         """Call `lead` while this candidate is the leader, and cancel it when it is not. An exception of `lead` ends the
         election."""
         while True:
-            while not await self._try(self._timing.attempt_s):
-                await self._pause()
+            while not await self._try_acquire_or_renew(self._timing.attempt_s):
+                await self._sleep_retry_period()
             log.info("became leader", lease=self._name, identity=self._identity)
             self.is_leader = True
             try:
                 await self._lead_until_lost(lead)
             finally:
                 self.is_leader = False
-                await self._release()
+                await self._release_lease()
             log.warning("lost leadership", lease=self._name, identity=self._identity)
 
     async def _lead_until_lost(self, lead: Callable[[], Awaitable[None]]) -> None:
@@ -141,23 +141,25 @@ class LeaderElection:
             await sleep(min(left_s, pause_s))
             asked_s = self._timer.monotonic_s()
             # A call to a frozen server must end early enough for another one to another server.
-            if await self._try(min(self._timing.attempt_s, max(deadline_s - asked_s, 0.01))):
+            if await self._try_acquire_or_renew(min(self._timing.attempt_s, max(deadline_s - asked_s, 0.01))):
                 # Counted from before the request: other candidates count from its arrival, which is later.
                 deadline_s = asked_s + self._timing.renew_deadline_s
                 pause_s = until_tick_s(self._timer.monotonic_s(), self._timing.renewal_s)
             else:
                 pause_s = self._timing.retry_period_s / 5
 
-    async def _try(self, timeout_s: float) -> bool:
+    async def _try_acquire_or_renew(self, timeout_s: float) -> bool:
         """Take or renew the Lease. Returns whether this candidate holds it now."""
         try:
             async with asyncio.timeout(timeout_s):
                 if self._held is not None:
                     held, self._held = self._held, None
                     transitions = (held.spec.leaseTransitions or 0) if held.spec else 0
-                    self._held = await self._patch(held, self._spec(transitions=transitions, acquire=False))
+                    self._held = await self._patch_lease(
+                        held, self._build_lease_spec(transitions=transitions, acquire=False)
+                    )
                     return True
-                return await self._take()
+                return await self._acquire_or_renew_lease()
         except TimeoutError:
             return False
         except StatusError as error:
@@ -165,13 +167,13 @@ class LeaderElection:
                 log.info("cannot acquire the lease", lease=self._name, reason=error.reason, error=error.message)
             return False
 
-    async def _take(self) -> bool:
+    async def _acquire_or_renew_lease(self) -> bool:
         try:
             lease = await self._client.get(LEASES, self._name, namespace=self._namespace)
         except StatusError as error:
             if error.reason != "NotFound":
                 raise
-            spec = self._spec(transitions=0, acquire=True)
+            spec = self._build_lease_spec(transitions=0, acquire=True)
             document: dict[str, Any] = {"metadata": {"name": self._name, "namespace": self._namespace}, "spec": spec}
             self._held = await self._client.create(LEASES, document)
             return True
@@ -182,32 +184,34 @@ class LeaderElection:
         old = lease.spec
         is_ours = old is not None and old.holderIdentity == self._identity
         transitions = ((old.leaseTransitions or 0) if old else 0) + (0 if is_ours else 1)
-        self._held = await self._patch(lease, self._spec(transitions=transitions, acquire=not is_ours))
+        self._held = await self._patch_lease(
+            lease, self._build_lease_spec(transitions=transitions, acquire=not is_ours)
+        )
         return True
 
-    async def _release(self) -> None:
+    async def _release_lease(self) -> None:
         """Release the Lease. If that fails, it expires."""
         # Shielded: this runs during cancellation, and must neither hang nor be interrupted by another signal.
-        task = asyncio.ensure_future(self._give_back())
+        task = asyncio.ensure_future(self._clear_lease_holder())
         await asyncio.shield(task)
 
-    async def _give_back(self) -> None:
+    async def _clear_lease_holder(self) -> None:
         self._held = None
         try:
             async with asyncio.timeout(1.0):
                 lease = await self._client.get(LEASES, self._name, namespace=self._namespace)
                 if lease.spec and lease.spec.holderIdentity == self._identity:
                     now = micro_timestamp(self._clock)
-                    await self._patch(lease, {"holderIdentity": "", "leaseDurationSeconds": 1, "renewTime": now})
+                    await self._patch_lease(lease, {"holderIdentity": "", "leaseDurationSeconds": 1, "renewTime": now})
         except (TimeoutError, StatusError) as error:
             log.info("lease not released", lease=self._name, error=str(error))
 
-    async def _patch(self, lease: Lease, spec: dict[str, Any]) -> Lease:
+    async def _patch_lease(self, lease: Lease, spec: dict[str, Any]) -> Lease:
         assert lease.metadata is not None
         patch = {"metadata": {"resourceVersion": lease.metadata.resourceVersion}, "spec": spec}
         return await self._client.patch(LEASES, self._name, patch, namespace=self._namespace)
 
-    def _spec(self, *, transitions: int, acquire: bool) -> dict[str, Any]:
+    def _build_lease_spec(self, *, transitions: int, acquire: bool) -> dict[str, Any]:
         now = micro_timestamp(self._clock)
         spec = {
             "holderIdentity": self._identity,
@@ -217,6 +221,6 @@ class LeaderElection:
         }
         return spec | {"acquireTime": now} if acquire else spec
 
-    async def _pause(self) -> None:
+    async def _sleep_retry_period(self) -> None:
         # Jitter, so that candidates that were started together do not always collide.
         await sleep(self._timing.retry_period_s * (1 + 0.2 * self._rng.random()))

@@ -51,11 +51,11 @@ class Manager:
         self._watches: list[tuple[WorkQueue, Watch, Informer[Any]]] = []
         self._queues: dict[str, WorkQueue] = {}
         self.followed: dict[Informer[Any], asyncio.Task[None]] = {}  # for kinds that controllers added while running
-        self._context.follow, self._context.unfollow = self._follow, self._unfollow
+        self._context.follow, self._context.unfollow = self._add_dynamic_watch, self._remove_dynamic_watch
         self._reads: dict[Controller, list[Informer[Any]]] = {}
         for make in controllers:
             context.asked.clear()
-            loop = self._loop(make(context))
+            loop = self._build_controller(make(context))
             self._reads[loop] = list(context.asked)
         self.loops = list(self._reads)
 
@@ -66,7 +66,7 @@ class Manager:
 
     def checks(self) -> Mapping[str, Check]:
         """The checks for /readyz."""
-        return {"informer-sync": self._unsynced}
+        return {"informer-sync": self._informer_sync_error}
 
     async def run(self) -> None:
         """Run informers and controllers until cancelled."""
@@ -76,19 +76,22 @@ class Manager:
                 tasks.create_task(informer.run())
             tasks.create_task(self._context.events.run())
             if self._config.leader_elect:
-                await self._election.run(self._lead)
+                await self._election.run(self._run_as_leader)
             else:
-                await self._lead()
+                await self._run_as_leader()
 
-    async def _lead(self) -> None:
+    async def _run_as_leader(self) -> None:
         """Run the controllers, as leader."""
-        revision = await self._revision()
+        revision = await self._fetch_current_revision()
         async with asyncio.TaskGroup() as tasks:
-            shown = {each: tasks.create_task(self._show(each, revision)) for each in self.informers.values()}
+            shown = {
+                each: tasks.create_task(self._wait_for_cache_revision(each, revision))
+                for each in self.informers.values()
+            }
             for loop, reads in self._reads.items():
-                tasks.create_task(self._begin(loop, [shown[informer] for informer in reads]))
+                tasks.create_task(self._run_controller_after_sync(loop, [shown[informer] for informer in reads]))
 
-    async def _begin(self, loop: Controller, shown: Iterable[asyncio.Task[None]]) -> None:
+    async def _run_controller_after_sync(self, loop: Controller, shown: Iterable[asyncio.Task[None]]) -> None:
         for each in shown:
             await each
         # Changes during the previous leader's term are processed once more.
@@ -102,7 +105,7 @@ class Manager:
                     await asyncio.sleep(0)  # Let the Lease be renewed.
         await loop.run()
 
-    async def _revision(self) -> int:
+    async def _fetch_current_revision(self) -> int:
         """Return the server's current revision, and retry until it responds."""
         backoff = Backoff(self._rng)
         while True:
@@ -110,9 +113,9 @@ class Manager:
                 return await self._client.current_revision(LEASES)
             except StatusError as error:
                 log.info("waiting for the server's revision", error=error.message)
-                await asyncio.sleep(backoff.next_s())
+                await asyncio.sleep(backoff.next_delay_s())
 
-    async def _show(self, informer: Informer[Any], revision: int) -> None:
+    async def _wait_for_cache_revision(self, informer: Informer[Any], revision: int) -> None:
         """Wait until an informer's cache has reached the revision."""
         await informer.synced.wait()
         while True:
@@ -121,7 +124,7 @@ class Manager:
             except (StatusError, TimeoutError) as error:
                 log.info("waiting for a cache", kind=informer.kind.name, error=str(error))
 
-    def _loop(self, reconciler: Reconciler) -> Controller:
+    def _build_controller(self, reconciler: Reconciler) -> Controller:
         """Create the queue and workers of a controller, and the handlers that fill the queue."""
         queue = WorkQueue(self._rng)
         watches = tuple(reconciler.watches())
@@ -130,7 +133,7 @@ class Manager:
         self._queues[reconciler.name] = queue
         for watch in watches:
             informer = self._context.informer(watch.kind)
-            informer.add_handler(_enqueue(watch, queue, adds))
+            informer.add_handler(_make_enqueue_handler(watch, queue, adds))
             self._watches.append((queue, watch, informer))
         return Controller(
             reconciler.name,
@@ -141,28 +144,28 @@ class Manager:
             workers=max(self._config.workers, getattr(reconciler, "workers", 0)),
         )
 
-    def _follow(self, name: str, watch: Watch) -> Informer[Any]:
+    def _add_dynamic_watch(self, name: str, watch: Watch) -> Informer[Any]:
         """Watch a further kind for a running controller."""
         queue = self._queues[name]
         informer = self._context.new_informer(watch.kind)
-        informer.add_handler(_enqueue(watch, queue, self._adds.labels(name)))
+        informer.add_handler(_make_enqueue_handler(watch, queue, self._adds.labels(name)))
         self._watches.append((queue, watch, informer))
         self.followed[informer] = self._tasks.create_task(informer.run())
         return informer
 
-    def _unfollow(self, informer: Informer[Any], *, is_gone: bool) -> None:
+    def _remove_dynamic_watch(self, informer: Informer[Any], *, is_gone: bool) -> None:
         """Stop to watch a kind. If it was deleted, report all of its objects as deleted."""
         self.followed.pop(informer).cancel()
         if is_gone:
             informer.clear()
         self._watches = [each for each in self._watches if each[2] is not informer]
 
-    def _unsynced(self) -> str | None:
+    def _informer_sync_error(self) -> str | None:
         waiting = sorted(plural for plural, informer in self.informers.items() if not informer.synced.is_set())
         return f"not yet listed: {', '.join(waiting)}" if waiting else None
 
 
-def _enqueue(watch: Watch, queue: WorkQueue, adds: Any) -> Any:
+def _make_enqueue_handler(watch: Watch, queue: WorkQueue, adds: Any) -> Any:
     def handler(type_: str, old: Any, new: Any) -> None:
         if watch.is_relevant and not watch.is_relevant(type_, old, new):
             return

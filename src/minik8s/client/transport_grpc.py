@@ -86,15 +86,15 @@ class GrpcTransport:
         left_s = self._timeout_s
         while True:
             try:
-                channel = self._ready() or await self._next(left_s)
+                channel = self._next_connected_channel() or await self._wait_for_channel(left_s)
                 answer = api_pb2.Response.FromString(
                     await channel.call(path, message, timeout_s=left_s, metadata=self._metadata)
                 )
             except RpcError as failure:
-                error = _error_of(failure)
+                error = _to_status_error(failure)
                 left_s = deadline_s - loop.time()
                 is_repeatable = request.verb in _READS and _is_transient(error)
-                if left_s < 2 * _RETRY_DELAY_S or not (is_repeatable or self._is_elsewhere(failure)):
+                if left_s < 2 * _RETRY_DELAY_S or not (is_repeatable or self._can_retry_on_other_server(failure)):
                     raise error from failure
                 await sleep(_RETRY_DELAY_S)
                 continue
@@ -103,11 +103,11 @@ class GrpcTransport:
     async def watch(self, request: Request) -> "GrpcWatch":
         """Open a watch. If the server rejects it, the error may only be raised by the first iteration."""
         try:
-            channel = await self._next(self._timeout_s)
+            channel = await self._wait_for_channel(self._timeout_s)
             call = await channel.stream(f"/{SERVICE}/Watch", metadata=self._metadata, timeout_s=self._timeout_s)
             await call.write(api_pb2.WatchRequest(open=_request_message(request)).SerializeToString())
         except RpcError as failure:
-            raise _error_of(failure) from failure
+            raise _to_status_error(failure) from failure
         return GrpcWatch(call)
 
     async def close(self) -> None:
@@ -115,11 +115,11 @@ class GrpcTransport:
         for channel in self._channels:
             await channel.close()
 
-    async def _next(self, timeout_s: float) -> Channel:
+    async def _wait_for_channel(self, timeout_s: float) -> Channel:
         """Return the next connected server in turn, or the first to connect. Raises CallNotProcessed if none does."""
         try:
             async with asyncio.timeout(timeout_s):  # for all attempts together
-                while not (channel := self._ready()):
+                while not (channel := self._next_connected_channel()):
                     attempts = [attempt for each in self._channels if (attempt := each.connect())]
                     if not attempts:
                         raise CallNotProcessed(StatusCode.UNAVAILABLE, self._channels[self._turn].failure)
@@ -128,7 +128,7 @@ class GrpcTransport:
             raise CallNotProcessed(StatusCode.DEADLINE_EXCEEDED, "no connection in time") from None
         return channel
 
-    def _ready(self) -> Channel | None:
+    def _next_connected_channel(self) -> Channel | None:
         """Return the next connected server in turn, and start to connect to those that are skipped."""
         for _ in self._channels:
             self._turn = (self._turn + 1) % len(self._channels)
@@ -138,7 +138,7 @@ class GrpcTransport:
             channel.connect()
         return None
 
-    def _is_elsewhere(self, failure: RpcError) -> bool:
+    def _can_retry_on_other_server(self, failure: RpcError) -> bool:
         """Whether no server has processed the call, and another server is connected."""
         return isinstance(failure, CallNotProcessed) and any(each.is_ready for each in self._channels)
 
@@ -157,7 +157,7 @@ class GrpcWatch:
                     raise errors.from_status(json.loads(event.object))
                 yield WatchEvent(event.type, event.object, event.revision)
         except RpcError as failure:
-            raise _error_of(failure) from failure
+            raise _to_status_error(failure) from failure
 
     async def request_progress(self) -> None:
         """Request a BOOKMARK event at the newest revision."""
@@ -183,7 +183,7 @@ def _request_message(request: Request) -> api_pb2.Request:
     )
 
 
-def _error_of(failure: RpcError) -> errors.StatusError:
+def _to_status_error(failure: RpcError) -> errors.StatusError:
     """Convert a gRPC error to the server's StatusError. For a lost connection: whether the request may have arrived."""
     if status := failure.details.get(STATUS_METADATA):
         return errors.from_status(json.loads(status))

@@ -14,7 +14,7 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api.request import JSON, Request, Response, WatchEvent
-from minik8s.kit.crypto.tls import machine_trust
+from minik8s.kit.crypto.tls import system_trust_context
 from minik8s.kit.net.http_client import open_session, send_writes_once
 
 _METHODS = {
@@ -30,19 +30,19 @@ _METHODS = {
 _LINE_BYTES_MAX = 64 * 1024 * 1024
 
 
-class _Meta(msgspec.Struct):
+class _RevisionMetadata(msgspec.Struct):
     """The resourceVersion of an object or a list."""
 
     resourceVersion: str = ""
 
 
-class _Object(msgspec.Struct):
+class _RevisionOnlyObject(msgspec.Struct):
     """An object or a list, of which only the resourceVersion is decoded."""
 
-    metadata: _Meta | None = None
+    metadata: _RevisionMetadata | None = None
 
 
-class _Event(msgspec.Struct):
+class _RawWatchEvent(msgspec.Struct):
     """A watch event, whose object is not decoded yet."""
 
     type: str
@@ -65,25 +65,25 @@ class RestTransport:
     async def call(self, request: Request) -> Response:
         """Send a single request. Raises StatusError; with the reason Timeout, the outcome of a write is unknown."""
         try:
-            async with self._send(request, self._timeout) as answer:
+            async with self._send_http_request(request, self._timeout) as answer:
                 body = await answer.read()
         except (aiohttp.ClientError, TimeoutError) as error:
-            raise _error_of(error) from error
+            raise _to_status_error(error) from error
         if answer.status >= 400:
             raise errors.from_answer(answer.status, body)
         warnings = tuple(answer.headers.getall("Warning", ()))
-        return Response(body, _revision(body), answer.status, warnings)
+        return Response(body, _decode_revision(body), answer.status, warnings)
 
     async def watch(self, request: Request) -> "RestWatch":
         """Open a watch. Raises StatusError if the server rejects it."""
         try:
             # No total time limit: the server ends a watch. sock_read ends a silent one, as bookmarks arrive regularly.
             timeout = aiohttp.ClientTimeout(total=None, sock_connect=self._timeout.total, sock_read=180)
-            answer = await self._send(request, timeout)
+            answer = await self._send_http_request(request, timeout)
             if answer.status >= 400:
                 raise errors.from_answer(answer.status, await answer.read())
         except (aiohttp.ClientError, TimeoutError) as error:
-            raise _error_of(error) from error
+            raise _to_status_error(error) from error
         return RestWatch(answer)
 
     async def close(self) -> None:
@@ -92,9 +92,9 @@ class RestTransport:
         if session is not None:
             await session.close()
 
-    def _send(self, request: Request, timeout: aiohttp.ClientTimeout) -> Any:
+    def _send_http_request(self, request: Request, timeout: aiohttp.ClientTimeout) -> Any:
         if self._session is None:
-            connector = aiohttp.TCPConnector(ssl=self._tls or machine_trust(), limit=0)
+            connector = aiohttp.TCPConnector(ssl=self._tls or system_trust_context(), limit=0)
             self._session = open_session(
                 connector, headers=self._headers, read_bufsize=_LINE_BYTES_MAX // 64, middlewares=(send_writes_once,)
             )
@@ -104,7 +104,7 @@ class RestTransport:
         return self._session.request(
             _METHODS[request.verb],
             self._url + request.path,
-            params=_query(request),
+            params=_query_parameters(request),
             data=request.body or None,
             headers=headers,
             timeout=timeout,
@@ -126,9 +126,9 @@ class RestWatch:
                 pending = bytearray(rest)
                 for line in lines:
                     if line.strip():
-                        yield _event(bytes(line))
+                        yield _decode_watch_event(bytes(line))
         except (aiohttp.ClientError, TimeoutError, asyncio.IncompleteReadError) as error:
-            raise _error_of(error) from error
+            raise _to_status_error(error) from error
 
     async def request_progress(self) -> None:
         """Does nothing: REST has no such request. The next bookmark arrives by itself."""
@@ -138,24 +138,24 @@ class RestWatch:
         self._answer.close()
 
 
-def _query(request: Request) -> Mapping[str, str]:
+def _query_parameters(request: Request) -> Mapping[str, str]:
     return dict(request.query) | ({"watch": "1"} if request.verb == "watch" else {})
 
 
-def _event(line: bytes) -> WatchEvent:
-    event = msgspec.json.decode(line, type=_Event)
+def _decode_watch_event(line: bytes) -> WatchEvent:
+    event = msgspec.json.decode(line, type=_RawWatchEvent)
     if event.type == "ERROR":
         raise errors.from_status(msgspec.json.decode(event.object))
-    return WatchEvent(event.type, bytes(event.object), _revision(bytes(event.object)))
+    return WatchEvent(event.type, bytes(event.object), _decode_revision(bytes(event.object)))
 
 
-def _revision(body: bytes) -> int:
+def _decode_revision(body: bytes) -> int:
     """Return the resourceVersion of a document; 0 if it has none, such as the Status of a deletion."""
-    meta = msgspec.json.decode(body, type=_Object).metadata
+    meta = msgspec.json.decode(body, type=_RevisionOnlyObject).metadata
     return int(meta.resourceVersion or 0) if meta else 0
 
 
-def _error_of(error: Exception) -> errors.StatusError:
+def _to_status_error(error: Exception) -> errors.StatusError:
     if isinstance(error, aiohttp.ClientConnectorError | aiohttp.ClientConnectorCertificateError):
         return errors.service_unavailable(f"the API server cannot be reached: {error}")
     return errors.timeout(f"the API server did not respond: {error or type(error).__name__}")

@@ -38,7 +38,7 @@ class WorkQueue:
             return
         self._dirty.add(key)
         if key not in self._processing:
-            self._push(key)
+            self._enqueue_key(key)
 
     def add_after(self, key: str, delay_s: float) -> None:
         """Add a key after `delay_s`, or earlier if it is also added with a shorter delay."""
@@ -51,7 +51,7 @@ class WorkQueue:
             if planned.when() <= loop.time() + delay_s:
                 return
             planned.cancel()
-        self._later[key] = cluster_timers.call_later(delay_s, self._due, key)
+        self._later[key] = cluster_timers.call_later(delay_s, self._add_delayed_key, key)
 
     def retry(self, key: str) -> float:
         """Add a key after its exponential back-off. Returns the delay in seconds."""
@@ -59,7 +59,7 @@ class WorkQueue:
         if backoff is None:
             backoff = Backoff(self._rng, first_s=self._retry_first_s, max_s=self._retry_max_s, jitter=0.2)
             self._failures[key] = backoff
-        delay_s = backoff.next_s()
+        delay_s = backoff.next_delay_s()
         self.add_after(key, delay_s)
         return delay_s
 
@@ -79,7 +79,7 @@ class WorkQueue:
         """Mark a key as processed, successfully or not."""
         self._processing.discard(key)
         if key in self._dirty:
-            self._push(key)
+            self._enqueue_key(key)
 
     def close(self) -> None:
         """Cancel all delayed keys. The queue can be used again."""
@@ -87,11 +87,11 @@ class WorkQueue:
             handle.cancel()
         self._later.clear()
 
-    def _due(self, key: str) -> None:
+    def _add_delayed_key(self, key: str) -> None:
         self._later.pop(key, None)
         self.add(key)
 
-    def _push(self, key: str) -> None:
+    def _enqueue_key(self, key: str) -> None:
         assert key not in self._ready
         self._ready[key] = None
         self._getters.release()

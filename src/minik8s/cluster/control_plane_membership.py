@@ -22,25 +22,25 @@ import msgspec
 from minik8s.cluster import supervisor_plan
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.clients.membership import StoreMembership
-from minik8s.cluster.clients.store_members import CallError, ask
+from minik8s.cluster.clients.store_members import CallError, fetch_member_status
 from minik8s.cluster.directory import deletion, node_record
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, save
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, save_cluster
 from minik8s.cluster.directory.requested_settings import RequestedSettings, check_endpoint, resolve_settings
-from minik8s.cluster.launch import Launch
+from minik8s.cluster.launch import ClusterLauncher
 from minik8s.cluster.loadbalancer.apiservers import SLICES
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.machines.control_plane_bundle import ControlPlaneBundle
-from minik8s.cluster.machines.discovery import JoinCredentials, enroll, read_control_plane_bundle
-from minik8s.cluster.processes.component_locks import locked
-from minik8s.cluster.processes.failures import full_disk
-from minik8s.cluster.processes.process import Process
+from minik8s.cluster.machines.token_discovery import JoinCredentials, enroll_node, read_control_plane_bundle
+from minik8s.cluster.processes.component_locks import lock_data_directory
+from minik8s.cluster.processes.failure_diagnosis import full_disk_message
+from minik8s.cluster.processes.process_identity import Process
 from minik8s.cluster.processes.supervisor_state import is_running
-from minik8s.cluster.replicas import Replicas
+from minik8s.cluster.replicas import StoreReplicas
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.startup.waiting import StartupError, wait_for
-from minik8s.cluster.teardown import Teardown
-from minik8s.kit.crypto.tls import write_private
+from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
+from minik8s.cluster.teardown import ClusterTeardown
+from minik8s.kit.crypto.tls import write_private_file
 from minik8s.kit.time.clock import SystemClock
 from minik8s.wire.etcd import rpc_pb2
 
@@ -72,27 +72,29 @@ def join_control_plane(
         raise ClusterError(f"--node-name {machine!r}: use up to 40 lower-case letters, digits and inner hyphens")
     bundle = asyncio.run(read_control_plane_bundle(credentials, key))
     if directory.exists():
-        with locked(directory.parent):
-            deletion.make_room(directory)
+        with lock_data_directory(directory.parent):
+            deletion.finish_pending_deletion(directory)
     directory.mkdir(parents=True, exist_ok=True, mode=0o700)
     try:
-        cluster = _record(join_request, bundle)
-        store = StoreMembership([place.client for place in bundle.stores.values()], _store_client(cluster, directory))
+        cluster = _create_cluster_record(join_request, bundle)
+        store = StoreMembership(
+            [place.client for place in bundle.stores.values()], _store_client_identity(cluster, directory)
+        )
         (name,) = cluster.store_names
         url = cluster.linked_url(f"{name}/peer")
-        _make_room(store, machine, join_request.ip)
+        _prepare_for_new_member(store, machine, join_request.ip)
         store.add_learner(name, url)
-        progress.say(f"{machine} ({join_request.ip}) receives the data of the cluster at {credentials.url}")
-        launch = Launch(cluster, directory, progress)
+        progress.print_line(f"{machine} ({join_request.ip}) receives the data of the cluster at {credentials.url}")
+        launch = ClusterLauncher(cluster, directory, progress)
         try:
             launch.start(wait_s, follow_parent=False)
         except BaseException:
-            _dismiss(store, url)
-            Teardown(launch.cluster, directory).run()
+            _remove_unready_member(store, url)
+            ClusterTeardown(launch.cluster, directory).run()
             raise
     except BaseException as error:
-        is_full = bool(full_disk(directory))
-        with locked(directory.parent):
+        is_full = bool(full_disk_message(directory))
+        with lock_data_directory(directory.parent):
             deletion.delete(directory)
         if is_full and isinstance(error, (OSError, StartupError)):
             raise ClusterError(
@@ -105,12 +107,14 @@ def join_control_plane(
     return launch.cluster
 
 
-def become_node(cluster: Cluster, directory: Path, credentials: JoinCredentials, wait_s: float) -> None:
+def join_as_node(cluster: Cluster, directory: Path, credentials: JoinCredentials, wait_s: float) -> None:
     """Make a machine of the control plane a node, too. Raises DiscoveryError, StatusError, StartupError, OSError."""
 
     async def enrolled() -> node_record.NodeRecord:
         async with asyncio.timeout(wait_s):
-            return await enroll(credentials, cluster.machine, cluster.advertise_address, directory, has_routes=True)
+            return await enroll_node(
+                credentials, cluster.machine, cluster.advertise_address, directory, has_routes=True
+            )
 
     try:
         node = asyncio.run(enrolled())
@@ -120,7 +124,7 @@ def become_node(cluster: Cluster, directory: Path, credentials: JoinCredentials,
     node_components.write_pod_network(node, directory)
     subprocess.run(["ip", *node_components.blackhole_route(node).split()], capture_output=True, check=False)
     supervisor_plan.apply_plan(cluster, directory)
-    api = ApiClient(cluster.api_url, node_record.identity(directory))
+    api = ApiClient(cluster.api_url, node_record.node_client_identity(directory))
     wait_for(
         partial(node_components.is_ready, node, api),
         node_components.READY,
@@ -131,7 +135,7 @@ def become_node(cluster: Cluster, directory: Path, credentials: JoinCredentials,
     )
 
 
-def _record(join_request: JoinRequest, bundle: ControlPlaneBundle) -> Cluster:
+def _create_cluster_record(join_request: JoinRequest, bundle: ControlPlaneBundle) -> Cluster:
     """Create this machine's record, and write the files of the certificate authorities."""
     directory = join_request.directory
     # Each machine has its own addresses to listen on.
@@ -139,7 +143,7 @@ def _record(join_request: JoinRequest, bundle: ControlPlaneBundle) -> Cluster:
     pki = directory / "pki"
     pki.mkdir(mode=0o700, exist_ok=True)
     for name, text in bundle.files.items():
-        write_private(pki / name, text.encode())
+        write_private_file(pki / name, text.encode())
     member = f"store-{join_request.machine}-0"
     draft = Cluster(
         name=directory.name,
@@ -165,27 +169,29 @@ def _record(join_request: JoinRequest, bundle: ControlPlaneBundle) -> Cluster:
     )
     if draft.control_plane_endpoint:
         check_endpoint(draft, draft.control_plane_endpoint)
-    save(draft, directory)
+    save_cluster(draft, directory)
     return resolve_settings(directory, RequestedSettings(name=draft.name))
 
 
-def _make_room(store: StoreMembership, machine: str, ip: str) -> None:
+def _prepare_for_new_member(store: StoreMembership, machine: str, ip: str) -> None:
     """Check that the machine is not a member yet. Removes a learner that never started. Raises ClusterError."""
-    for member in store.members():
-        if _machine(member) not in (machine, ip) and _ip(member) != ip:
+    for member in store.list_members():
+        if _member_machine_name(member) not in (machine, ip) and _member_ip(member) != ip:
             continue
         if member.clientURLs or not member.isLearner:
             raise ClusterError(
-                f"{_machine(member)} ({_ip(member)}) is part of the control plane: give another --node-name, or, if "
-                f"that one is gone for good, run minik8s remove-machine {_machine(member)} on another machine first"
+                f"{_member_machine_name(member)} ({_member_ip(member)}) is part of the control plane: "
+                "give another --node-name, or, if "
+                f"that one is gone for good, run minik8s remove-machine {_member_machine_name(member)} on another "
+                "machine first"
             )
         store.remove(member.ID)
 
 
-def _dismiss(store: StoreMembership, url: str) -> None:
+def _remove_unready_member(store: StoreMembership, url: str) -> None:
     """Remove a member that did not become ready, if the store responds."""
     with contextlib.suppress(CallError):
-        for member in store.members():
+        for member in store.list_members():
             if url in member.peerURLs:
                 store.remove(member.ID)
 
@@ -193,39 +199,44 @@ def _dismiss(store: StoreMembership, url: str) -> None:
 def leave_control_plane(cluster: Cluster, directory: Path, progress: StartupProgress) -> list[Process]:
     """Remove this machine from the control plane. Returns processes that had to be killed. Raises ClusterError,
     OSError."""
-    replicas = Replicas(cluster, directory, progress, wait_s=60.0)
-    replicas.withdraw()
+    replicas = StoreReplicas(cluster, directory, progress, wait_s=60.0)
+    replicas.remove_local_members()
     remaining = [place.client for place in replicas.cluster.others.values()]
-    progress.say(f"the store continues without this machine, on {len(remaining)} others")
-    api = ApiClient(cluster.api_url, Certificates(cluster, directory / "pki").admin())
-    forget(api, cluster, cluster.advertise_address, cluster.machine)
-    return Teardown(cluster, directory).run(delete=True)
+    progress.print_line(f"the store continues without this machine, on {len(remaining)} others")
+    api = ApiClient(cluster.api_url, ClusterCertificates(cluster, directory / "pki").admin_identity())
+    delete_machine_objects(api, cluster, cluster.advertise_address, cluster.machine)
+    return ClusterTeardown(cluster, directory).run(delete=True)
 
 
 def evict_machine(cluster: Cluster, directory: Path, machine: str, *, force: bool) -> None:
     """Remove another machine that is lost, by its name or address. Raises ClusterError, OSError."""
-    identity = _store_client(cluster, directory)
+    identity = _store_client_identity(cluster, directory)
     store = StoreMembership([*cluster.store_urls, *(place.client for place in cluster.others.values())], identity)
     try:
-        members = store.members()
+        members = store.list_members()
         own = {cluster.linked_url(f"{name}/peer") for name in cluster.store_names}
         other_members = [member for member in members if not own & set(member.peerURLs)]
-        matches = [member for member in other_members if machine in (_machine(member), _ip(member))]
+        matches = [member for member in other_members if machine in (_member_machine_name(member), _member_ip(member))]
         if not matches:
-            listed = ", ".join(sorted({f"{_machine(member)} ({_ip(member)})" for member in other_members})) or "none"
+            listed = (
+                ", ".join(
+                    sorted({f"{_member_machine_name(member)} ({_member_ip(member)})" for member in other_members})
+                )
+                or "none"
+            )
             raise ClusterError(f"there is no other machine {machine} in the control plane (there: {listed})")
         for member in matches:
-            if not force and member.clientURLs and not ask(member.clientURLs[0], identity).error:
+            if not force and member.clientURLs and not fetch_member_status(member.clientURLs[0], identity).error:
                 raise ClusterError(f"{machine} is running: run minik8s leave there, or use --force")
         for member in matches:
             store.remove(member.ID)
     except CallError as error:
         raise ClusterError(f"the remaining members of the store cannot remove {machine}: {error}") from error
-    api = ApiClient(cluster.api_url, Certificates(cluster, directory / "pki").admin())
-    forget(api, cluster, _ip(matches[0]), _machine(matches[0]))
+    api = ApiClient(cluster.api_url, ClusterCertificates(cluster, directory / "pki").admin_identity())
+    delete_machine_objects(api, cluster, _member_ip(matches[0]), _member_machine_name(matches[0]))
 
 
-def forget(api: ApiClient, cluster: Cluster, ip: str, machine: str) -> None:
+def delete_machine_objects(api: ApiClient, cluster: Cluster, ip: str, machine: str) -> None:
     """Delete a machine from the API: the addresses of its API servers and its DNS server, and its nodes."""
     edge = IPv4Network(f"{cluster.edge_ip}/24", strict=False)  # The first machine's nodes and servers are there.
     is_first = ip == (cluster.gateway if cluster.machine else cluster.advertise_address)
@@ -248,19 +259,19 @@ def forget(api: ApiClient, cluster: Cluster, ip: str, machine: str) -> None:
         ) from error
 
 
-def _store_client(cluster: Cluster, directory: Path):  # type: ignore[no-untyped-def]  # Identity | None
-    return Certificates(cluster, directory / "pki").store_client()
+def _store_client_identity(cluster: Cluster, directory: Path):  # type: ignore[no-untyped-def]  # Identity | None
+    return ClusterCertificates(cluster, directory / "pki").store_client_identity()
 
 
-def _ip(member: rpc_pb2.Member) -> str:
+def _member_ip(member: rpc_pb2.Member) -> str:
     return urlsplit(member.peerURLs[0]).hostname or ""
 
 
-def _machine(member: rpc_pb2.Member) -> str:
-    return machine_of(member.name, _ip(member))
+def _member_machine_name(member: rpc_pb2.Member) -> str:
+    return machine_name_of_member(member.name, _member_ip(member))
 
 
-def machine_of(member: str, ip: str) -> str:
+def machine_name_of_member(member: str, ip: str) -> str:
     """Return the name of the machine that a store member runs on. The first machine has no name: returns its
     address."""
     match = re.fullmatch(r"store-(.+)-\d+", member)

@@ -1,6 +1,6 @@
 """Checks which container engines can run on this machine, what is missing, and which command installs it.
 
-`examine` is pure: it takes facts and returns findings. `look` collects the facts.
+`find_missing_requirements` is pure: it takes facts and returns findings. `collect_machine_facts` collects the facts.
 """
 
 import os
@@ -66,18 +66,18 @@ class MissingRequirement(msgspec.Struct, frozen=True):
     is_needed: bool = True  # otherwise pods run without it
 
 
-def examine(machine: MachineFacts) -> dict[str, list[MissingRequirement]]:
+def find_missing_requirements(machine: MachineFacts) -> dict[str, list[MissingRequirement]]:
     """Return what each engine lacks. Pure."""
     namespaces = []
     if machine.namespaces_error:
         why = f"this machine does not let you make namespaces ({machine.namespaces_error})"
-        namespaces.append(MissingRequirement(why, _remedy(machine)))
+        namespaces.append(MissingRequirement(why, _suggest_remedy(machine)))
     oci = list(namespaces)
     if needed := [program for program in machine.missing if program != "conntrack"]:
-        oci.append(_install("", needed))
+        oci.append(_missing_programs_entry("", needed))
     if "conntrack" in machine.missing:
         why = "clients of UDP Services may be sent to deleted pods for some minutes"
-        oci.append(_install(why, ["conntrack"], is_needed=False))
+        oci.append(_missing_programs_entry(why, ["conntrack"], is_needed=False))
     users = []
     if machine.user and machine.users == 1:
         grant = f"sudo usermod --add-subuids 100000-165535 --add-subgids 100000-165535 {machine.user}"
@@ -112,7 +112,7 @@ def examine(machine: MachineFacts) -> dict[str, list[MissingRequirement]]:
         for each in namespaces
     ]
     if for_images := [program for program in ("ip", "nft") if program in machine.missing]:
-        own.append(_install("containers from images do not run", for_images, is_needed=False))
+        own.append(_missing_programs_entry("containers from images do not run", for_images, is_needed=False))
     own += users
     return {"process": own, "oci": oci, "fake": []}
 
@@ -122,19 +122,19 @@ def find_userspace_network(machine: MachineFacts) -> str:
     return next(iter(machine.carriers), "") if machine.may_make_links else ""
 
 
-def look() -> MachineFacts:
+def collect_machine_facts() -> MachineFacts:
     """Collect the facts about this machine. Takes a moment."""
     files = {name: Path("/proc/sys", name) for name in _SETTINGS}
     uid = os.getuid()
-    cgroup = cgroup_delegation.find() if uid else None
+    cgroup = cgroup_delegation.find_delegated_cgroup() if uid else None
     return MachineFacts(
-        user=id_mappings.name_of(uid) if uid else "",
+        user=id_mappings.user_name_of(uid) if uid else "",
         missing=[
             program
             for program in PACKAGES
             if not any(shutil.which(each, path=PATH) for each in (program, _INSTEAD.get(program, "")))
         ],
-        namespaces_error=probe_user_namespaces.fault()
+        namespaces_error=probe_user_namespaces.unavailable_reason()
         if uid
         else ""
         if kernel.may_mount()
@@ -144,9 +144,9 @@ def look() -> MachineFacts:
         hides_processes=any(
             line.split()[1] == "/proc" and "hidepid=" in line for line in Path("/proc/mounts").read_text().splitlines()
         ),
-        users=sum(count for *_, count in id_mappings.own_ids().users) if uid else kernel.ALL_IDS,
+        users=sum(count for *_, count in id_mappings.current_user_mappings().users) if uid else kernel.ALL_IDS,
         has_cgroups=cgroup is not None if uid else kernel.may_create_cgroups(),
-        unlimited=cgroup_delegation.unlimited(cgroup) if cgroup else (),
+        unlimited=cgroup_delegation.unlimited_resources(cgroup) if cgroup else (),
         delegates_cgroups=(cgroup_delegation.ROOT / "cgroup.controllers").exists()
         and bool(shutil.which("systemd-run")),
         carriers=[program for program in userspace_network.CARRIERS if shutil.which(program)],
@@ -154,12 +154,14 @@ def look() -> MachineFacts:
     )
 
 
-def fault(engine: str, machine: MachineFacts) -> str:
+def engine_unavailable_reason(engine: str, machine: MachineFacts) -> str:
     """Return why the engine cannot run here, and how to correct it; "" if it can run."""
-    return "; ".join(f"{each.what}: {each.remedy}" for each in examine(machine)[engine] if each.is_needed)
+    return "; ".join(
+        f"{each.what}: {each.remedy}" for each in find_missing_requirements(machine)[engine] if each.is_needed
+    )
 
 
-def _install(why: str, missing: Sequence[str], *, is_needed: bool = True) -> MissingRequirement:
+def _missing_programs_entry(why: str, missing: Sequence[str], *, is_needed: bool = True) -> MissingRequirement:
     packages = " ".join(dict.fromkeys(PACKAGES[program] for program in missing))
     what = f"{why}: " if why else ""
     return MissingRequirement(
@@ -167,7 +169,7 @@ def _install(why: str, missing: Sequence[str], *, is_needed: bool = True) -> Mis
     )
 
 
-def _remedy(machine: MachineFacts) -> str:
+def _suggest_remedy(machine: MachineFacts) -> str:
     for name, (closed, opened) in _SETTINGS.items():
         if machine.settings.get(name) == closed:
             return f"sudo sysctl -w {name.replace('/', '.')}={opened}"

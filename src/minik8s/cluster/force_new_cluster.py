@@ -13,11 +13,11 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster import control_plane_membership
-from minik8s.cluster.backups import keys_to_drop
-from minik8s.cluster.backups.keys_to_drop import Selector
+from minik8s.cluster.backups import keys_dropped_on_restore
+from minik8s.cluster.backups.keys_dropped_on_restore import Selector
 from minik8s.cluster.clients.api import ApiClient
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load, new_token, save
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster, new_store_token, save_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.teardown import stop_cluster
 
@@ -27,7 +27,7 @@ complete member, and the hosts of all members that it knew.
 """
 
 
-class LostCluster(msgspec.Struct, frozen=True):
+class ForceNewClusterResult(msgspec.Struct, frozen=True):
     """The result of restarting a lost cluster: its old record, and the machines that are not part of it any more."""
 
     before: Cluster
@@ -35,10 +35,10 @@ class LostCluster(msgspec.Struct, frozen=True):
     machines: dict[str, str]  # machines that were removed from the control plane, with their addresses
 
 
-def restart_alone(directory: Path, from_members: FromMembers) -> LostCluster:
+def rebuild_store_locally(directory: Path, from_members: FromMembers) -> ForceNewClusterResult:
     """Create a new store from the data on this machine, with the same number of members here. Raises ClusterError,
     StartError, OSError."""
-    old = load(directory)
+    old = load_cluster(directory)
     if old is None or old.store:
         what = "uses an external store, which has its own tools" if old else "is not on this machine"
         raise ClusterError(f"--force-new-cluster: cluster {directory.name} {what}")
@@ -53,25 +53,29 @@ def restart_alone(directory: Path, from_members: FromMembers) -> LostCluster:
         members=[],
         changing="",
         others={},
-        token=new_token(),
+        token=new_store_token(),
         # Old members that return must not find the new ones.
         ports={name: port for name, port in old.ports.items() if name.partition("/")[0] not in old.store_names},
     )
     places = [directory / name for name in new.initial_store_members]
     for place in places:
         shutil.rmtree(place, ignore_errors=True)  # left by an interrupted attempt
-    best, members = from_members({name: directory / name for name in old.store_names}, places, keys_to_drop.addresses())
+    best, members = from_members(
+        {name: directory / name for name in old.store_names}, places, keys_dropped_on_restore.machine_address_keys()
+    )
     lost = {
-        control_plane_membership.machine_of(name, ip): ip for name, ip in members.items() if name not in old.store_names
+        control_plane_membership.machine_name_of_member(name, ip): ip
+        for name, ip in members.items()
+        if name not in old.store_names
     }
-    save(msgspec.structs.replace(new, gateway="" if old.gateway in lost.values() else old.gateway), directory)
+    save_cluster(msgspec.structs.replace(new, gateway="" if old.gateway in lost.values() else old.gateway), directory)
     for name in old.store_names:
         shutil.rmtree(directory / name, ignore_errors=True)
-    return LostCluster(old, best, lost)
+    return ForceNewClusterResult(old, best, lost)
 
 
-def forget(loss: LostCluster, cluster: Cluster, directory: Path) -> None:
+def delete_lost_machines(loss: ForceNewClusterResult, cluster: Cluster, directory: Path) -> None:
     """Delete the lost machines from the API of the running cluster. Raises ClusterError, OSError."""
-    api = ApiClient(cluster.api_url, Certificates(cluster, directory / "pki").admin())
+    api = ApiClient(cluster.api_url, ClusterCertificates(cluster, directory / "pki").admin_identity())
     for name, ip in loss.machines.items():
-        control_plane_membership.forget(api, loss.before, ip, name)
+        control_plane_membership.delete_machine_objects(api, loss.before, ip, name)

@@ -17,28 +17,28 @@ import msgspec
 from minik8s.cluster import doctor, supervisor_plan
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.directory import deletion
-from minik8s.cluster.directory.addresses import is_here
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load
+from minik8s.cluster.directory.addresses import is_local_address
+from minik8s.cluster.directory.certificate_renewal import renew_due_certificates
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.directory.kubelet_directories import claim_chosen_directory
-from minik8s.cluster.directory.renewal import renew_due
 from minik8s.cluster.directory.requested_settings import RequestedSettings, has_its_addresses, resolve_settings
 from minik8s.cluster.plan import network
-from minik8s.cluster.processes import member_data, supervisor_pool
-from minik8s.cluster.processes.component_locks import locked
-from minik8s.cluster.processes.failures import full_disk
+from minik8s.cluster.processes import store_data_loss_guard, supervisor_pool
+from minik8s.cluster.processes.component_locks import lock_data_directory
+from minik8s.cluster.processes.failure_diagnosis import full_disk_message
 from minik8s.cluster.processes.supervisor_state import is_running
-from minik8s.cluster.startup import degraded
+from minik8s.cluster.startup import degraded_components
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.startup.waiting import Startup, StartupError, wait_for
-from minik8s.cluster.teardown import Teardown, stop_cluster
+from minik8s.cluster.startup.wait_until_ready import StartupError, StartupWaiter, wait_for
+from minik8s.cluster.teardown import ClusterTeardown, stop_cluster
 from minik8s.kit.time.clock import SystemClock
 from minik8s.kubectl.connection import kubeconfig
 
 _MANY_NODES = 100  # From this size on, the short lifecycle of simulated pods is suggested.
 
 
-def start(
+def start_cluster(
     directory: Path,
     settings: RequestedSettings,
     progress: StartupProgress,
@@ -46,34 +46,36 @@ def start(
     *,
     follow_parent: bool,
     keep_supervisor: bool = False,
-) -> tuple["Launch", "subprocess.Popen[bytes]"]:
+) -> tuple["ClusterLauncher", "subprocess.Popen[bytes]"]:
     """Start a cluster with the requested settings (see Launch.start).
 
     Another program may take a port of a new cluster between its choice and its use. Then the start is repeated with
     other ports. The ports of an existing cluster do not change, as its users know them.
     """
-    is_new = load(directory) is None
+    is_new = load_cluster(directory) is None
     with ExitStack() as promises:
         for is_last in (False, False, True):
             cluster = resolve_settings(directory, settings, promises=promises)
-            if is_new and cluster.advertise_address and not is_here(cluster.advertise_address):
-                with locked(directory.parent):
+            if is_new and cluster.advertise_address and not is_local_address(cluster.advertise_address):
+                with lock_data_directory(directory.parent):
                     deletion.delete(directory)  # Otherwise the cluster would keep that address.
                 raise StartupError(f"--advertise-address {cluster.advertise_address}: this machine does not have it")
-            launch = Launch(cluster, directory, progress, stores=settings.stores)
+            launch = ClusterLauncher(cluster, directory, progress, stores=settings.stores)
             try:
                 return launch, launch.start(wait_s, follow_parent=follow_parent, keep_supervisor=keep_supervisor)
             except StartupError:
                 if is_last or not is_new or has_its_addresses(cluster):
                     raise
-                progress.say("another program took an address of the new cluster; trying again with other addresses")
-                with locked(directory.parent):
+                progress.print_line(
+                    "another program took an address of the new cluster; trying again with other addresses"
+                )
+                with lock_data_directory(directory.parent):
                     deletion.delete(directory)
     raise AssertionError("the last try returns or raises")
 
 
 @contextmanager
-def _alone(directory: Path) -> Iterator[None]:
+def _hold_start_lock(directory: Path) -> Iterator[None]:
     """Allow only one start of a cluster at a time, as a second one would stop the first. Raises ClusterError."""
     fd = os.open(directory, os.O_RDONLY)
     try:
@@ -86,7 +88,7 @@ def _alone(directory: Path) -> Iterator[None]:
         os.close(fd)
 
 
-class Launch:
+class ClusterLauncher:
     """Starts a cluster that has a record, or checks one that is running."""
 
     def __init__(
@@ -94,19 +96,19 @@ class Launch:
     ) -> None:
         """`stores` is the requested number of stores, if it should change."""
         self.cluster, self._directory, self._progress, self._stores = cluster, directory, progress, stores
-        self._kubeconfig = Path(cluster.kubeconfig) if cluster.kubeconfig else kubeconfig.user_file()
+        self._kubeconfig = Path(cluster.kubeconfig) if cluster.kubeconfig else kubeconfig.user_kubeconfig_path()
 
     def is_running(self) -> bool:
         """Whether the cluster has a running supervisor."""
         return is_running(self._directory)
 
-    def confirm(self, wait_s: float) -> None:
+    def ensure_ready(self, wait_s: float) -> None:
         """Wait until a running cluster is ready, and create missing default objects. Raises StartupError if it does not
         get ready."""
-        certificates = Certificates(self.cluster, self._directory / "pki")
-        self._wait(certificates, self.is_running, wait_s)
-        self._finish(certificates)
-        self._resize(wait_s)
+        certificates = ClusterCertificates(self.cluster, self._directory / "pki")
+        self._wait_until_ready(certificates, self.is_running, wait_s)
+        self._write_kubeconfig_and_report(certificates)
+        self._resize_store(wait_s)
 
     def start(self, wait_s: float, *, follow_parent: bool, keep_supervisor: bool = False) -> "subprocess.Popen[bytes]":
         """Start the cluster, and wait until it is ready. Returns its supervisor.
@@ -117,48 +119,52 @@ class Launch:
         With `follow_parent` the cluster ends with the thread that called this. With `keep_supervisor` the supervisor
         can run another cluster afterwards; return it to `supervisor_pool`.
         """
-        with _alone(self._directory):
+        with _hold_start_lock(self._directory):
             if self.is_running():
                 raise ClusterError(f"cluster {self.cluster.name} was started meanwhile by another process")
-            supervisor = self._start(wait_s, follow_parent=follow_parent, keep_supervisor=keep_supervisor)
-        self._resize(wait_s)
+            supervisor = self._start_and_wait(wait_s, follow_parent=follow_parent, keep_supervisor=keep_supervisor)
+        self._resize_store(wait_s)
         return supervisor
 
-    def _start(self, wait_s: float, *, follow_parent: bool, keep_supervisor: bool) -> "subprocess.Popen[bytes]":
+    def _start_and_wait(
+        self, wait_s: float, *, follow_parent: bool, keep_supervisor: bool
+    ) -> "subprocess.Popen[bytes]":
         cluster, directory = self.cluster, self._directory
-        if cluster.advertise_address and not is_here(cluster.advertise_address):
+        if cluster.advertise_address and not is_local_address(cluster.advertise_address):
             raise StartupError(
                 f"this machine does not have the address {cluster.advertise_address}, at which other machines reach "
                 f"it. Restore it, or run minik8s remove-machine {cluster.machine or cluster.advertise_address} "
                 f"on another machine of the control plane, minik8s down --name {cluster.name} --delete here, and join "
                 f"again"
             )
-        if cluster.has_networks and (error := doctor.fault("oci", doctor.look())):
+        if cluster.has_networks and (error := doctor.engine_unavailable_reason("oci", doctor.collect_machine_facts())):
             raise StartupError(f"--engine oci cannot run here: {error}")
         size = f"{len(cluster.store_names)} stores" if not cluster.store else f"store {','.join(cluster.store_urls)}"
         size += f", {cluster.apiservers} API servers, {cluster.nodes} nodes"
-        self._progress.say(f"starting cluster {cluster.name} ({size}) in {directory}")
+        self._progress.print_line(f"starting cluster {cluster.name} ({size}) in {directory}")
         stop_cluster(directory)  # processes that a killed supervisor may have left
-        if error := full_disk(directory):
+        if error := full_disk_message(directory):
             raise StartupError(error)
         claim_chosen_directory(directory)
-        supervisor = supervisor_pool.take(directory)
+        supervisor = supervisor_pool.acquire_supervisor(directory)
         assert supervisor.stdin is not None
         try:
-            certificates = Certificates(cluster, directory / "pki")
-            if renewed := renew_due(certificates.directory, SystemClock().now_s()):
-                self._progress.say(f"renewed certificates that were about to expire: {', '.join(renewed)}")
+            certificates = ClusterCertificates(cluster, directory / "pki")
+            if renewed := renew_due_certificates(certificates.directory, SystemClock().now_s()):
+                self._progress.print_line(f"renewed certificates that were about to expire: {', '.join(renewed)}")
             certificates.issue_all()
             if cluster.has_networks:
                 network.write_pod_networks(cluster, directory)
-            plan = supervisor_plan.plan(cluster, directory, supervisor.pid, follow_parent=follow_parent)
+            plan = supervisor_plan.build_supervisor_plan(
+                cluster, directory, supervisor.pid, follow_parent=follow_parent
+            )
             supervisor.stdin.write(msgspec.json.encode(plan) + b"\n")
             if keep_supervisor and not cluster.has_networks:  # Otherwise it is in namespaces.
                 supervisor.stdin.flush()
             else:
                 supervisor.stdin.close()
-            self._wait(certificates, lambda: supervisor.poll() is None, wait_s)
-            self._finish(certificates)
+            self._wait_until_ready(certificates, lambda: supervisor.poll() is None, wait_s)
+            self._write_kubeconfig_and_report(certificates)
         except BaseException:
             with suppress(OSError):
                 supervisor.stdin.close()  # Let it end with its cluster.
@@ -172,84 +178,91 @@ class Launch:
         """Install the kinds of the Gateway API in the running cluster, unless it has them. Raises StartupError."""
         from minik8s.cluster.addons.gateway_api import install  # Few clusters need it.
 
-        certificates = Certificates(self.cluster, self._directory / "pki")
-        with closing(ApiClient(self.cluster.api_url, certificates.admin(), keep_alive=True)) as api:
+        certificates = ClusterCertificates(self.cluster, self._directory / "pki")
+        with closing(ApiClient(self.cluster.api_url, certificates.admin_identity(), keep_alive=True)) as api:
             for step, what in (
-                (install.ensure_definitions, "the kinds of the Gateway API"),
-                (install.has_class, "a GatewayClass that the ingress controller accepts"),
+                (install.ensure_crds, "the kinds of the Gateway API"),
+                (install.has_accepted_gateway_class, "a GatewayClass that the ingress controller accepts"),
             ):
                 wait_for(partial(step, api), what, self._directory, self.is_running, wait_s, clock=SystemClock())
-        self._progress.say("Gateways are served: kubectl get gatewayclasses")
+        self._progress.print_line("Gateways are served: kubectl get gatewayclasses")
 
-    def _resize(self, wait_s: float) -> None:
+    def _resize_store(self, wait_s: float) -> None:
         """Change the number of stores, and finish an earlier change that was interrupted. The cluster keeps running,
         even if this fails.
         """
         is_other = self._stores not in (None, len(self.cluster.store_names))
         if not self.cluster.store and (is_other or self.cluster.changing):
-            from minik8s.cluster.replicas import Replicas  # It speaks to the store, which takes gRPC.
+            from minik8s.cluster.replicas import StoreReplicas  # It speaks to the store, which takes gRPC.
 
-            replicas = Replicas(self.cluster, self._directory, self._progress, wait_s)
+            replicas = StoreReplicas(self.cluster, self._directory, self._progress, wait_s)
             try:
                 replicas.resize(self._stores)
             finally:
                 self.cluster = replicas.cluster
 
-    def _wait(self, certificates: Certificates, is_supervised: Callable[[], bool], wait_s: float) -> None:
-        authority = certificates.authority()[0].read_bytes()
-        with closing(ApiClient(self.cluster.api_url, certificates.admin(), keep_alive=True)) as api:
-            Startup(self.cluster, self._directory, api, self._progress, is_supervised, wait_s, authority).wait()
+    def _wait_until_ready(
+        self, certificates: ClusterCertificates, is_supervised: Callable[[], bool], wait_s: float
+    ) -> None:
+        authority = certificates.ca_certificate_and_key()[0].read_bytes()
+        with closing(ApiClient(self.cluster.api_url, certificates.admin_identity(), keep_alive=True)) as api:
+            StartupWaiter(self.cluster, self._directory, api, self._progress, is_supervised, wait_s, authority).wait()
         for member in self.cluster.initial_store_members:
-            member_data.record(self._directory, member)
-        for warning in degraded.warnings(self.cluster, self._directory, certificates, SystemClock()):
-            self._progress.say(f"warning: {warning}")
+            store_data_loss_guard.mark_member_has_data(self._directory, member)
+        for warning in degraded_components.degraded_component_warnings(
+            self.cluster, self._directory, certificates, SystemClock()
+        ):
+            self._progress.print_line(f"warning: {warning}")
 
-    def _finish(self, certificates: Certificates) -> None:
+    def _write_kubeconfig_and_report(self, certificates: ClusterCertificates) -> None:
         cluster, file = self.cluster, self._kubeconfig
-        kubeconfig.add(
-            file, kubeconfig.entries(cluster.context, self._url_for_users(certificates), certificates.admin())
+        kubeconfig.add_entries(
+            file,
+            kubeconfig.admin_kubeconfig(
+                cluster.context, self._url_for_users(certificates), certificates.admin_identity()
+            ),
         )
         option = f" --name {cluster.name}" if cluster.name != "default" else ""
-        self._progress.say(f"ready in {self._progress.total_s:.2f} s: context {cluster.context} in {file}")
+        self._progress.print_line(f"ready in {self._progress.elapsed_s:.2f} s: context {cluster.context} in {file}")
         if cluster.engine == "process":
-            self._progress.say(
+            self._progress.print_line(
                 "containers run as local programs if their command exists on this machine, otherwise from their image"
             )
         if cluster.engine == "fake" and cluster.nodes >= _MANY_NODES and cluster.pod_lifecycle == "full":
-            self._progress.say(
+            self._progress.print_line(
                 "simulated pods have all states and events of real ones; thousands of them start faster if you stop "
                 "the cluster and start it with --pod-lifecycle short"
             )
         flag = f" --kubeconfig {file}" if cluster.kubeconfig else ""
         kubectl = "kubectl" if shutil.which("kubectl") else "minik8s kubectl"
-        self._progress.say(f"next: {kubectl}{flag} get nodes; minik8s status{option}; minik8s down{option}")
+        self._progress.print_line(f"next: {kubectl}{flag} get nodes; minik8s status{option}; minik8s down{option}")
 
-    def _url_for_users(self, certificates: Certificates) -> str:
+    def _url_for_users(self, certificates: ClusterCertificates) -> str:
         """Return the URL for kubeconfig: the user's endpoint if it works already, as it also works on other
         machines."""
         cluster = self.cluster
         if not cluster.control_plane_endpoint:
             return cluster.api_url
-        if ApiClient(cluster.advertised_url, certificates.admin()).is_ready():
+        if ApiClient(cluster.advertised_url, certificates.admin_identity()).is_ready():
             return cluster.advertised_url
-        self._progress.say(
+        self._progress.print_line(
             f"{cluster.advertised_url} does not reach this cluster yet; the kubeconfig contains {cluster.api_url}"
         )
         return cluster.api_url
 
-    def stay(self, supervisor: "subprocess.Popen[bytes]") -> NoReturn:
+    def run_in_foreground(self, supervisor: "subprocess.Popen[bytes]") -> NoReturn:
         """Wait for Ctrl-C, and stop the cluster."""
 
         def end(number: int, frame: FrameType | None) -> NoReturn:
             raise KeyboardInterrupt
 
         signal.signal(signal.SIGTERM, end)
-        self._progress.say("Ctrl-C stops the cluster")
+        self._progress.print_line("Ctrl-C stops the cluster")
         try:
             code = supervisor.wait()
-            self._progress.say("the supervisor ended; logs: " + str(self._directory / "logs"))
+            self._progress.print_line("the supervisor ended; logs: " + str(self._directory / "logs"))
         except KeyboardInterrupt:
             code = 0
-        teardown = Teardown(self.cluster, self._directory)
+        teardown = ClusterTeardown(self.cluster, self._directory)
         teardown.run()
         raise SystemExit(code)

@@ -4,7 +4,8 @@
     remove: removed from the store ─▶ its process ends ─▶ its data is deleted
 
 The record contains the member that is changing, from before the first request to the store until the end. If a change
-is interrupted, the next one reads this entry, asks the store for the result, and finishes it (`_finish`).
+is interrupted, the next one reads this entry, asks the store for the result, and finishes it
+(`_finish_interrupted_change`).
 """
 
 import shutil
@@ -18,13 +19,20 @@ import msgspec
 from minik8s.cluster import supervisor_plan
 from minik8s.cluster.clients.membership import StoreMembership
 from minik8s.cluster.clients.store_members import CallError
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import STORES_MAX, Cluster, ClusterError, RemoteStoreMember, load, save
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import (
+    STORES_MAX,
+    Cluster,
+    ClusterError,
+    RemoteStoreMember,
+    load_cluster,
+    save_cluster,
+)
 from minik8s.cluster.directory.requested_settings import reserve_replica
-from minik8s.cluster.processes.component_locks import locked
+from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.startup.waiting import StartupError, wait_for
+from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
 from minik8s.kit.time.clock import SystemClock
 from minik8s.wire.etcd import rpc_pb2
 
@@ -32,7 +40,7 @@ from minik8s.wire.etcd import rpc_pb2
 _DISCOVERY_S = 2.5
 
 
-class Replicas:
+class StoreReplicas:
     """Changes the store's members on this machine. Methods raise ClusterError, StartupError and OSError."""
 
     def __init__(self, cluster: Cluster, directory: Path, progress: StartupProgress, wait_s: float) -> None:
@@ -44,47 +52,47 @@ class Replicas:
 
     def resize(self, count: int | None) -> None:
         """Change the number of members. The newest are removed first. None: only finish an earlier change."""
-        with self._changing():
+        with self._lock_membership_change():
             count = count or len(self.cluster.store_names)
             if len(self.cluster.store_names) < count:
                 while len(self.cluster.store_names) < count:
-                    self._add()
+                    self._add_member()
                 time.sleep(_DISCOVERY_S)
             while len(self.cluster.store_names) > count:
-                self._remove(self.cluster.store_names[-1])
+                self._remove_member(self.cluster.store_names[-1])
 
     def add(self) -> str:
         """Add a member. Returns its name."""
-        with self._changing():
-            name = self._add()
+        with self._lock_membership_change():
+            name = self._add_member()
             time.sleep(_DISCOVERY_S)
             return name
 
     def remove(self, name: str) -> None:
         """Remove a member. Refused if the others would have no majority."""
-        with self._changing(except_for=name):
-            self._remove(name)
+        with self._lock_membership_change(except_for=name):
+            self._remove_member(name)
 
-    def withdraw(self) -> None:
+    def remove_local_members(self) -> None:
         """Remove all members on this machine from the store, which continues on other machines. The caller deletes the
         data of the last member.
         """
-        with self._changing(except_for=self.cluster.changing):
+        with self._lock_membership_change(except_for=self.cluster.changing):
             if not self.cluster.others:
                 raise ClusterError(f"cluster {self.cluster.name} has its store on this machine only: minik8s down")
             while len(self.cluster.store_names) > 1:
-                self._remove(self.cluster.store_names[-1])
+                self._remove_member(self.cluster.store_names[-1])
             (name,) = self.cluster.store_names
-            self._record(changing=name)
+            self._save_cluster_record(changing=name)
             try:
-                if member := self._find(name):
-                    self._membership().remove(member.ID)
+                if member := self._find_member(name):
+                    self._membership_client().remove(member.ID)
             except CallError as error:
-                self._record(changing="")
-                raise ClusterError(_stays(name, str(error))) from error
+                self._save_cluster_record(changing="")
+                raise ClusterError(_removal_refused_message(name, str(error))) from error
 
     @contextmanager
-    def _changing(self, *, except_for: str = "") -> Iterator[None]:
+    def _lock_membership_change(self, *, except_for: str = "") -> Iterator[None]:
         """Allow only one change at a time. Reads the current record, and finishes an interrupted change first."""
         cluster, state = self.cluster, read_state(self._directory)
         if state is None or not state.supervisor.is_alive():
@@ -98,18 +106,18 @@ class Replicas:
             raise ClusterError(
                 f"an upgrade of cluster {cluster.name} was interrupted: continue it with minik8s upgrade"
             )
-        with locked(self._directory / "run"):
-            self.cluster = load(self._directory) or self.cluster
+        with lock_data_directory(self._directory / "run"):
+            self.cluster = load_cluster(self._directory) or self.cluster
             if self.cluster.changing != except_for:
-                self._finish()
+                self._finish_interrupted_change()
             if self.cluster.advertise_address:
-                self._learn()
+                self._refresh_remote_members()
             yield
 
-    def _learn(self) -> None:
+    def _refresh_remote_members(self) -> None:
         """Update the addresses of the members on other machines."""
         try:
-            members = self._membership().members()
+            members = self._membership_client().list_members()
         except CallError as error:
             raise ClusterError(f"no majority of the store's members responds: {error}") from error
         own = set(map(self._peer_url, self.cluster.store_names))
@@ -120,69 +128,69 @@ class Replicas:
         }
         if remote_members != self.cluster.others:
             self.cluster = msgspec.structs.replace(self.cluster, others=remote_members)
-            save(self.cluster, self._directory)
+            save_cluster(self.cluster, self._directory)
 
-    def _add(self) -> str:
+    def _add_member(self) -> str:
         cluster = self.cluster
         if len(cluster.store_names) >= STORES_MAX:
             raise ClusterError(f"cluster {cluster.name} has {STORES_MAX} stores, and more would only slow it down")
         self.cluster, name = reserve_replica(cluster, self._directory)
         try:
-            self._membership().add_learner(name, self._peer_url(name))
+            self._membership_client().add_learner(name, self._peer_url(name))
         except CallError as error:
-            self._finish()
+            self._finish_interrupted_change()
             raise ClusterError(f"the store does not accept a new member: {error}") from error
-        self._record(members=[*self.cluster.store_names, name])
+        self._save_cluster_record(members=[*self.cluster.store_names, name])
         supervisor_plan.apply_plan(self.cluster, self._directory)
-        self._finish()
+        self._finish_interrupted_change()
         return name
 
-    def _remove(self, name: str) -> None:
+    def _remove_member(self, name: str) -> None:
         names = self.cluster.store_names
         if name not in names:
             raise ClusterError(f"cluster {self.cluster.name} has no store {name} (there: {', '.join(names)})")
         if len(names) == 1:
             way = "remove this machine with minik8s leave" if self.cluster.others else "it has all data of the cluster"
             raise ClusterError(f"{name} cannot be removed: it is the only store of this machine; {way}")
-        self._record(changing=name)
+        self._save_cluster_record(changing=name)
         refusal = ""
         try:
-            if member := self._find(name):
-                self._membership().remove(member.ID)
+            if member := self._find_member(name):
+                self._membership_client().remove(member.ID)
         except CallError as error:
             refusal = str(error)
-        self._finish()
+        self._finish_interrupted_change()
         if name in self.cluster.store_names:
-            raise ClusterError(_stays(name, refusal))
+            raise ClusterError(_removal_refused_message(name, refusal))
 
-    def _finish(self) -> None:
+    def _finish_interrupted_change(self) -> None:
         """Finish an interrupted change of a member."""
         name = self.cluster.changing
         if not name:
             return
         try:
-            member = self._find(name)
+            member = self._find_member(name)
             if name not in self.cluster.store_names:
                 if member:
-                    self._membership().remove(member.ID)
+                    self._membership_client().remove(member.ID)
             elif member is None:
-                self._forget(name)
+                self._stop_and_delete_member(name)
             elif member.isLearner:
-                self._promote(name, member.ID)
+                self._promote_learner(name, member.ID)
         except CallError as error:
             raise ClusterError(
                 f"cannot get the state of {name} from the store, after a change was interrupted: {error}"
             ) from error
-        self._record(changing="")
+        self._save_cluster_record(changing="")
 
-    def _promote(self, name: str, id: int) -> None:
+    def _promote_learner(self, name: str, id: int) -> None:
         """Wait until a learner has caught up, and make it a voter. If it does not catch up, remove it."""
 
         def has_vote() -> bool:
             with suppress(CallError):
-                self._membership().promote(id)
+                self._membership_client().promote(id)
             with suppress(CallError):
-                member = self._find(name)
+                member = self._find_member(name)
                 return member is not None and not member.isLearner
             return False
 
@@ -199,47 +207,47 @@ class Replicas:
                 concerns=lambda component: component == name,
             )
         except StartupError as error:
-            self._membership().remove(id)
-            self._forget(name)
-            self._record(changing="")
+            self._membership_client().remove(id)
+            self._stop_and_delete_member(name)
+            self._save_cluster_record(changing="")
             raise ClusterError(f"{name} was removed, as it did not catch up: {error}") from error
-        self._progress.reached(name, "caught up, and can vote")
+        self._progress.report_phase_done(name, "caught up, and can vote")
 
-    def _forget(self, name: str) -> None:
+    def _stop_and_delete_member(self, name: str) -> None:
         """Stop a member that was removed from the store, and delete its data."""
-        self._record(members=[member for member in self.cluster.store_names if member != name])
+        self._save_cluster_record(members=[member for member in self.cluster.store_names if member != name])
         supervisor_plan.apply_plan(self.cluster, self._directory)
         if (self._directory / name).exists():
             shutil.rmtree(self._directory / name)
-        self._progress.reached(name, "removed")
+        self._progress.report_phase_done(name, "removed")
 
-    def _find(self, name: str) -> rpc_pb2.Member | None:
+    def _find_member(self, name: str) -> rpc_pb2.Member | None:
         """Return the store's entry of a member. Searches by URL, as a member that has not started has no name."""
         url = self._peer_url(name)
-        return next((member for member in self._membership().members() if url in member.peerURLs), None)
+        return next((member for member in self._membership_client().list_members() if url in member.peerURLs), None)
 
-    def _membership(self) -> StoreMembership:
+    def _membership_client(self) -> StoreMembership:
         cluster = self.cluster
         of_members = zip(cluster.store_names, cluster.store_urls, strict=True)
         # A member that is changing may be stopping, or not ready yet.
         urls = [url for name, url in of_members if name != cluster.changing]
         urls += [place.client for place in cluster.others.values()]
-        return StoreMembership(urls, Certificates(cluster, self._directory / "pki").store_client())
+        return StoreMembership(urls, ClusterCertificates(cluster, self._directory / "pki").store_client_identity())
 
     def _peer_url(self, name: str) -> str:
         return self.cluster.linked_url(f"{name}/peer")
 
-    def _record(self, *, members: list[str] | None = None, changing: str | None = None) -> None:
+    def _save_cluster_record(self, *, members: list[str] | None = None, changing: str | None = None) -> None:
         cluster = self.cluster
         self.cluster = msgspec.structs.replace(
             cluster,
             members=cluster.members if members is None else members,
             changing=cluster.changing if changing is None else changing,
         )
-        save(self.cluster, self._directory)
+        save_cluster(self.cluster, self._directory)
 
 
-def _stays(name: str, refusal: str) -> str:
+def _removal_refused_message(name: str, refusal: str) -> str:
     return (
         f"{name} was not removed: without it the store would have no majority, or there was no response in time "
         f"({refusal}). minik8s status shows unhealthy members: repair or remove those first"

@@ -6,7 +6,7 @@ watches. Nodes, mirror pods, Leases and events are kept, as they describe runnin
 
 from minik8s.cluster.clients.revisions import read_range
 from minik8s.cluster.clients.store_members import ask_in_turn
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from minik8s.wire.etcd.kv_pb2 import KeyValue
@@ -23,7 +23,7 @@ _PODS, _MIRROR = ROOT + b"pods/", b'"kubernetes.io/config.mirror":'
 Objects = dict[bytes, KeyValue]
 
 
-def changes(before: Objects, now: Objects) -> list[rpc.RequestOp]:
+def rewind_operations(before: Objects, now: Objects) -> list[rpc.RequestOp]:
     """Return the operations that change the objects `now` back to `before`: first writes, then deletions. Pure.
 
     Owners and namespaces are processed before their objects, so that no controller creates deleted objects again.
@@ -38,24 +38,27 @@ def changes(before: Objects, now: Objects) -> list[rpc.RequestOp]:
     ]
 
 
-def is_kept(kv: KeyValue) -> bool:
+def is_excluded_from_rewind(kv: KeyValue) -> bool:
     """Whether an object is not restored. Pure."""
     return kv.key.startswith(KEPT) or (kv.key.startswith(_PODS) and _MIRROR in kv.value)
 
 
-def objects(cluster: Cluster, certificates: Certificates) -> Objects:
+def read_restorable_objects(cluster: Cluster, certificates: ClusterCertificates) -> Objects:
     """Read all objects that can be restored. Raises CallError."""
-    all_objects = read_range(cluster.store_urls, certificates.store_client(), ROOT, END, timeout_s=_TIMEOUT_S)
-    return {kv.key: kv for kv in all_objects if not is_kept(kv)}
+    all_objects = read_range(cluster.store_urls, certificates.store_client_identity(), ROOT, END, timeout_s=_TIMEOUT_S)
+    return {kv.key: kv for kv in all_objects if not is_excluded_from_rewind(kv)}
 
 
-def put_back(cluster: Cluster, certificates: Certificates, before: Objects) -> None:
+def restore_objects(cluster: Cluster, certificates: ClusterCertificates, before: Objects) -> None:
     """Restore the objects `before`. Raises CallError."""
     # One change at a time: watchers expect that a revision changes only one object, and would miss the others.
-    writes = [rpc.TxnRequest(success=[each]) for each in changes(before, objects(cluster, certificates))]
+    writes = [
+        rpc.TxnRequest(success=[each])
+        for each in rewind_operations(before, read_restorable_objects(cluster, certificates))
+    ]
     ask_in_turn(
         cluster.store_urls,
-        certificates.store_client(),
+        certificates.store_client_identity(),
         "KV/Txn",
         writes,
         rpc.TxnResponse,

@@ -13,15 +13,15 @@ import msgspec
 from minik8s.cluster.clients import health
 from minik8s.cluster.clients.api import ApiClient, is_node_ready
 from minik8s.cluster.clients.membership import member_urls
-from minik8s.cluster.clients.store_members import StoreMember, ask
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.clients.store_members import StoreMemberStatus, fetch_member_status
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.node_record import NodeRecord
 from minik8s.cluster.machines.node_components import KUBELET_HEALTH_PORT
 from minik8s.cluster.processes.component_process import STEADY_S
-from minik8s.cluster.processes.failures import full_disk, last_error, with_remedy
-from minik8s.cluster.processes.leftovers import find_supervisors
-from minik8s.cluster.processes.process import cpu_s, memory_kib, uptime_s
+from minik8s.cluster.processes.failure_diagnosis import append_remedy, full_disk_message, last_error
+from minik8s.cluster.processes.leftover_resources import find_supervisors
+from minik8s.cluster.processes.process_identity import cpu_s, memory_kib, uptime_s
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, TaskState, read_state
 
 _ASKED_AT_ONCE = 32
@@ -49,36 +49,36 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     ready: bool
 
 
-class Status(msgspec.Struct, frozen=True, kw_only=True):
+class ClusterStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The status of a cluster, as `minik8s status` prints it: components, store members, nodes and problems."""
 
     name: str
     running: bool
     api_url: str
     components: list[ComponentStatus] = []
-    members: list[StoreMember] = []
+    members: list[StoreMemberStatus] = []
     nodes: list[NodeStatus] = []
     faults: list[str] = []
     notes: list[str] = []  # what the user should know about a cluster that may be healthy
 
 
-def gather(cluster: Cluster, directory: Path) -> Status:
+def collect_cluster_status(cluster: Cluster, directory: Path) -> ClusterStatus:
     """Collect the status of a running cluster. Raises OSError if the certificates cannot be read."""
     state = read_state(directory)
     if state is None or not state.supervisor.is_alive():
-        return _without_state(cluster.name, cluster.api_url, directory)
-    certificates = Certificates(cluster, directory / "pki")
-    identity = certificates.store_client()
+        return _status_without_supervisor(cluster.name, cluster.api_url, directory)
+    certificates = ClusterCertificates(cluster, directory / "pki")
+    identity = certificates.store_client_identity()
     members = member_urls(cluster, identity)
     # Check all at the same time, so that a frozen component delays the result only by its own timeout.
     with ThreadPoolExecutor(_ASKED_AT_ONCE) as pool:
-        ask_health = partial(health.ask_component, cluster, certificates)
-        of_components = pool.map(lambda task: _component(task, cluster.ports, ask_health), state.tasks)
-        of_members = pool.map(lambda name: ask(members[name], identity, name=name), members)
-        of_nodes = pool.submit(_nodes, cluster, certificates)
+        ask_health = partial(health.check_component_health, cluster, certificates)
+        of_components = pool.map(lambda task: _component_status(task, cluster.ports, ask_health), state.tasks)
+        of_members = pool.map(lambda name: fetch_member_status(members[name], identity, name=name), members)
+        of_nodes = pool.submit(_fetch_node_statuses, cluster, certificates)
         components, store_members, nodes = list(of_components), list(of_members), of_nodes.result()
     errors = ["an upgrade was interrupted: continue it with minik8s upgrade"] if state.successor else []
-    errors += _component_faults(directory, state.tasks, components)
+    errors += _component_problems(directory, state.tasks, components)
     unhealthy = {component.name for component in components if component.health != "ok"}
     errors += [f"{each.name}: {each.error}" for each in store_members if each.error and each.name not in unhealthy]
     if not any(member.is_leader for member in store_members):
@@ -89,7 +89,7 @@ def gather(cluster: Cluster, directory: Path) -> Status:
         errors += [f"node {node.name} is not Ready" for node in nodes if not node.ready]
         missing = set(cluster.node_names) - {node.name for node in nodes}
         errors += [f"node {name} is not registered" for name in sorted(missing)]
-    return Status(
+    return ClusterStatus(
         name=cluster.name,
         running=True,
         api_url=cluster.api_url,
@@ -97,43 +97,45 @@ def gather(cluster: Cluster, directory: Path) -> Status:
         members=store_members,
         nodes=nodes or [],
         faults=errors,
-        notes=_notes(state.tasks),
+        notes=_outdated_version_notes(state.tasks),
     )
 
 
-def gather_joined(node: NodeRecord, directory: Path) -> Status:
+def collect_joined_node_status(node: NodeRecord, directory: Path) -> ClusterStatus:
     """Return the status of a node that joined a cluster. Components without a health endpoint are healthy while they
     run."""
     name, state = directory.name, read_state(directory)
     if state is None or not state.supervisor.is_alive():
-        return _without_state(name, node.url, directory)
+        return _status_without_supervisor(name, node.url, directory)
 
     def ask_health(component: str, pid: int) -> str:
-        return health.ask(KUBELET_HEALTH_PORT) if component == "kubelet" else "ok"
+        return health.check_readyz(KUBELET_HEALTH_PORT) if component == "kubelet" else "ok"
 
-    components = [_component(task, {}, ask_health) for task in state.tasks]
-    errors, notes = _component_faults(directory, state.tasks, components), _notes(state.tasks)
-    return Status(name=name, running=True, api_url=node.url, components=components, faults=errors, notes=notes)
+    components = [_component_status(task, {}, ask_health) for task in state.tasks]
+    errors, notes = _component_problems(directory, state.tasks, components), _outdated_version_notes(state.tasks)
+    return ClusterStatus(name=name, running=True, api_url=node.url, components=components, faults=errors, notes=notes)
 
 
-def _without_state(name: str, api_url: str, directory: Path) -> Status:
+def _status_without_supervisor(name: str, api_url: str, directory: Path) -> ClusterStatus:
     """Return the status of a cluster that has no state file of a running supervisor."""
     is_running = bool(find_supervisors(directory))
     error = f"its supervisor runs, but has not written {STATE_FILE}" if is_running else "it is not running"
-    return Status(name=name, running=is_running, api_url=api_url, faults=[*filter(None, (error, full_disk(directory)))])
+    return ClusterStatus(
+        name=name, running=is_running, api_url=api_url, faults=[*filter(None, (error, full_disk_message(directory)))]
+    )
 
 
-def _component_faults(directory: Path, tasks: list[TaskState], components: list[ComponentStatus]) -> list[str]:
+def _component_problems(directory: Path, tasks: list[TaskState], components: list[ComponentStatus]) -> list[str]:
     """Return a line for a full disk, and one for each unhealthy component, with the error of its last exit."""
-    errors = [problem] if (problem := full_disk(directory)) else []
+    errors = [problem] if (problem := full_disk_message(directory)) else []
     for task, component in zip(tasks, components, strict=True):
         if component.health != "ok":
             error = last_error(directory, task) if component.uptime_s < STEADY_S else ""
-            errors.append(with_remedy(": ".join(filter(None, (task.name, component.health, error)))))
+            errors.append(append_remedy(": ".join(filter(None, (task.name, component.health, error)))))
     return errors
 
 
-def _notes(tasks: list[TaskState]) -> list[str]:
+def _outdated_version_notes(tasks: list[TaskState]) -> list[str]:
     """Return a note if minik8s was installed after the components started. Times are compared, as installations from
     a clone all have the same version."""
     started_at_s = min((task.created_at_s for task in tasks if task.created_at_s), default=math.inf)
@@ -148,15 +150,15 @@ def _notes(tasks: list[TaskState]) -> list[str]:
     return [note] if installed_at_s > started_at_s else []
 
 
-def _port(ports: dict[str, int], name: str) -> int:
+def _component_port(ports: dict[str, int], name: str) -> int:
     """Return the port at which users or other components reach a component."""
     listeners = (name, f"{name}/rest", f"{name}/client", f"{name}/health")
     return next((ports[listener] for listener in listeners if listener in ports), 0)
 
 
-def _component(task: TaskState, ports: dict[str, int], ask_health: Callable[[str, int], str]) -> ComponentStatus:
+def _component_status(task: TaskState, ports: dict[str, int], ask_health: Callable[[str, int], str]) -> ComponentStatus:
     if task.process is None or not task.process.is_alive():
-        state, pid, rss, pss, cpu, uptime = f"down ({_last_exit(task)})", 0, 0, 0, 0.0, 0.0
+        state, pid, rss, pss, cpu, uptime = f"down ({_describe_last_exit(task)})", 0, 0, 0, 0.0, 0.0
     else:
         pid = task.process.pid
         rss, pss = memory_kib(pid)
@@ -167,7 +169,7 @@ def _component(task: TaskState, ports: dict[str, int], ask_health: Callable[[str
         pid=pid,
         restarts=task.restarts,
         health=state,
-        port=_port(ports, task.name),
+        port=_component_port(ports, task.name),
         grpc_port=ports.get(f"{task.name}/grpc", 0),
         rss_kib=rss,
         pss_kib=pss,
@@ -176,15 +178,15 @@ def _component(task: TaskState, ports: dict[str, int], ask_health: Callable[[str
     )
 
 
-def _last_exit(task: TaskState) -> str:
+def _describe_last_exit(task: TaskState) -> str:
     """Return how a component ended. A process that is recorded but gone means that the state is out of date."""
     return task.last_exit or ("ended" if task.process else "starting")
 
 
-def _nodes(cluster: Cluster, certificates: Certificates) -> list[NodeStatus] | None:
+def _fetch_node_statuses(cluster: Cluster, certificates: ClusterCertificates) -> list[NodeStatus] | None:
     """Return the status of the nodes; None if the API does not respond."""
     try:
-        listed = ApiClient(cluster.api_url, certificates.admin()).get("/api/v1/nodes", timeout_s=2)
+        listed = ApiClient(cluster.api_url, certificates.admin_identity()).get("/api/v1/nodes", timeout_s=2)
     except (OSError, http.client.HTTPException):
         return None
     return [NodeStatus(name=node["metadata"]["name"], ready=is_node_ready(node)) for node in listed["items"]]

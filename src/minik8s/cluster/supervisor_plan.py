@@ -9,27 +9,29 @@ import msgspec
 from minik8s.cluster.clients import health
 from minik8s.cluster.directory import node_record
 from minik8s.cluster.directory.addresses import may_listen
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.plan import components
-from minik8s.cluster.plan.tasks import configured
+from minik8s.cluster.plan.tasks import apply_extra_config
 from minik8s.cluster.processes import supervisor_state
-from minik8s.cluster.processes.process import Process, stop
+from minik8s.cluster.processes.process_identity import Process, stop_processes
 from minik8s.cluster.processes.supervisor import GRACE_S
-from minik8s.cluster.processes.supervisor_state import Plan, Task, read_state
-from minik8s.cluster.startup.waiting import StartupError, wait_for
+from minik8s.cluster.processes.supervisor_state import SupervisedTask, SupervisorPlan, read_state
+from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
 from minik8s.kit.time.clock import SystemClock
 
 _FOLLOWS_S = 30.0
 
 
-def plan(cluster: Cluster, directory: Path, supervisor: int, *, follow_parent: bool = False) -> Plan:
+def build_supervisor_plan(
+    cluster: Cluster, directory: Path, supervisor: int, *, follow_parent: bool = False
+) -> SupervisorPlan:
     """Return the plan for the supervisor with this pid."""
-    full_plan = components.plan(
+    full_plan = components.build_cluster_plan(
         cluster,
         directory,
-        Certificates(cluster, directory / "pki"),
+        ClusterCertificates(cluster, directory / "pki"),
         follow_parent=follow_parent,
         has_dns_port=cluster.is_rootless or may_listen(cluster.dns_ip, 53),
         host_network=f"/proc/{1 if cluster.is_rootless else supervisor}/ns/net",
@@ -38,17 +40,20 @@ def plan(cluster: Cluster, directory: Path, supervisor: int, *, follow_parent: b
     if node is None:
         return full_plan
     # This machine is also a node. Components that both need run only once, with the settings of the node.
-    serving = Certificates(cluster, directory / "pki").own_node()
-    own = [_with_page(task, cluster) for task in node_components.tasks(node, directory, cluster.api_servers, serving)]
+    serving = ClusterCertificates(cluster, directory / "pki").control_plane_node_identity()
+    own = [
+        _add_health_port(task, cluster)
+        for task in node_components.build_node_tasks(node, directory, cluster.api_servers, serving)
+    ]
     names = {task.name for task in own}
     tasks = [task for task in full_plan.tasks if task.name not in names]
-    tasks += configured(own, cluster.extra_config)
+    tasks += apply_extra_config(own, cluster.extra_config)
     (host,) = full_plan.networks
     host = msgspec.structs.replace(host, commands=[*host.commands, node_components.blackhole_route(node)])
     return msgspec.structs.replace(full_plan, tasks=tasks, networks=[host])
 
 
-def _with_page(task: Task, cluster: Cluster) -> Task:
+def _add_health_port(task: SupervisedTask, cluster: Cluster) -> SupervisedTask:
     """Add the health port from the record to a task, if there is one."""
     port = cluster.ports.get(f"{task.name}/health")
     return msgspec.structs.replace(task, args=[*task.args, "--health-port", str(port)]) if port else task
@@ -64,9 +69,9 @@ def apply_plan(cluster: Cluster, directory: Path) -> None:
         raise StartupError(f"cluster {cluster.name} is not running: minik8s up --name {cluster.name}")
     if before.successor:
         raise StartupError(f"an upgrade of cluster {cluster.name} was interrupted: continue it with minik8s upgrade")
-    new_plan = plan(cluster, directory, before.supervisor.pid)
-    supervisor_state.replan(directory, new_plan)
-    names = {name for task in new_plan.tasks for name in task.names}
+    new_plan = build_supervisor_plan(cluster, directory, before.supervisor.pid)
+    supervisor_state.send_new_plan(directory, new_plan)
+    names = {name for task in new_plan.tasks for name in task.component_names}
 
     def follows() -> bool:
         state = read_state(directory)
@@ -88,10 +93,10 @@ def apply_plan(cluster: Cluster, directory: Path) -> None:
             old.kill(signal.SIGTERM)
         wait(lambda: _is_new_and_well("proxy", old, cluster, directory), "the proxy to use the new ports")
     gone: list[Process] = [task.process for task in before.tasks if task.process and task.name not in names]
-    stop(gone, GRACE_S)
+    stop_processes(gone, GRACE_S)
 
 
 def _is_new_and_well(component: str, old: Process | None, cluster: Cluster, directory: Path) -> bool:
     state = read_state(directory)
     processes = [task.process for task in state.tasks if task.name == component] if state else []
-    return processes not in ([], [None], [old]) and health.ask(cluster.ports[f"{component}/health"]) == "ok"
+    return processes not in ([], [None], [old]) and health.check_readyz(cluster.ports[f"{component}/health"]) == "ok"

@@ -20,23 +20,29 @@ from minik8s.cluster import supervisor_plan
 from minik8s.cluster.clients import health
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.clients.membership import member_urls
-from minik8s.cluster.clients.store_members import StoreMember, ask, settled_leader
+from minik8s.cluster.clients.store_members import StoreMemberStatus, fetch_member_status, stable_leader
 from minik8s.cluster.directory import node_record
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.directory.node_record import NodeRecord
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
-from minik8s.cluster.launch import Launch
+from minik8s.cluster.launch import ClusterLauncher
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.plan import network
 from minik8s.cluster.plan.tasks import STAGE_CLIENT
 from minik8s.cluster.processes import supervisor_state
-from minik8s.cluster.processes.component_locks import down_file, hold, locked
-from minik8s.cluster.processes.process import Process, parent, wait
+from minik8s.cluster.processes.component_locks import hold_shared_lock, keep_down_lock_path, lock_data_directory
+from minik8s.cluster.processes.process_identity import Process, parent_pid, wait_for_exit
 from minik8s.cluster.processes.supervisor import GRACE_S
-from minik8s.cluster.processes.supervisor_state import Plan, State, Task, read_state, spawn
+from minik8s.cluster.processes.supervisor_state import (
+    SupervisedTask,
+    SupervisorPlan,
+    SupervisorState,
+    read_state,
+    spawn_supervisor,
+)
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.startup.waiting import StartupError, wait_for
+from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
 from minik8s.kit.time.clock import SystemClock
 
 _IMPORTS = 5  # times the limit for a component: all components still run while the new supervisor imports modules
@@ -45,7 +51,7 @@ _KEEP_CONTAINERS = ("minik8s.cli.runtime", "minik8s.cli.nodes")
 containers."""
 
 
-def upgrade(directory: Path, progress: StartupProgress, wait_s: float) -> None:
+def upgrade_cluster(directory: Path, progress: StartupProgress, wait_s: float) -> None:
     """Upgrade all components of a cluster on this machine. `wait_s` is the time limit for each component.
 
     Raises ClusterError, StartupError, OSError.
@@ -54,16 +60,16 @@ def upgrade(directory: Path, progress: StartupProgress, wait_s: float) -> None:
     if state is None or not state.supervisor.is_alive():
         name = directory.name
         raise ClusterError(f"cluster {name} is not running: minik8s up --name {name} starts it with this release")
-    if caller := _foreground(state.supervisor):
+    if caller := _foreground_up_pid(state.supervisor):
         raise ClusterError(
             f"the cluster ends with process {caller}, which started it: stop that process, then start it again"
         )
-    with locked(directory / "run"):
-        cluster, node = load(directory), node_record.load(directory)
+    with lock_data_directory(directory / "run"):
+        cluster, node = load_cluster(directory), node_record.load(directory)
         if cluster:
-            _ControlPlane(cluster, directory, progress, wait_s).upgrade()
+            _ControlPlaneUpgrade(cluster, directory, progress, wait_s).upgrade()
         elif node:
-            _Node(node, directory, progress, wait_s).upgrade()
+            _NodeUpgrade(node, directory, progress, wait_s).upgrade()
 
 
 class MachineUpgrade(ABC):
@@ -73,106 +79,114 @@ class MachineUpgrade(ABC):
         self.directory, self.progress, self.wait_s = directory, progress, wait_s
 
     @abstractmethod
-    def plan(self, supervisor: int) -> Plan:
+    def build_final_plan(self, supervisor: int) -> SupervisorPlan:
         """Return the final plan of the new supervisor, which has this pid."""
 
     @abstractmethod
-    def is_well(self, task: Task, process: Process) -> bool:
+    def is_component_healthy(self, task: SupervisedTask, process: Process) -> bool:
         """Whether a new component is healthy."""
 
-    def order(self, tasks: list[Task]) -> list[Task]:
+    def replacement_order(self, tasks: list[SupervisedTask]) -> list[SupervisedTask]:
         """Return the tasks in the order in which to replace them."""
         return tasks
 
     def upgrade(self) -> None:
-        state = self._begin()
+        state = self._start_new_supervisor()
         assert state.successor
-        plan = self.plan(state.successor.pid)
+        plan = self.build_final_plan(state.successor.pid)
         taking = msgspec.structs.replace(plan, predecessor=state.supervisor)
-        names = {name for task in plan.tasks for name in task.names}
-        taken = {task.name for task in plan.tasks if {*task.names} <= {*state.taken}}
+        names = {name for task in plan.tasks for name in task.component_names}
+        taken = {task.name for task in plan.tasks if {*task.component_names} <= {*state.taken}}
         obsolete = [task.name for task in state.tasks if task.name not in names]
         with ExitStack() as held:
-            for task in self.order([task for task in plan.tasks if task.name not in taken]):
+            for task in self.replacement_order([task for task in plan.tasks if task.name not in taken]):
                 while obsolete and task.stage == STAGE_CLIENT:
                     # New clients may need the ports of components that this release does not have any more.
-                    held.enter_context(hold(down_file(self.directory, obsolete[-1])))
-                    self._end(obsolete.pop(), signal.SIGTERM)
+                    held.enter_context(hold_shared_lock(keep_down_lock_path(self.directory, obsolete[-1])))
+                    self._stop_component(obsolete.pop(), signal.SIGTERM)
                 taken.add(task.name)
                 tasks = [each for each in plan.tasks if each.name in taken]
-                self._replace(task, msgspec.structs.replace(taking, tasks=tasks))
-            supervisor_state.replan(self.directory, plan)
-            self._until(lambda: not self._is_under_way(), "the old supervisor to end")
+                self._replace_process(task, msgspec.structs.replace(taking, tasks=tasks))
+            supervisor_state.send_new_plan(self.directory, plan)
+            self._wait_until(lambda: not self._is_under_way(), "the old supervisor to end")
 
-    def _replace(self, task: Task, plan: Plan) -> None:
+    def _replace_process(self, task: SupervisedTask, plan: SupervisorPlan) -> None:
         """Stop the old process of a task, and let the new supervisor start another one."""
         with ExitStack() as held:
-            for name in task.names:
-                held.enter_context(hold(down_file(self.directory, name)))
-            for name in task.names:
-                self._end(name, signal.SIGKILL if task.module in _KEEP_CONTAINERS else signal.SIGTERM)
-            supervisor_state.replan(self.directory, plan)
+            for name in task.component_names:
+                held.enter_context(hold_shared_lock(keep_down_lock_path(self.directory, name)))
+            for name in task.component_names:
+                self._stop_component(name, signal.SIGKILL if task.module in _KEEP_CONTAINERS else signal.SIGTERM)
+            supervisor_state.send_new_plan(self.directory, plan)
             is_well = partial(self._is_replaced, task)
             try:
-                self._until(is_well, f"{task.name} to be healthy", self._is_under_way, components=task.names)
+                self._wait_until(
+                    is_well, f"{task.name} to be healthy", self._is_under_way, components=task.component_names
+                )
             except StartupError:
                 # Return to the component of the old release, which was healthy.
                 tasks = [each for each in plan.tasks if each != task]
-                supervisor_state.replan(self.directory, msgspec.structs.replace(plan, tasks=tasks))
+                supervisor_state.send_new_plan(self.directory, msgspec.structs.replace(plan, tasks=tasks))
                 raise
-        self.progress.reached(task.name)
+        self.progress.report_phase_done(task.name)
 
-    def _begin(self) -> State:
+    def _start_new_supervisor(self) -> SupervisorState:
         """Start the new supervisor, unless there is one from an interrupted upgrade."""
-        state = self._state()
+        state = self._read_supervisor_state()
         if state.successor:
-            self.progress.say("continuing an interrupted upgrade")
+            self.progress.print_line("continuing an interrupted upgrade")
             return state
-        plan = self.plan(state.supervisor.pid)
+        plan = self.build_final_plan(state.supervisor.pid)
         pids = {task.name: task.process.pid for task in state.tasks if task.process}
         places = {task.network: pids[task.name] for task in plan.tasks if task.network and task.name in pids}
         if missing := {task.network for task in plan.tasks if task.network} - places.keys():
             raise ClusterError(f"nothing runs in the network of {', '.join(sorted(missing))}: see minik8s status")
         first = msgspec.structs.replace(plan, tasks=[], networks=[], predecessor=state.supervisor, places=places)
         names = [name for task in plan.tasks for name in (task.module, *task.imports)]
-        successor = spawn(self.directory, dict.fromkeys(names))
+        successor = spawn_supervisor(self.directory, dict.fromkeys(names))
         assert successor.stdin is not None
         successor.stdin.write(msgspec.json.encode(first))
         successor.stdin.close()
         try:
-            self._until(self._is_under_way, "the new supervisor", lambda: successor.poll() is None, patience=_IMPORTS)
+            self._wait_until(
+                self._is_under_way, "the new supervisor", lambda: successor.poll() is None, patience=_IMPORTS
+            )
         except BaseException:
             successor.kill()  # It has no components yet.
             raise
-        self.progress.reached("new supervisor")
-        return self._state()
+        self.progress.report_phase_done("new supervisor")
+        return self._read_supervisor_state()
 
-    def _end(self, component: str, number: signal.Signals) -> None:
-        process = self._process(component)
+    def _stop_component(self, component: str, number: signal.Signals) -> None:
+        process = self._component_process(component)
         if process is None:
             return
         process.kill(number)
-        for stubborn in wait([process], GRACE_S):
+        for stubborn in wait_for_exit([process], GRACE_S):
             stubborn.kill(signal.SIGKILL)
-            wait([stubborn], GRACE_S)
+            wait_for_exit([stubborn], GRACE_S)
 
-    def _is_replaced(self, task: Task) -> bool:
-        process = self._process(task.names[0])
-        return process is not None and {*task.names} <= {*self._state().taken} and self.is_well(task, process)
+    def _is_replaced(self, task: SupervisedTask) -> bool:
+        process = self._component_process(task.component_names[0])
+        return (
+            process is not None
+            and {*task.component_names} <= {*self._read_supervisor_state().taken}
+            and self.is_component_healthy(task, process)
+        )
 
     def _is_under_way(self) -> bool:
-        return self._state().successor is not None
+        return self._read_supervisor_state().successor is not None
 
-    def _process(self, name: str) -> Process | None:
-        return next((task.process for task in self._state().tasks if task.name == name), None)
+    def _component_process(self, name: str) -> Process | None:
+        return next((task.process for task in self._read_supervisor_state().tasks if task.name == name), None)
 
-    def _state(self) -> State:
+    def _read_supervisor_state(self) -> SupervisorState:
         state = read_state(self.directory)
         if state is None:
             raise ClusterError("the cluster was stopped meanwhile")
         return state
 
-    def _until(
+    def _wait_until(
         self,
         condition: Callable[[], bool],
         what: str,
@@ -186,14 +200,14 @@ class MachineUpgrade(ABC):
             condition,
             what,
             self.directory,
-            is_supervised or (lambda: self._state().supervisor.is_alive()),
+            is_supervised or (lambda: self._read_supervisor_state().supervisor.is_alive()),
             patience * self.wait_s,
             clock=SystemClock(),
             concerns=lambda name: name in components,
         )
 
 
-class _ControlPlane(MachineUpgrade):
+class _ControlPlaneUpgrade(MachineUpgrade):
     """Upgrades a machine that runs a control plane, with its stores and nodes."""
 
     def __init__(self, cluster: Cluster, directory: Path, progress: StartupProgress, wait_s: float) -> None:
@@ -202,64 +216,70 @@ class _ControlPlane(MachineUpgrade):
             again = f"minik8s down --name {cluster.name}, then up again"
             raise ClusterError(f"cluster {cluster.name} runs in namespaces that end with its supervisor: {again}")
         self._cluster = resolve_settings(directory, RequestedSettings(name=cluster.name))
-        self._certificates = Certificates(self._cluster, directory / "pki")
+        self._certificates = ClusterCertificates(self._cluster, directory / "pki")
 
-    def plan(self, supervisor: int) -> Plan:
-        return supervisor_plan.plan(self._cluster, self.directory, supervisor)
+    def build_final_plan(self, supervisor: int) -> SupervisorPlan:
+        return supervisor_plan.build_supervisor_plan(self._cluster, self.directory, supervisor)
 
     def upgrade(self) -> None:
         self._certificates.issue_all()  # Certificates that only this release needs.
         if self._cluster.has_networks:
             network.write_pod_networks(self._cluster, self.directory)
         super().upgrade()
-        Launch(self._cluster, self.directory, self.progress).confirm(self.wait_s)
+        ClusterLauncher(self._cluster, self.directory, self.progress).ensure_ready(self.wait_s)
 
-    def order(self, tasks: list[Task]) -> list[Task]:
+    def replacement_order(self, tasks: list[SupervisedTask]) -> list[SupervisedTask]:
         if self._cluster.store:
             return tasks
-        self._until(self._is_store_settled, "all members of the store to be up to date")
-        leader = settled_leader(self._members())
+        self._wait_until(self._is_store_settled, "all members of the store to be up to date")
+        leader = stable_leader(self._store_member_statuses())
         name = leader.name if leader else ""
         stores = [task for task in tasks if task.name in self._cluster.store_names]
         return [*sorted(stores, key=lambda task: task.name == name), *(task for task in tasks if task not in stores)]
 
-    def is_well(self, task: Task, process: Process) -> bool:
-        if any(health.ask_component(self._cluster, self._certificates, n, process.pid) != "ok" for n in task.names):
+    def is_component_healthy(self, task: SupervisedTask, process: Process) -> bool:
+        if any(
+            health.check_component_health(self._cluster, self._certificates, n, process.pid) != "ok"
+            for n in task.component_names
+        ):
             return False
         return task.name not in self._cluster.store_names or self._is_store_settled()
 
     def _is_store_settled(self) -> bool:
         """Whether the store can lose another member for a moment."""
-        return settled_leader(self._members()) is not None
+        return stable_leader(self._store_member_statuses()) is not None
 
-    def _members(self) -> list[StoreMember]:
-        identity = self._certificates.store_client()
+    def _store_member_statuses(self) -> list[StoreMemberStatus]:
+        identity = self._certificates.store_client_identity()
         urls = member_urls(self._cluster, identity)
-        return [ask(url, identity, name=name, timeout_s=1.0) for name, url in urls.items()]
+        return [fetch_member_status(url, identity, name=name, timeout_s=1.0) for name, url in urls.items()]
 
 
-class _Node(MachineUpgrade):
+class _NodeUpgrade(MachineUpgrade):
     """Upgrades a machine that has joined a cluster as a node."""
 
     def __init__(self, node: NodeRecord, directory: Path, progress: StartupProgress, wait_s: float) -> None:
         super().__init__(directory, progress, wait_s)
-        self._node, self._api = node, ApiClient(node_components.api_url(node), node_record.identity(directory))
+        self._node, self._api = (
+            node,
+            ApiClient(node_components.api_url(node), node_record.node_client_identity(directory)),
+        )
 
-    def plan(self, supervisor: int) -> Plan:
-        return node_components.plan(self._node, self.directory)
+    def build_final_plan(self, supervisor: int) -> SupervisorPlan:
+        return node_components.build_node_plan(self._node, self.directory)
 
     def upgrade(self) -> None:
         node_components.write_pod_network(self._node, self.directory)
         super().upgrade()
-        self._until(partial(node_components.is_ready, self._node, self._api), node_components.READY)
+        self._wait_until(partial(node_components.is_ready, self._node, self._api), node_components.READY)
 
-    def is_well(self, task: Task, process: Process) -> bool:
-        return task.name != "kubelet" or health.ask(node_components.KUBELET_HEALTH_PORT) == "ok"
+    def is_component_healthy(self, task: SupervisedTask, process: Process) -> bool:
+        return task.name != "kubelet" or health.check_readyz(node_components.KUBELET_HEALTH_PORT) == "ok"
 
 
-def _foreground(supervisor: Process) -> int:
+def _foreground_up_pid(supervisor: Process) -> int:
     """Return the pid of `minik8s up --foreground`, which waits for this supervisor and ends with the cluster; 0 if
     there is none."""
-    pid = parent(supervisor.pid)
+    pid = parent_pid(supervisor.pid)
     line = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0") if pid > 1 else []
     return pid if b"--foreground" in line else 0

@@ -8,7 +8,7 @@ import copy
 from collections.abc import Callable, Sequence
 
 from minik8s.install.errors import InstallError
-from minik8s.install.objects import Document, client_configs, group_of, place_of
+from minik8s.install.manifest_lookup import Document, api_group_of, client_configs, namespace_and_name
 
 Issue = Callable[[str, Sequence[str]], tuple[bytes, bytes, bytes]]
 """Returns a certificate, its key and the certificate of its CA, given a unique name and the hosts."""
@@ -24,21 +24,22 @@ def with_certificates(documents: Sequence[Document], namespace: str, issue: Issu
     secrets: dict[tuple[str, str], Document] = {}
     sources: dict[tuple[str, str], str] = {}  # annotation and its value → CA
     for document in documents:
-        if (group_of(document), document["kind"]) == (_GROUP, "Certificate"):
-            own, name = place_of(document, namespace)
-            secret = _secret(document["spec"], own, issue)
-            secrets[place_of(secret, own)] = secret
+        if (api_group_of(document), document["kind"]) == (_GROUP, "Certificate"):
+            own, name = namespace_and_name(document, namespace)
+            secret = _certificate_secret(document["spec"], own, issue)
+            secrets[namespace_and_name(secret, own)] = secret
             sources[_FROM_CERTIFICATE, f"{own}/{name}"] = secret["data"]["ca.crt"]
-            sources[_FROM_SECRET, "/".join(place_of(secret, own))] = secret["data"]["ca.crt"]
+            sources[_FROM_SECRET, "/".join(namespace_and_name(secret, own))] = secret["data"]["ca.crt"]
     others = [
-        _injected(each, sources)
+        _inject_ca_bundle(each, sources)
         for each in documents
-        if group_of(each) != _GROUP and not (each["kind"] == "Secret" and place_of(each, namespace) in secrets)
+        if api_group_of(each) != _GROUP
+        and not (each["kind"] == "Secret" and namespace_and_name(each, namespace) in secrets)
     ]
     return [*secrets.values(), *others]
 
 
-def _secret(spec: Document, namespace: str, issue: Issue) -> Document:
+def _certificate_secret(spec: Document, namespace: str, issue: Issue) -> Document:
     name = spec["secretName"]
     hosts = [*(spec.get("dnsNames") or ()), *(spec.get("ipAddresses") or ())]
     pems = (base64.b64encode(pem).decode() for pem in issue(f"{namespace}.{name}", hosts))
@@ -51,7 +52,7 @@ def _secret(spec: Document, namespace: str, issue: Issue) -> Document:
     }
 
 
-def _injected(document: Document, sources: dict[tuple[str, str], str]) -> Document:
+def _inject_ca_bundle(document: Document, sources: dict[tuple[str, str], str]) -> Document:
     annotations = document["metadata"].get("annotations") or {}
     key = next((key for key in (_FROM_CERTIFICATE, _FROM_SECRET) if key in annotations), None)
     if key is None or not any(client_configs(document)):

@@ -19,28 +19,28 @@ from urllib.parse import urlencode, urlsplit
 import msgspec
 
 from minik8s.api.core_v1 import ConfigMap, Secret
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.install import pod_files
-from minik8s.install.applying import FOLDER, REQUEST_S, TargetCluster, api_of
+from minik8s.install.apply_objects import FOLDER, REQUEST_S, TargetCluster, admin_client
 from minik8s.install.errors import InstallError
-from minik8s.install.installation import Installation, ReplacedContainer
-from minik8s.install.objects import Document
-from minik8s.install.sandbox import ProgramSandbox, sandbox, why_no_sandbox
-from minik8s.kit.crypto.tls import unchecked_context
+from minik8s.install.installation_plan import InstallationPlan, ReplacedContainer
+from minik8s.install.manifest_lookup import Document
+from minik8s.install.sandbox import ProgramSandbox, open_sandbox, why_no_sandbox
+from minik8s.kit.crypto.tls import unverified_context
 from minik8s.node.kubelet.spec import env
-from minik8s.node.kubelet.spec.expansion import expand
-from minik8s.node.kubelet.spec.fields import Addresses, ConfigError
-from minik8s.node.kubelet.spec.references import ObjectReference
-from minik8s.node.kubelet.volumes.files import File, write_files
-from minik8s.node.kubelet.volumes.volumes import VolumeError, files_of, referenced_objects, token_sources
+from minik8s.node.kubelet.spec.configmap_secret_refs import ObjectReference
+from minik8s.node.kubelet.spec.downward_api import ConfigError, NodeFieldValues
+from minik8s.node.kubelet.spec.variable_expansion import expand
+from minik8s.node.kubelet.volumes.files import VolumeFile, write_files
+from minik8s.node.kubelet.volumes.volumes import VolumeError, referenced_objects, token_sources, volume_files
 
 _LOOPBACK = "127.0.0.1"
-_ADDRESSES = Addresses(_LOOPBACK, _LOOPBACK, {"cpu": str(os.cpu_count()), "memory": "16Gi"})
+_ADDRESSES = NodeFieldValues(_LOOPBACK, _LOOPBACK, {"cpu": str(os.cpu_count()), "memory": "16Gi"})
 _KINDS: dict[str, type[ConfigMap | Secret]] = {"ConfigMap": ConfigMap, "Secret": Secret}
 _POD_S, _PROBE_S, _WATCH_S, _RETRY_S = 30, 1.0, 30, 0.5
 
 
-def why_shared_ports(installation: Installation, engine: str) -> str:
+def why_shared_ports(installation: InstallationPlan, engine: str) -> str:
     """Return why the programs of an installation use the ports of this machine; empty if each has its own network."""
     if reason := why_no_sandbox():
         return (
@@ -53,7 +53,7 @@ def why_shared_ports(installation: Installation, engine: str) -> str:
     return "" if engine == "fake" else f"the pods of the engine {engine} are in its network"
 
 
-class LocalPod:
+class LocalPodEnvironment:
     """Everything around one replaced container, during a `with` block. Raises InstallError at its beginning."""
 
     name: str
@@ -64,11 +64,11 @@ class LocalPod:
     """All variables of the program: those of this process, of the container, and of the cluster."""
 
     def __init__(
-        self, cluster: TargetCluster, installation: Installation, container: ReplacedContainer, number: int
+        self, cluster: TargetCluster, installation: InstallationPlan, container: ReplacedContainer, number: int
     ) -> None:
         """Prepare a pod. `number` distinguishes the pods of one cluster."""
         self._cluster, self._installation, self._replaced, self._number = cluster, installation, container, number
-        self._api = api_of(cluster)
+        self._api = admin_client(cluster)
         self._directory = (
             cluster.directory / FOLDER / f"{container.namespace}.{container.workload}-{number}"
         ).resolve()
@@ -80,11 +80,11 @@ class LocalPod:
         shutil.rmtree(self._directory, ignore_errors=True)
         self._directory.mkdir(mode=0o700, parents=True)
         with ExitStack() as stack:
-            stack.callback(self._stop_following)
+            stack.callback(self._stop_watches)
             try:
                 self._read_pod()
                 self._write_volumes()
-                self._set_up(stack)
+                self._set_up_sandbox(stack)
             except ConfigError as error:
                 raise InstallError(
                     f"the container {self._replaced.name} of {self._replaced} cannot start: {error}. The manifests "
@@ -94,19 +94,21 @@ class LocalPod:
                 raise InstallError(f"a volume of {self._replaced} cannot be mounted: {error}") from error
             self._publish_endpoints()
             for reference in referenced_objects(self._pod):
-                threading.Thread(target=self._follow, args=(reference,), daemon=True, name="minik8s-volume").start()
+                threading.Thread(
+                    target=self._watch_volume_source, args=(reference,), daemon=True, name="minik8s-volume"
+                ).start()
             self._stack = stack.pop_all()
         return self
 
     def __exit__(self, *error: object) -> None:
         self._stack.close()
 
-    def why_unready(self) -> str:
+    def unready_reason(self) -> str:
         """Return what the program has yet to do until it is ready; empty if it is."""
         if reason := self._why_probe_fails():
             return reason
         wanted = {port.target for port in self._replaced.ports if port.is_webhook}
-        if wanted and (missing := wanted - self._sandbox.listening()):
+        if wanted and (missing := wanted - self._sandbox.listening_ports()):
             return f"it does not listen on the port {min(missing)}, to which its manifests send webhooks"
         return ""
 
@@ -115,14 +117,16 @@ class LocalPod:
         workload = self._api.get(
             f"/apis/apps/v1/namespaces/{own.namespace}/{own.kind.lower()}s/{own.workload}", REQUEST_S
         )
-        self._pod, self._container = pod_files.pod_of(workload, own, self._simulated_pod(workload))
-        for reference in referenced_objects(self._pod) | env.references(self._container):
-            for document in self._api.get(self._path(reference), REQUEST_S)["items"]:
-                self._objects[reference] = _decoded(reference, document)
+        self._pod, self._container = pod_files.single_container_pod(
+            workload, own, self._simulated_pod_metadata(workload)
+        )
+        for reference in referenced_objects(self._pod) | env.referenced_objects(self._container):
+            for document in self._api.get(self._api_path(reference), REQUEST_S)["items"]:
+                self._objects[reference] = _decode_object(reference, document)
         line = ("create", "token", own.service_account, f"--namespace={own.namespace}", "--duration=8760h")
         self._token = self._cluster.kubectl(*line).strip()
 
-    def _simulated_pod(self, workload: Document) -> Document:
+    def _simulated_pod_metadata(self, workload: Document) -> Document:
         """Return the metadata of the pod that stands for the program; nothing if the workload has none."""
         if not workload["spec"]["replicas"]:
             return {}
@@ -143,33 +147,35 @@ class LocalPod:
     def _write_volumes(self) -> None:
         assert self._pod.spec
         tokens = dict.fromkeys(token_sources(self._pod), self._token)
-        for volume in filter(pod_files.has_content, self._pod.spec.volumes or ()):
-            files = files_of(self._pod, volume, self._objects, tokens, _ADDRESSES)
+        for volume in filter(pod_files.has_api_content, self._pod.spec.volumes or ()):
+            files = volume_files(self._pod, volume, self._objects, tokens, _ADDRESSES)
             write_files(self._directory / "volumes" / volume.name, files)
 
-    def _set_up(self, stack: ExitStack) -> None:
+    def _set_up_sandbox(self, stack: ExitStack) -> None:
         """Create the sandbox, and compute the command and its variables."""
         assert self._pod.metadata and self._pod.metadata.name
         self.name = name = self._pod.metadata.name
         api = urlsplit(self._cluster.url)
         assert api.hostname and api.port
-        variables = env.environment(
+        variables = env.container_environment(
             self._pod, self._container, objects=self._objects, services=(), addresses=_ADDRESSES
         )
         command = [expand(word, variables) for word in self._replaced.command]
-        mounts = self._mounts(name, command[0], variables)
+        mounts = self._prepare_mounts(name, command[0], variables)
         ports = sorted({port.target for port in self._replaced.ports} | {self._probe_port()} - {0})
         has_network = not why_shared_ports(self._installation, self._cluster.record.engine)
         if why_no_sandbox():
             self._sandbox = ProgramSandbox({port: port for port in ports})
-            command = [pod_files.relocated(word, mounts) for word in pod_files.without_leader_election(command)]
-            variables = {key: pod_files.relocated(value, mounts) for key, value in variables.items()}
-            variables["TMPDIR"] = str(self._linked_tmp(mounts))
+            command = [
+                pod_files.replace_mount_paths(word, mounts) for word in pod_files.without_leader_election(command)
+            ]
+            variables = {key: pod_files.replace_mount_paths(value, mounts) for key, value in variables.items()}
+            variables["TMPDIR"] = str(self._create_linked_tmpdir(mounts))
         else:
             root, address = self._directory / "root", (api.hostname, api.port)
-            own = sandbox(root, mounts, hostname=name, ports=ports, api=address, has_network=has_network)
+            own = open_sandbox(root, mounts, hostname=name, ports=ports, api=address, has_network=has_network)
             self._sandbox = stack.enter_context(own)
-        if not has_network and (taken := self._sandbox.listening() & {*ports}):
+        if not has_network and (taken := self._sandbox.listening_ports() & {*ports}):
             raise InstallError(f"{self._replaced} needs the port {min(taken)}, which is in use on this machine")
         self.command = [*self._sandbox.prefix, *command]
         # The image's PATH does not lead to the programs of this machine. The machine's TMPDIR is not the pod's.
@@ -178,17 +184,21 @@ class LocalPod:
         self.environment |= {"KUBERNETES_SERVICE_HOST": api.hostname, "KUBERNETES_SERVICE_PORT": str(api.port)}
         self.environment |= {"HOSTNAME": name, "KUBECONFIG": str(self._write_kubeconfig())}
 
-    def _mounts(self, hostname: str, program: str, variables: Mapping[str, str]) -> dict[Path, Path]:
+    def _prepare_mounts(self, hostname: str, program: str, variables: Mapping[str, str]) -> dict[Path, Path]:
         """Return the paths in the container with their places on this machine, which are created if necessary."""
         directory = self._directory
-        account = {"token": self._token.encode(), "namespace": self._replaced.namespace.encode(), "ca.crt": self._ca()}
-        write_files(directory / "account", {name: File(content, 0o600) for name, content in account.items()})
+        account = {
+            "token": self._token.encode(),
+            "namespace": self._replaced.namespace.encode(),
+            "ca.crt": self._ca_certificate(),
+        }
+        write_files(directory / "account", {name: VolumeFile(content, 0o600) for name, content in account.items()})
         (directory / "hosts").write_text(f"{_LOOPBACK} localhost {hostname}\n::1 localhost\n")
         needed = [directory, Path.cwd(), Path(sys.prefix), Path(shutil.which(program) or program).absolute()]
         mounts = {pod_files.ACCOUNT: directory / "account", pod_files.SERVING_CERTS: directory / "serving-certs"}
         if not why_shared_ports(self._installation, self._cluster.record.engine):
             mounts[Path("/etc/hosts")] = directory / "hosts"
-        mounts |= pod_files.mounts(self._pod, self._container, variables, directory / "volumes", needed)
+        mounts |= pod_files.host_paths_by_mount(self._pod, self._container, variables, directory / "volumes", needed)
         for number, (path, source) in enumerate(mounts.items()):
             if source.is_symlink():  # As in a pod, a subPath is not updated. Its link would lose its target.
                 copy = shutil.copytree if source.is_dir() else shutil.copy
@@ -197,7 +207,7 @@ class LocalPod:
                 source.mkdir(parents=True)
         return mounts
 
-    def _linked_tmp(self, mounts: Mapping[Path, Path]) -> Path:
+    def _create_linked_tmpdir(self, mounts: Mapping[Path, Path]) -> Path:
         """Return a directory for $TMPDIR with links to what the pod mounts in /tmp, such as its certificates."""
         temporary, original = self._directory / "tmp", pod_files.SERVING_CERTS.parent
         temporary.mkdir()
@@ -208,7 +218,10 @@ class LocalPod:
         return temporary
 
     def _write_kubeconfig(self) -> Path:
-        server = {"server": self._cluster.url, "certificate-authority-data": base64.b64encode(self._ca()).decode()}
+        server = {
+            "server": self._cluster.url,
+            "certificate-authority-data": base64.b64encode(self._ca_certificate()).decode(),
+        }
         context = {"cluster": "pod", "user": "pod", "namespace": self._replaced.namespace}
         document = {
             "apiVersion": "v1",
@@ -223,8 +236,12 @@ class LocalPod:
         file.write_text(json.dumps(document))
         return file
 
-    def _ca(self) -> bytes:
-        return Certificates(self._cluster.record, self._cluster.directory / "pki").authority()[0].read_bytes()
+    def _ca_certificate(self) -> bytes:
+        return (
+            ClusterCertificates(self._cluster.record, self._cluster.directory / "pki")
+            .ca_certificate_and_key()[0]
+            .read_bytes()
+        )
 
     def _publish_endpoints(self) -> None:
         own = self._replaced
@@ -257,7 +274,7 @@ class LocalPod:
         action = self._container.readinessProbe.httpGet
         address = _LOOPBACK, self._sandbox.ports[port]
         connection = (
-            http.client.HTTPSConnection(*address, timeout=_PROBE_S, context=unchecked_context())
+            http.client.HTTPSConnection(*address, timeout=_PROBE_S, context=unverified_context())
             if action.scheme == "HTTPS"
             else http.client.HTTPConnection(*address, timeout=_PROBE_S)
         )
@@ -269,29 +286,29 @@ class LocalPod:
             return f"its readiness probe gets no response from the port {port}"
         return "" if status < 400 else f"its readiness probe {action.path} gets the status {status}"
 
-    def _path(self, reference: ObjectReference) -> str:
+    def _api_path(self, reference: ObjectReference) -> str:
         selector = urlencode({"fieldSelector": f"metadata.name={reference.name}"})
         return f"/api/v1/namespaces/{self._replaced.namespace}/{reference.kind.lower()}s?{selector}"
 
-    def _follow(self, reference: ObjectReference) -> None:
+    def _watch_volume_source(self, reference: ObjectReference) -> None:
         """Update the volumes when an object changes: many operators write their certificate into their own Secret."""
         while not self._has_ended.is_set():
             with suppress(OSError, ValueError, http.client.HTTPException):
                 for event in self._api.watch(
-                    f"{self._path(reference)}&watch=1&timeoutSeconds={_WATCH_S}", 2 * _WATCH_S
+                    f"{self._api_path(reference)}&watch=1&timeoutSeconds={_WATCH_S}", 2 * _WATCH_S
                 ):
                     with self._lock, suppress(ConfigError):
                         if self._has_ended.is_set():
                             return
                         if event["type"] in ("ADDED", "MODIFIED"):
-                            self._objects[reference] = _decoded(reference, event["object"])
+                            self._objects[reference] = _decode_object(reference, event["object"])
                             self._write_volumes()
             self._has_ended.wait(_RETRY_S)
 
-    def _stop_following(self) -> None:
+    def _stop_watches(self) -> None:
         with self._lock:
             self._has_ended.set()
 
 
-def _decoded(reference: ObjectReference, document: Document) -> ConfigMap | Secret:
+def _decode_object(reference: ObjectReference, document: Document) -> ConfigMap | Secret:
     return msgspec.json.decode(msgspec.json.encode(document), type=_KINDS[reference.kind])

@@ -8,8 +8,8 @@ from pathlib import Path
 import msgspec
 
 from minik8s.api.core_v1 import Container, Pod, Volume
-from minik8s.install.installation import ReplacedContainer
-from minik8s.install.objects import Document
+from minik8s.install.installation_plan import ReplacedContainer
+from minik8s.install.manifest_lookup import Document
 from minik8s.node.kubelet.volumes.volumes import sub_path_of
 
 ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
@@ -17,7 +17,7 @@ SERVING_CERTS = Path("/tmp/k8s-webhook-server")  # noqa: S108 - controller-runti
 _LEADER_ELECTION = re.compile(r"(--leader-elect|--enable-leader-election)(=true)?")
 
 
-def pod_of(workload: Document, replaced: ReplacedContainer, metadata: Document) -> tuple[Pod, Container]:
+def single_container_pod(workload: Document, replaced: ReplacedContainer, metadata: Document) -> tuple[Pod, Container]:
     """Return the pod of a workload with only the replaced container and its volumes.
 
     `metadata` is that of the simulated pod that stands for the program, if there is one.
@@ -39,12 +39,12 @@ def pod_of(workload: Document, replaced: ReplacedContainer, metadata: Document) 
     return pod, pod.spec.containers[0]
 
 
-def has_content(volume: Volume) -> bool:
+def has_api_content(volume: Volume) -> bool:
     """Whether the files of a volume are made of API objects. All others are empty directories."""
     return bool(volume.configMap or volume.secret or volume.downwardAPI or volume.projected)
 
 
-def mounts(
+def host_paths_by_mount(
     pod: Pod, container: Container, variables: Mapping[str, str], volumes: Path, needed: Collection[Path]
 ) -> dict[Path, Path]:
     """Return the paths in a container, each with its place below `volumes`, which has a directory for each volume.
@@ -52,7 +52,7 @@ def mounts(
     An empty directory is left out if it would hide one of the `needed` paths of this machine. Raises VolumeError.
     """
     assert pod.spec
-    filled = {volume.name for volume in pod.spec.volumes or () if has_content(volume)}
+    filled = {volume.name for volume in pod.spec.volumes or () if has_api_content(volume)}
     return {
         Path(os.path.normpath(Path("/", mount.mountPath))): volumes / mount.name / sub_path_of(mount, variables)
         for mount in container.volumeMounts or ()
@@ -60,7 +60,7 @@ def mounts(
     }
 
 
-def relocated(text: str, places: Mapping[Path, Path]) -> str:
+def replace_mount_paths(text: str, places: Mapping[Path, Path]) -> str:
     """Return an argument or variable with the place of a mounted path, for a program that has no mounts."""
     flag, equals, value = text.rpartition("=")
     for path in sorted(places, reverse=True):

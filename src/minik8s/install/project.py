@@ -5,11 +5,11 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from minik8s.install.errors import InstallError
-from minik8s.install.installation import Installation, plan
-from minik8s.install.rendering import is_chart, render
+from minik8s.install.installation_plan import InstallationPlan, plan_installation
+from minik8s.install.manifest_rendering import is_chart, render
 
 
-def load(
+def load_installation(
     paths: Sequence[Path],
     programs: Sequence[Sequence[str]],
     *,
@@ -17,7 +17,7 @@ def load(
     values: Sequence[Path] = (),
     deployments: Sequence[str] = (),
     has_host_network: bool = False,
-) -> Installation:
+) -> InstallationPlan:
     """Plan the installation of the objects of some paths. Raises InstallError."""
     if values and not any(map(is_chart, paths)):
         raise InstallError(f"--values is for a Helm chart, but {paths[0]} is none")
@@ -26,4 +26,6 @@ def load(
             state = "is not executable" if Path(name).is_file() else "does not exist: build it first"
             raise InstallError(f"the program {name} {state}")
     documents = [each for path in paths for each in render(path, namespace=namespace, values=values)]
-    return plan(documents, programs, namespace=namespace, deployments=deployments, has_host_network=has_host_network)
+    return plan_installation(
+        documents, programs, namespace=namespace, deployments=deployments, has_host_network=has_host_network
+    )

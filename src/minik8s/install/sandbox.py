@@ -17,8 +17,8 @@ from pathlib import Path
 
 from minik8s.install import enter_sandbox
 from minik8s.install.errors import InstallError
-from minik8s.kit.process.python import PYTHON
-from minik8s.node.runtime.engines.mount_namespace import frame
+from minik8s.kit.process.python_command import PYTHON
+from minik8s.node.runtime.engines.mount_namespace import mirror_host_directory
 
 _LISTEN = "0A"  # the state of a socket in /proc/net/tcp
 
@@ -34,7 +34,7 @@ class ProgramSandbox:
     process: str = "self"
     """The name in /proc of a process in its network."""
 
-    def listening(self) -> set[int]:
+    def listening_ports(self) -> set[int]:
         """Return the TCP ports on which something listens in the sandbox's network."""
         found = set()
         for name in ("tcp", "tcp6"):
@@ -45,7 +45,7 @@ class ProgramSandbox:
 
 
 @contextmanager
-def sandbox(
+def open_sandbox(
     root: Path,
     volumes: Mapping[Path, Path],
     *,
@@ -61,7 +61,7 @@ def sandbox(
     """
     mounts = sorted((path.resolve(), source) for path, source in volumes.items())
     spec = {
-        "frame": [[str(source), str(target)] for source, target in _frame(root, mounts)],
+        "frame": [[str(source), str(target)] for source, target in _prepare_root_mounts(root, mounts)],
         "volumes": [[str(source), f"{root}{path}"] for path, source in mounts],
         "hostname": hostname[:63],
         "ports": [*ports],
@@ -87,7 +87,7 @@ def why_no_sandbox() -> str:
     with tempfile.TemporaryDirectory(prefix="minik8s-") as directory:
         root = Path(directory, "root").resolve()
         try:
-            with sandbox(root, {}, hostname="probe", ports=(), api=("127.0.0.1", 6443), has_network=True) as own:
+            with open_sandbox(root, {}, hostname="probe", ports=(), api=("127.0.0.1", 6443), has_network=True) as own:
                 line = [*own.prefix, sys.executable, "-ISc", ""]
                 done = subprocess.run(line, capture_output=True, text=True, check=False)
                 return done.stderr.strip() if done.returncode else ""
@@ -95,7 +95,7 @@ def why_no_sandbox() -> str:
             return str(error)
 
 
-def _frame(root: Path, mounts: Sequence[tuple[Path, Path]]) -> list[tuple[Path, Path]]:
+def _prepare_root_mounts(root: Path, mounts: Sequence[tuple[Path, Path]]) -> list[tuple[Path, Path]]:
     """Create the mount points, and return the mounts that fill `root` with the files of the machine."""
     mount_points: dict[Path, bool] = {}
     for number, (path, source) in enumerate(mounts):
@@ -106,4 +106,6 @@ def _frame(root: Path, mounts: Sequence[tuple[Path, Path]]) -> list[tuple[Path, 
             inner.parent.mkdir(parents=True, exist_ok=True)
             inner.mkdir() if source.is_dir() else inner.touch()
     # The entry that contains `root` comes first. Later it would contain, and so duplicate, all other mounts.
-    return sorted(frame(Path("/"), root, mount_points), key=lambda pair: not root.is_relative_to(pair[0]))
+    return sorted(
+        mirror_host_directory(Path("/"), root, mount_points), key=lambda pair: not root.is_relative_to(pair[0])
+    )

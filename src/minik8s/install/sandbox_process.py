@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.kit.linux import kernel
-from minik8s.kit.net.relay import RelayConnection, join
+from minik8s.kit.net.relay import RelayConnection, join_connections
 
 _LOOPBACK = "127.0.0.1"
 _SIOCSIFFLAGS, _IFF_UP = 0x8914, 1
@@ -30,17 +30,17 @@ def main() -> None:
     """Create the sandbox, and keep it until standard input ends."""
     spec = json.loads(sys.stdin.readline())
     try:
-        _unshare()
+        _unshare_namespaces()
         socket.sethostname(spec["hostname"])
-        _mount(spec["frame"], spec["volumes"])
-        relays, ports = _own_network(spec) if spec["has_network"] else ([], spec["ports"])
+        _mount_root_and_volumes(spec["frame"], spec["volumes"])
+        relays, ports = _set_up_network(spec) if spec["has_network"] else ([], spec["ports"])
     except OSError as error:
         sys.exit(f"{error.filename}: {error.strerror}" if error.filename else str(error))
     os.write(sys.stdout.fileno(), f"{json.dumps(ports)}\n".encode())
-    asyncio.run(_serve(relays))
+    asyncio.run(_serve_relays(relays))
 
 
-def _unshare() -> None:
+def _unshare_namespaces() -> None:
     user, group, flags = os.geteuid(), os.getegid(), kernel.CLONE_NEWNS | kernel.CLONE_NEWUTS
     try:
         kernel.unshare(flags)
@@ -50,7 +50,7 @@ def _unshare() -> None:
             Path("/proc/self", name).write_text(text)
 
 
-def _mount(frame: list[list[str]], volumes: list[list[str]]) -> None:
+def _mount_root_and_volumes(frame: list[list[str]], volumes: list[list[str]]) -> None:
     kernel.mount("none", "/", flags=kernel.MS_REC | kernel.MS_SLAVE)  # No mount may show on the machine.
     for source, target in frame:
         with suppress(FileNotFoundError, PermissionError):  # Entries of /tmp come and go.
@@ -59,7 +59,7 @@ def _mount(frame: list[list[str]], volumes: list[list[str]]) -> None:
         kernel.mount(source, target, flags=kernel.MS_BIND)
 
 
-def _own_network(spec: dict[str, Any]) -> tuple[list[_Relay], list[int]]:
+def _set_up_network(spec: dict[str, Any]) -> tuple[list[_Relay], list[int]]:
     listeners = [socket.create_server((_LOOPBACK, 0)) for _ in spec["ports"]]
     outside = ThreadPoolExecutor(1)
     outside.submit(int).result()  # The thread must begin before this one leaves the machine's network.
@@ -74,7 +74,7 @@ def _own_network(spec: dict[str, Any]) -> tuple[list[_Relay], list[int]]:
     return relays, [listener.getsockname()[1] for listener in listeners]
 
 
-async def _serve(relays: list[_Relay]) -> None:
+async def _serve_relays(relays: list[_Relay]) -> None:
     loop, ended = asyncio.get_running_loop(), asyncio.Event()
     loop.add_reader(sys.stdin, ended.set)
 
@@ -83,7 +83,7 @@ async def _serve(relays: list[_Relay]) -> None:
         while True:
             with suppress(ConnectionError):
                 client, _ = await loop.sock_accept(listener)
-                group.create_task(_relay(client, new_socket(), to))
+                group.create_task(_relay_connection(client, new_socket(), to))
 
     async with asyncio.TaskGroup() as group:
         tasks = [group.create_task(accept(*relay)) for relay in relays]
@@ -92,14 +92,14 @@ async def _serve(relays: list[_Relay]) -> None:
             task.cancel()
 
 
-async def _relay(client: socket.socket, server: socket.socket, address: tuple[str, int]) -> None:
+async def _relay_connection(client: socket.socket, server: socket.socket, address: tuple[str, int]) -> None:
     loop = asyncio.get_running_loop()
     server.setblocking(False)
     try:
         await loop.sock_connect(server, address)
         _, near = await loop.connect_accepted_socket(RelayConnection, client)
         _, far = await loop.connect_accepted_socket(RelayConnection, server)
-        join(near, far)
+        join_connections(near, far)
     except OSError:
         client.close()
         server.close()

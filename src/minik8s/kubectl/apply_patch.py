@@ -19,7 +19,7 @@ class MergeSchema:
     def __init__(self, openapi: Document, definition: Document | None) -> None:
         self._openapi = openapi
         self._own = definition or {}
-        self._definition = self._resolved(self._own)
+        self._definition = self._resolve_reference(self._own)
 
     @property
     def strategies(self) -> list[str]:
@@ -32,14 +32,14 @@ class MergeSchema:
         """The merge key of a list of objects; "" for a list of scalars."""
         return self._own.get("x-kubernetes-patch-merge-key") or ""
 
-    def field(self, name: str) -> "MergeSchema":
+    def field_schema(self, name: str) -> "MergeSchema":
         properties = self._definition.get("properties") or {}
         return MergeSchema(self._openapi, properties.get(name) or self._definition.get("additionalProperties"))
 
-    def items(self) -> "MergeSchema":
+    def item_schema(self) -> "MergeSchema":
         return MergeSchema(self._openapi, self._definition.get("items"))
 
-    def _resolved(self, definition: Document) -> Document:
+    def _resolve_reference(self, definition: Document) -> Document:
         while isinstance(definition, dict) and ("allOf" in definition or "$ref" in definition):
             reference = definition.get("$ref") or definition["allOf"][0].get("$ref", "")
             definition = self._openapi["components"]["schemas"].get(reference.rpartition("/")[2], {})
@@ -54,7 +54,7 @@ def merge_patch(original: Document, modified: Document, current: Document) -> Do
             if key in current:
                 patch[key] = None
         elif isinstance(value, dict) and isinstance(current.get(key), dict):
-            if inner := merge_patch(_dict(original.get(key)), value, current[key]):
+            if inner := merge_patch(_dict_or_empty(original.get(key)), value, current[key]):
                 patch[key] = inner
         elif key not in current or current[key] != value:
             patch[key] = value
@@ -65,12 +65,12 @@ def strategic_patch(original: Document, modified: Document, current: Document, s
     """Returns a strategic merge patch; {} if nothing differs."""
     patch: Document = {key: None for key in original if key not in modified and key in current}
     for key, value in modified.items():
-        below, live = schema.field(key), current.get(key)
+        below, live = schema.field_schema(key), current.get(key)
         if value is None:
             if key in current:
                 patch[key] = None
         elif isinstance(value, dict) and isinstance(live, dict):
-            inner = strategic_patch(_dict(original.get(key)), value, live, below)
+            inner = strategic_patch(_dict_or_empty(original.get(key)), value, live, below)
             if inner and "retainKeys" in below.strategies:
                 inner[_RETAIN] = sorted(value)
             if inner:
@@ -88,7 +88,7 @@ def _list_patch(
 ) -> Document:
     name = schema.merge_key
     if not name:
-        return _values_patch(key, original, modified, current)
+        return _scalar_list_patch(key, original, modified, current)
     if not all(isinstance(item, dict) and name in item for item in (*original, *modified, *current)):
         return {} if modified == current else {key: modified}
     before, live = ({item[name]: item for item in items} for items in (original, current))
@@ -97,7 +97,7 @@ def _list_patch(
         if item[name] not in live:
             changes.append(item)
             continue
-        inner = strategic_patch(before.get(item[name], {}), item, live[item[name]], schema.items())
+        inner = strategic_patch(before.get(item[name], {}), item, live[item[name]], schema.item_schema())
         if inner:
             retained = {_RETAIN: sorted(item)} if "retainKeys" in schema.strategies else {}
             changes.append({name: item[name]} | inner | retained)
@@ -110,7 +110,7 @@ def _list_patch(
     return {f"{_ORDER}/{key}": [{name: each} for each in modified_names]} | ({key: changes} if changes else {})
 
 
-def _values_patch(key: str, original: list[Any], modified: list[Any], current: list[Any]) -> Document:
+def _scalar_list_patch(key: str, original: list[Any], modified: list[Any], current: list[Any]) -> Document:
     added = [item for item in modified if item not in current]
     gone = [item for item in original if item not in modified and item in current]
     patch: Document = {key: added} if added else {}
@@ -119,7 +119,7 @@ def _values_patch(key: str, original: list[Any], modified: list[Any], current: l
     return patch | {f"{_ORDER}/{key}": modified} if patch else {}
 
 
-def _dict(value: Any) -> Document:
+def _dict_or_empty(value: Any) -> Document:
     return value if isinstance(value, dict) else {}
 
 
@@ -130,7 +130,7 @@ def without_nulls(value: Any) -> Any:
     return [without_nulls(item) for item in value] if isinstance(value, list) else value
 
 
-def merged(document: Any, patch: Any) -> Any:
+def apply_merge_patch(document: Any, patch: Any) -> Any:
     """Returns `document` after a JSON merge patch."""
     if not isinstance(patch, dict):
         return patch
@@ -139,5 +139,5 @@ def merged(document: Any, patch: Any) -> Any:
         if value is None:
             result.pop(key, None)
         else:
-            result[key] = merged(result.get(key), value)
+            result[key] = apply_merge_patch(result.get(key), value)
     return result

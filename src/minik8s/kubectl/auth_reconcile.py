@@ -4,12 +4,12 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.discovery import DiscoveredResource
-from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, StatusFailure, quoted
+from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, dry_run
-from minik8s.kubectl.resource_arguments import FILENAME, ResourceArgument, check_namespace, read_all
+from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, dry_run_strategy
+from minik8s.kubectl.resource_arguments import FILENAME, ResourceArgument, check_namespace, read_manifests
 
 Document = dict[str, Any]
 _GROUP = "rbac.authorization.k8s.io"
@@ -24,32 +24,32 @@ _NOT_IN_KUBECTL = ("apiextensions.k8s.io", "apiregistration.k8s.io")
 _ATTEMPTS = 3
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if not flags.filename:
         raise CommandError("must specify one of -f and -k")
     if words:
         raise CommandError("no arguments are allowed")
-    if dry_run(flags) == "server":
+    if dry_run_strategy(flags) == "server":
         raise CommandError("--dry-run=server for command reconcile is not supported yet")
     errors, report = ErrorCollector(), ObjectPrinter(flags)
-    for document, source in read_all(flags):
-        with errors.of_one():
-            if item := _item(kubectl, document, source):
-                _reconcile(kubectl, item, flags, report)
+    for document, source in read_manifests(flags):
+        with errors.collect_errors():
+            if item := _rbac_resource_argument(kubectl, document, source):
+                _reconcile_object(kubectl, item, flags, report)
     errors.raise_collected()
 
 
-def _item(kubectl: CommandContext, document: Document, source: str) -> ResourceArgument | None:
+def _rbac_resource_argument(kubectl: CommandContext, document: Document, source: str) -> ResourceArgument | None:
     """Returns the ResourceArgument for a document; None for other kinds.
 
     As in kubectl, an object without a namespace gets none.
     """
     group, _, version = document["apiVersion"].rpartition("/")
     kind, metadata = document["kind"], document.setdefault("metadata", {})
-    if not _is_known(group, kind):
+    if not _is_known_kind(group, kind):
         raise CommandError(
-            f"unable to decode {quoted(source)}: no kind {quoted(kind)} is registered for version"
-            f' {quoted(document["apiVersion"])} in scheme "pkg/scheme/scheme.go:28"'
+            f"unable to decode {go_quote(source)}: no kind {go_quote(kind)} is registered for version"
+            f' {go_quote(document["apiVersion"])} in scheme "pkg/scheme/scheme.go:28"'
         )
     namespace = metadata.get("namespace") or ""
     if namespace:
@@ -64,7 +64,7 @@ def _item(kubectl: CommandContext, document: Document, source: str) -> ResourceA
     )
 
 
-def _is_known(group: str, kind: str) -> bool:
+def _is_known_kind(group: str, kind: str) -> bool:
     if group == _GROUP and kind in _KINDS:
         return True
     from minik8s.api import kinds
@@ -73,66 +73,74 @@ def _is_known(group: str, kind: str) -> bool:
     return group not in _NOT_IN_KUBECTL and (group, kind) in places
 
 
-def _reconcile(kubectl: CommandContext, item: ResourceArgument, flags: Flags, report: ObjectPrinter) -> None:
+def _reconcile_object(
+    kubectl: CommandContext, item: ResourceArgument, flags: FlagValues, report: ObjectPrinter
+) -> None:
     from minik8s.kubectl import rbac_merge
 
     is_role = "roleRef" not in item.document and not item.resource.kind.endswith("Binding")
     removes_extra = flags.remove_extra_permissions if is_role else flags.remove_extra_subjects
-    merge = rbac_merge.role if is_role else rbac_merge.binding
+    merge = rbac_merge.merge_role if is_role else rbac_merge.merge_binding
     desired = item.document
     for _ in range(_ATTEMPTS):
-        existing = _unless("NotFound", lambda: kubectl.rest.get(item.path()))
+        existing = _request_ignoring_reasons("NotFound", lambda: kubectl.rest.get(item.url_path()))
         change = merge(existing, desired, removes_extra=removes_extra)
         item.document = change.document
-        if not change.operation or change.is_protected or dry_run(flags) == "client":
+        if not change.operation or change.is_protected or dry_run_strategy(flags) == "client":
             break
-        if written := _write(kubectl, item, change.operation, existing):
+        if written := _send_change(kubectl, item, change.operation, existing):
             item.document = written
             break
     else:
         raise CommandError("exceeded maximum attempts")
-    report.tell(item, "reconciled")
+    report.print_result(item, "reconciled")
     what = "rules" if is_role else "subjects"
     _print_changes(change, what, removes_extra=removes_extra)
 
 
-def _write(kubectl: CommandContext, item: ResourceArgument, operation: str, stored: Document | None) -> Document | None:
+def _send_change(
+    kubectl: CommandContext, item: ResourceArgument, operation: str, stored: Document | None
+) -> Document | None:
     """Sends the change.
 
     Returns the server's response, or None if the object has changed meanwhile and must be read again.
     """
-    call = kubectl.rest.call
+    call = kubectl.rest.request_document
     if operation == "update":
-        return _unless("NotFound Conflict", lambda: call("PUT", item.path(), item.document))
+        return _request_ignoring_reasons("NotFound Conflict", lambda: call("PUT", item.url_path(), item.document))
     if operation == "recreate":
         assert stored
         precondition = {"preconditions": {"uid": stored["metadata"]["uid"]}}
         try:
-            call("DELETE", item.path(), precondition)
-        except StatusFailure as failure:
+            call("DELETE", item.url_path(), precondition)
+        except ServerStatusError as failure:
             if failure.reason == "Conflict":
                 return None
             if failure.reason != "NotFound":
                 raise
     elif item.resource.is_namespaced:
         _ensure_namespace(kubectl, item.namespace)
-    return _unless("AlreadyExists", lambda: call("POST", item.resource.path(item.namespace), item.document))
+    return _request_ignoring_reasons(
+        "AlreadyExists", lambda: call("POST", item.resource.url_path(item.namespace), item.document)
+    )
 
 
 def _ensure_namespace(kubectl: CommandContext, name: str) -> None:
     """Creates the namespace if it is missing and the user may create it."""
     if not name:
         raise CommandError("resource name may not be empty")
-    if _unless("NotFound Forbidden", lambda: kubectl.rest.get(f"/api/v1/namespaces/{name}")) is None:
+    if _request_ignoring_reasons("NotFound Forbidden", lambda: kubectl.rest.get(f"/api/v1/namespaces/{name}")) is None:
         namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
-        _unless("AlreadyExists Forbidden", lambda: kubectl.rest.call("POST", "/api/v1/namespaces", namespace))
+        _request_ignoring_reasons(
+            "AlreadyExists Forbidden", lambda: kubectl.rest.request_document("POST", "/api/v1/namespaces", namespace)
+        )
 
 
-def _unless(reasons: str, ask: Callable[[], Document]) -> Document | None:
+def _request_ignoring_reasons(reasons: str, ask: Callable[[], Document]) -> Document | None:
     """Returns the response; None if the server refuses the request for one of these reasons."""
     try:
         return ask()
-    except StatusFailure as failure:
+    except ServerStatusError as failure:
         if failure.reason not in reasons.split():
             raise
         return None
@@ -157,8 +165,10 @@ COMMAND = CommandSpec(
     run,
     (
         *FILENAME, *OUTPUT, DRY_RUN,
-        Flag("remove-extra-permissions", kind="bool", help="If true, removes extra permissions added to roles"),
-        Flag("remove-extra-subjects", kind="bool", help="If true, removes extra subjects added to rolebindings"),
+        FlagDefinition("remove-extra-permissions", kind="bool",
+                       help="If true, removes extra permissions added to roles"),
+        FlagDefinition("remove-extra-subjects", kind="bool",
+                       help="If true, removes extra subjects added to rolebindings"),
     ),
     examples="kubectl auth reconcile -f my-rbac-rules.yaml",
 )  # fmt: skip

@@ -4,7 +4,7 @@ import copy
 from collections.abc import Mapping
 from typing import Any
 
-from minik8s.kubectl.connection.errors import CommandError, quoted
+from minik8s.kubectl.connection.errors import CommandError, go_quote
 
 Document = dict[str, Any]
 _ADDED = {"general": ["SYS_PTRACE"], "netadmin": ["NET_ADMIN", "NET_RAW"]}
@@ -22,7 +22,7 @@ _WITH_FILES = ("legacy", "general", "sysadmin")  # profiles whose pods mount the
 PROFILES = ("legacy", "general", "baseline", "netadmin", "restricted", "sysadmin")
 
 
-def allowed(container: Document, profile: str, *, on_node: bool = False) -> Document:
+def with_security_profile(container: Document, profile: str, *, on_node: bool = False) -> Document:
     """Returns the container with the permissions of a security profile. Raises CommandError for an unknown profile."""
     if profile not in PROFILES:
         raise CommandError(f"unknown profile: {profile}")
@@ -32,9 +32,9 @@ def allowed(container: Document, profile: str, *, on_node: bool = False) -> Docu
     return container | ({"securityContext": more} if more else {})
 
 
-def on_node(node: str, name: str, container: Document, profile: str) -> Document:
+def node_debug_pod(node: str, name: str, container: Document, profile: str) -> Document:
     """Returns a debugging pod for a node, which tolerates all taints."""
-    container = allowed(container, profile, on_node=True)
+    container = with_security_profile(container, profile, on_node=True)
     spec: Document = {"nodeName": node, "restartPolicy": "Never", "tolerations": [{"operator": "Exists"}]}
     if profile in _ON_HOST:
         spec |= {"hostNetwork": True, "hostPID": True, "hostIPC": True}
@@ -42,10 +42,10 @@ def on_node(node: str, name: str, container: Document, profile: str) -> Document
         container |= {"volumeMounts": [{"name": "host-root", "mountPath": "/host"}]}
         spec["volumes"] = [{"name": "host-root", "hostPath": {"path": "/"}}]
     labels = {"app.kubernetes.io/managed-by": "kubectl-debug"}
-    return _pod({"name": name, "labels": labels}, spec | {"containers": [container]})
+    return _pod_document({"name": name, "labels": labels}, spec | {"containers": [container]})
 
 
-def copied(
+def debug_pod_copy(
     pod: Document,
     name: str,
     container: Document | None,
@@ -79,14 +79,14 @@ def copied(
     if not keeps["initContainers"] and profile != "legacy":
         spec.pop("initContainers", None)
     if container:
-        _put(spec["containers"], allowed(container, profile))
+        _add_or_update_container(spec["containers"], with_security_profile(container, profile))
     meta = {"name": name, "namespace": pod["metadata"]["namespace"]}
     has = {"labels": keeps["labels"], "annotations": keeps["annotations"] or profile == "legacy"}
     meta |= {field: pod["metadata"][field] for field, is_kept in has.items() if is_kept and field in pod["metadata"]}
-    return _pod(meta, spec)
+    return _pod_document(meta, spec)
 
 
-def _put(containers: list[Document], container: Document) -> None:
+def _add_or_update_container(containers: list[Document], container: Document) -> None:
     """Adds a container, or changes the one with the same name."""
     for each in containers:
         if each["name"] == container["name"]:
@@ -99,13 +99,13 @@ def _put(containers: list[Document], container: Document) -> None:
     containers.append(container)
 
 
-def images_of(pairs: list[str]) -> dict[str, str]:
+def parse_set_image(pairs: list[str]) -> dict[str, str]:
     """Parses the flag --set-image: CONTAINER=IMAGE pairs. Raises CommandError."""
     images = dict(text.partition("=")[::2] for text in pairs)
     if bad := next((name for name, image in images.items() if not image), None):
-        raise CommandError(f"invalid argument {quoted(bad)} for --set-image: must be CONTAINER=IMAGE")
+        raise CommandError(f"invalid argument {go_quote(bad)} for --set-image: must be CONTAINER=IMAGE")
     return images
 
 
-def _pod(metadata: Document, spec: Document) -> Document:
+def _pod_document(metadata: Document, spec: Document) -> Document:
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}

@@ -10,8 +10,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from minik8s.kit.data.text_files import as_utf8, foreign_line
-from minik8s.kubectl.connection.errors import CommandError, StatusFailure, quoted
+from minik8s.kit.data.text_encoding import as_utf8, first_non_utf8_line
+from minik8s.kubectl.connection.errors import CommandError, ServerStatusError, go_quote
 from minik8s.kubectl.connection.yaml_text import dump_yaml, load_yaml
 from minik8s.kubectl.output.printers import to_json
 
@@ -23,7 +23,7 @@ _HEAD = """# Please edit the object below. Lines beginning with a '#' will be ig
 """
 
 
-def edited(text: str, *, suffix: str) -> str:
+def edit_text(text: str, *, suffix: str) -> str:
     """Opens the text in the editor, and returns the saved text. Raises CommandError if the editor fails."""
     line = os.environ.get("KUBE_EDITOR") or os.environ.get("EDITOR") or "vi"
     with tempfile.TemporaryDirectory(prefix="kubectl-edit-") as directory:
@@ -32,11 +32,11 @@ def edited(text: str, *, suffix: str) -> str:
         try:
             done = subprocess.run([*shlex.split(line), str(path)])
         except OSError as error:
-            raise CommandError(f"unable to launch the editor {quoted(line)}") from error
+            raise CommandError(f"unable to launch the editor {go_quote(line)}") from error
         if done.returncode:
-            raise CommandError(f"there was a problem with the editor {quoted(line)}")
+            raise CommandError(f"there was a problem with the editor {go_quote(line)}")
         saved = as_utf8(path.read_bytes())
-    if line_number := foreign_line(saved):
+    if line_number := first_non_utf8_line(saved):
         raise CommandError(f"line {line_number} of the edited file is not in UTF-8")
     return saved.decode().replace("\r\n", "\n")
 
@@ -44,12 +44,12 @@ def edited(text: str, *, suffix: str) -> str:
 def changed_by_hand(before: dict[str, Any], save: Callable[[Any], bool], *, is_json: bool) -> bool:
     """Lets the user edit a document until `save` accepts it. Returns whether it was changed and saved.
 
-    The editor opens again, with the error as a comment, while `save` raises ValueError or StatusFailure.
+    The editor opens again, with the error as a comment, while `save` raises ValueError or ServerStatusError.
     """
     text, complaint = to_json(before) if is_json else dump_yaml(before), ""
     while True:
         content = _HEAD + "".join(f"# {line}\n" for line in complaint.splitlines()) + text
-        answer = edited(content, suffix=".json" if is_json else ".yaml")
+        answer = edit_text(content, suffix=".json" if is_json else ".yaml")
         after = _COMMENT.sub("", answer)
         if not after.strip():
             print("Edit cancelled, saved file was empty.", file=sys.stderr)
@@ -64,5 +64,5 @@ def changed_by_hand(before: dict[str, Any], save: Callable[[Any], bool], *, is_j
             return save(load_yaml(text.encode()))
         except ValueError as error:
             complaint = f"the edited file is not YAML: {error}"
-        except StatusFailure as failure:
+        except ServerStatusError as failure:
             complaint = failure.message()

@@ -17,10 +17,10 @@ from typing import NoReturn
 
 import msgspec
 
-from minik8s.kubectl.connection.command_line import first_word
+from minik8s.kubectl.connection.command_line import command_name_index
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS
-from minik8s.kubectl.root import load, main
+from minik8s.kubectl.root import load_command, main
 
 FILES = 6
 _USUAL_COMMANDS = ("apply", "create", "delete", "get", "run", "wait")
@@ -38,26 +38,26 @@ def serve(control: socket.socket) -> None:
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # This process does not wait for its children.
     on_interrupt = signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C is for the command and the calling program.
     for name in _USUAL_COMMANDS:
-        load(name)
+        load_command(name)
     while True:
         message, files, _, _ = socket.recv_fds(control, 1, FILES)
         if not message:
             return
         with os.fdopen(files[0], "rb") as file:
             request = CommandLine(**json.load(file))  # msgspec would refuse variables that are not UTF-8.
-        if (place := first_word(GLOBAL_FLAGS, request.arguments)) is not None:
+        if (place := command_name_index(GLOBAL_FLAGS, request.arguments)) is not None:
             with suppress(CommandError):
-                load(request.arguments[place])  # once for all forks
+                load_command(request.arguments[place])  # once for all forks
         gc.freeze()  # The collector of a fork would copy all pages.
         if os.fork() == 0:
             signal.signal(signal.SIGINT, on_interrupt)
             control.close()
-            _run(request, files[1:4], *files[4:])
+            _run_command_line(request, files[1:4], *files[4:])
         for each in files[1:]:
             os.close(each)
 
 
-def _run(request: CommandLine, streams: list[int], place: int, pipe: int) -> NoReturn:
+def _run_command_line(request: CommandLine, streams: list[int], place: int, pipe: int) -> NoReturn:
     os.write(pipe, str(os.getpid()).encode())
     code = 1
     try:

@@ -8,8 +8,8 @@ from glob import glob
 from pathlib import Path
 from typing import Any
 
-from minik8s.kit.data.text_files import as_utf8, foreign_line
-from minik8s.kubectl.connection.errors import CommandError, Unreachable, quoted
+from minik8s.kit.data.text_encoding import as_utf8, first_non_utf8_line
+from minik8s.kubectl.connection.errors import CommandError, ServerUnreachable, go_quote
 from minik8s.kubectl.connection.yaml_text import load_yaml
 
 Document = dict[str, Any]
@@ -27,31 +27,31 @@ def read(name: str, *, recursive: bool = False) -> Iterator[tuple[Document, str]
 
     Lists are split into their items. Raises CommandError.
     """
-    for source, text in _texts(name, recursive):
+    for source, text in _read_utf8_sources(name, recursive):
         yield from ((document, source) for document in parse(text, source))
 
 
 def read_text(name: str) -> bytes:
     """Returns the content of one file, URL or standard input. Raises CommandError."""
-    return next(_texts(name, recursive=False))[1]
+    return next(_read_utf8_sources(name, recursive=False))[1]
 
 
 def parse(text: bytes, source: str) -> Iterator[Document]:
     """Yields the non-empty documents of a text. Lists are split into their items. Raises CommandError."""
-    for piece in _pieces(text, source):
+    for piece in _split_documents(text, source):
         try:
             document = load_yaml(piece) if not isinstance(piece, dict) else piece
         except ValueError as error:
             raise CommandError(f"error parsing {source}: error converting YAML to JSON: {error}") from error
         if document is not None and document != {}:
-            yield from _flat(document, source)
+            yield from _flatten_list(document, source)
 
 
-def _pieces(text: bytes, source: str) -> Iterator[Any]:
+def _split_documents(text: bytes, source: str) -> Iterator[Any]:
     if not text.lstrip().startswith(b"{"):
         yield from _SEPARATOR.split(text)
         return
-    if line := foreign_line(text):
+    if line := first_non_utf8_line(text):
         problem = f"line {line} is not in UTF-8, so its special characters are lost. Save the file in UTF-8"
         print(f"Warning: {source}: {problem}", file=sys.stderr)
     decoder, rest = json.JSONDecoder(), text.decode(errors="replace").strip()
@@ -65,16 +65,16 @@ def _pieces(text: bytes, source: str) -> Iterator[Any]:
         rest = rest[end:].lstrip()
 
 
-def _flat(document: Any, source: str) -> Iterator[Document]:
+def _flatten_list(document: Any, source: str) -> Iterator[Document]:
     """Yields the object, or the items of a List. Raises CommandError for objects that no server would accept."""
-    place = f"error validating {quoted(source)}: error validating data"
+    place = f"error validating {go_quote(source)}: error validating data"
     for key in ("kind", "apiVersion"):
         if not isinstance(document, dict) or not isinstance(document.get(key), str) or not document[key]:
             raise CommandError(f"{place}: {key} not set; {_IGNORE}")
     if document["kind"].endswith("List") and isinstance(document.get("items"), list):
         own = {"apiVersion": document["apiVersion"], "kind": document["kind"].removesuffix("List")}
         for item in document["items"]:
-            yield from _flat(own | item if isinstance(item, dict) else item, source)
+            yield from _flatten_list(own | item if isinstance(item, dict) else item, source)
         return
     metadata = document.get("metadata") or {}
     for key, kind in _METADATA.items():
@@ -83,23 +83,23 @@ def _flat(document: Any, source: str) -> Iterator[Document]:
     yield document
 
 
-def _texts(name: str, recursive: bool) -> Iterator[tuple[str, bytes]]:
-    yield from ((source, as_utf8(data)) for source, data in _files(name, recursive))
+def _read_utf8_sources(name: str, recursive: bool) -> Iterator[tuple[str, bytes]]:
+    yield from ((source, as_utf8(data)) for source, data in _read_sources(name, recursive))
 
 
-def _files(name: str, recursive: bool) -> Iterator[tuple[str, bytes]]:
+def _read_sources(name: str, recursive: bool) -> Iterator[tuple[str, bytes]]:
     if name == "-":
         yield "STDIN", sys.stdin.buffer.read()
         return
     if name.startswith(("http://", "https://")):
-        yield name, _fetch(name)
+        yield name, _fetch_url(name)
         return
     path = Path(name)
     try:
         places = [path] if path.exists() else sorted(map(Path, glob(name)))  # noqa: PTH207 - it may be absolute
         if not places:
-            raise CommandError(f"the path {quoted(name)} does not exist")
-        files = [file for place in places for file in _below(place, recursive)]
+            raise CommandError(f"the path {go_quote(name)} does not exist")
+        files = [file for place in places for file in _manifest_files_in(place, recursive)]
         if not files:
             raise CommandError(f"error reading [{name}]: recognized file extensions are [{' '.join(_ENDINGS)}]")
         for file in files:
@@ -108,14 +108,14 @@ def _files(name: str, recursive: bool) -> Iterator[tuple[str, bytes]]:
         raise CommandError(f"error reading {name}: {error.strerror}") from error
 
 
-def _below(place: Path, recursive: bool) -> list[Path]:
+def _manifest_files_in(place: Path, recursive: bool) -> list[Path]:
     if not place.is_dir():
         return [place]
     files = sorted(place.rglob("*") if recursive else place.iterdir())
     return [each for each in files if each.suffix in _ENDINGS and each.is_file()]
 
 
-def _fetch(url: str) -> bytes:
+def _fetch_url(url: str) -> bytes:
     import urllib.error
     from http.client import HTTPException, IncompleteRead
     from urllib.parse import urlsplit
@@ -123,7 +123,7 @@ def _fetch(url: str) -> bytes:
     from minik8s.kubectl.connection import proxy_connection
 
     try:
-        with proxy_connection.opener().open(url, timeout=_URL_TIMEOUT_S) as answer:
+        with proxy_connection.url_opener().open(url, timeout=_URL_TIMEOUT_S) as answer:
             text: bytes = answer.read(_URL_BYTES_MAX + 1)
             if len(text) > _URL_BYTES_MAX:
                 raise ValueError(f"it has more than {_URL_BYTES_MAX} bytes")
@@ -132,14 +132,14 @@ def _fetch(url: str) -> bytes:
             return text
     except urllib.error.HTTPError as error:
         raise CommandError(
-            f"unable to read URL {quoted(url)}, server reported {error.code}, status code={error.code}"
+            f"unable to read URL {go_quote(url)}, server reported {error.code}, status code={error.code}"
         ) from error
     except urllib.error.URLError as error:
         if isinstance(error.reason, ConnectionRefusedError):
-            raise Unreachable(
+            raise ServerUnreachable(
                 f"The connection to the server {urlsplit(url).netloc} was refused"
                 " - did you specify the right host or port?"
             ) from error
-        raise CommandError(f"unable to read URL {quoted(url)}: {error.reason}") from error
+        raise CommandError(f"unable to read URL {go_quote(url)}: {error.reason}") from error
     except (OSError, HTTPException, ValueError) as error:
-        raise CommandError(f"unable to read URL {quoted(url)}: {error}") from error
+        raise CommandError(f"unable to read URL {go_quote(url)}: {error}") from error

@@ -3,33 +3,40 @@
 from collections.abc import Callable
 from typing import Any
 
-from minik8s.api.syntax.names import label_value_faults
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, quoted
+from minik8s.api.syntax.names import label_value_errors
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, go_quote
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.mutations import field_manager, patch
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter
-from minik8s.kubectl.resource_arguments import ALL, ALL_NAMESPACES, FIELD_SELECTOR, FILENAME, SELECTOR, live
+from minik8s.kubectl.resource_arguments import (
+    ALL,
+    ALL_NAMESPACES,
+    FIELD_SELECTOR,
+    FILENAME,
+    SELECTOR,
+    fetch_live_objects,
+)
+from minik8s.kubectl.write_requests import field_manager_flag, patch
 
 Document = dict[str, Any]
 DescribeOutcome = Callable[[Document, Document, bool], str]
 """(before, after, whether overwriting is allowed) → the result to print, such as `labeled`."""
 
 
-def command(usage: str, field: str, outcome_of: DescribeOutcome, conflict: str) -> CommandSpec:
+def build_command(usage: str, field: str, outcome_of: DescribeOutcome, conflict: str) -> CommandSpec:
     """Returns a command that changes metadata.`field`.
 
     `conflict` is the start of the error message if a value exists and may not be overwritten.
     """
     name = usage.split()[0]
 
-    def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-        targets, new_values, unwanted = split(words, field.removesuffix("s"))
+    def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+        targets, new_values, unwanted = split_arguments(words, field.removesuffix("s"))
         if not new_values and not unwanted and not flags.list:
             raise CommandError(f"at least one {field.removesuffix('s')} update is required")
         errors, report = ErrorCollector(), ObjectPrinter(flags)
-        for item in live(kubectl, targets, flags, errors):
-            with errors.of_one():
+        for item in fetch_live_objects(kubectl, targets, flags, errors):
+            with errors.collect_errors():
                 before = item.document["metadata"].get(field) or {}
                 if flags.list:
                     print("".join(f"{key}={before[key]}\n" for key in sorted(before)), end="")
@@ -48,28 +55,29 @@ def command(usage: str, field: str, outcome_of: DescribeOutcome, conflict: str) 
                 if after != before:
                     item.document["metadata"][field] = after
                     patch(kubectl, item, change, flags)
-                report.tell(item, outcome_of(before, after, flags.overwrite))
+                report.print_result(item, outcome_of(before, after, flags.overwrite))
         errors.raise_collected()
 
     flags = (
-        *FILENAME, SELECTOR, FIELD_SELECTOR, ALL, ALL_NAMESPACES, *OUTPUT, DRY_RUN, field_manager(f"kubectl-{name}"),
-        Flag("list", kind="bool", help=f"Display the {field} of the objects."),
-        Flag("overwrite", kind="bool", help=f"Allow {field} to be overwritten."),
-        Flag("resource-version", help="Change the object only if this is its version."),
+        *FILENAME, SELECTOR, FIELD_SELECTOR, ALL, ALL_NAMESPACES, *OUTPUT, DRY_RUN,
+        field_manager_flag(f"kubectl-{name}"),
+        FlagDefinition("list", kind="bool", help=f"Display the {field} of the objects."),
+        FlagDefinition("overwrite", kind="bool", help=f"Allow {field} to be overwritten."),
+        FlagDefinition("resource-version", help="Change the object only if this is its version."),
     )  # fmt: skip
     return CommandSpec(
         usage, "", run, flags, examples=f"kubectl {name} pods web tier=front\nkubectl {name} pod/web tier-"
     )
 
 
-def _label_fault(word: str, value: str) -> str:
+def _label_value_error(word: str, value: str) -> str:
     if "=" in value:
         return f"invalid label spec: {word}"
-    unfit = label_value_faults(value)
-    return f"invalid label value: {quoted(word)}: {';'.join(unfit)}" if unfit else ""
+    unfit = label_value_errors(value)
+    return f"invalid label value: {go_quote(word)}: {';'.join(unfit)}" if unfit else ""
 
 
-def split(words: list[str], kind: str) -> tuple[list[str], dict[str, str], list[str]]:
+def split_arguments(words: list[str], kind: str) -> tuple[list[str], dict[str, str], list[str]]:
     """Splits the arguments into objects, values to set, and keys to remove. Raises CommandError."""
     targets: list[str] = []
     new_values: dict[str, str] = {}
@@ -77,7 +85,7 @@ def split(words: list[str], kind: str) -> tuple[list[str], dict[str, str], list[
     for word in words:
         if "=" in word:
             key, _, value = word.partition("=")
-            if kind == "label" and (error := _label_fault(word, value)):
+            if kind == "label" and (error := _label_value_error(word, value)):
                 raise CommandError(error)
             new_values[key] = value
         elif word.endswith("-") and targets:

@@ -2,13 +2,13 @@
 
 from typing import Any
 
-from minik8s.kubectl.connection.errors import CommandError, quoted
+from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.resource_arguments import ResourceArgument
 
 Document = dict[str, Any]
 
 
-def place_of(item: ResourceArgument) -> tuple[str, ...]:
+def pod_spec_path(item: ResourceArgument) -> tuple[str, ...]:
     """Returns the path to the pod spec in an object. Raises CommandError for kinds without pods."""
     if item.resource.kind == "Pod":
         return ("spec",)
@@ -22,36 +22,36 @@ def place_of(item: ResourceArgument) -> tuple[str, ...]:
     return place
 
 
-def spec_of(item: ResourceArgument) -> Document:
+def pod_spec_of(item: ResourceArgument) -> Document:
     """Returns the pod spec of an object."""
     spec = item.document
-    for key in place_of(item):
+    for key in pod_spec_path(item):
         spec = spec[key]
     return spec
 
 
-def wrapped(item: ResourceArgument, change: Document) -> Document:
+def wrap_pod_spec_patch(item: ResourceArgument, change: Document) -> Document:
     """Converts a change of the pod spec to a change of the whole object."""
-    for key in reversed(place_of(item)):
+    for key in reversed(pod_spec_path(item)):
         change = {key: change}
     return change
 
 
-def matching(item: ResourceArgument, pattern: str) -> list[Document]:
+def matching_containers(item: ResourceArgument, pattern: str) -> list[Document]:
     """Returns the containers and init containers with this name, or all of them for `*`. Raises CommandError."""
-    spec = spec_of(item)
+    spec = pod_spec_of(item)
     every = [*(spec.get("initContainers") or []), *(spec.get("containers") or [])]
     containers = [each for each in every if pattern in ("*", each["name"])]
     if not containers:
-        raise CommandError(f"unable to find container named {quoted(pattern)}")
+        raise CommandError(f"unable to find container named {go_quote(pattern)}")
     return containers
 
 
-def changed(item: ResourceArgument, changes: dict[str, Document]) -> Document:
+def containers_patch(item: ResourceArgument, changes: dict[str, Document]) -> Document:
     """Returns a strategic merge patch that changes containers by name; {} if nothing changes."""
     patch: Document = {}
     for kind in ("initContainers", "containers"):
-        names = [each["name"] for each in spec_of(item).get(kind) or []]
+        names = [each["name"] for each in pod_spec_of(item).get(kind) or []]
         if containers := [{"name": name} | changes[name] for name in names if changes.get(name)]:
             patch[kind] = containers
-    return wrapped(item, patch) if patch else {}
+    return wrap_pod_spec_patch(item, patch) if patch else {}

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from minik8s.api import rbac_rules
-from minik8s.api.encoding.go_format import go_text
+from minik8s.api.encoding.go_format import format_go_value
 
 Document = dict[str, Any]
 _AUTOUPDATE = "rbac.authorization.kubernetes.io/autoupdate"
@@ -28,48 +28,53 @@ class RbacChange:
     extra: list[str] = field(default_factory=list)
 
 
-def role(stored: Document | None, desired: Document, *, removes_extra: bool) -> RbacChange:
+def merge_role(stored: Document | None, desired: Document, *, removes_extra: bool) -> RbacChange:
     """Returns the change for a Role or ClusterRole."""
     rules = desired.get("rules") or []
     if stored is None:
-        return RbacChange(desired, "create", missing=[_as_go(rule, _RULE) for rule in rules])
-    change = _begin(stored, desired)
+        return RbacChange(desired, "create", missing=[_format_go_struct(rule, _RULE) for rule in rules])
+    change = _merge_metadata(stored, desired)
     there = stored.get("rules") or []
-    existing_rules, required = rbac_rules.of_documents(there), rbac_rules.of_documents(rules)
-    missing = [rbac_rules.document(rule) for rule in rbac_rules.missing(existing_rules, required)]
+    existing_rules, required = rbac_rules.parse_rule_documents(there), rbac_rules.parse_rule_documents(rules)
+    missing = [rbac_rules.rule_to_document(rule) for rule in rbac_rules.uncovered_rules(existing_rules, required)]
     is_aggregated = bool(desired.get("aggregationRule") and stored.get("aggregationRule"))
     extra = (
-        [] if is_aggregated else [rbac_rules.document(rule) for rule in rbac_rules.missing(required, existing_rules)]
+        []
+        if is_aggregated
+        else [rbac_rules.rule_to_document(rule) for rule in rbac_rules.uncovered_rules(required, existing_rules)]
     )
     if missing or (removes_extra and extra):
         change.document["rules"] = rules if removes_extra else there + missing
         change.operation = "update"
-    change.missing, change.extra = ([_as_go(rule, _RULE) for rule in each] for each in (missing, extra))
-    _aggregate(change, stored.get("aggregationRule"), desired.get("aggregationRule"), removes_extra=removes_extra)
+    change.missing, change.extra = ([_format_go_struct(rule, _RULE) for rule in each] for each in (missing, extra))
+    _merge_aggregation_rule(
+        change, stored.get("aggregationRule"), desired.get("aggregationRule"), removes_extra=removes_extra
+    )
     return change
 
 
-def binding(stored: Document | None, desired: Document, *, removes_extra: bool) -> RbacChange:
+def merge_binding(stored: Document | None, desired: Document, *, removes_extra: bool) -> RbacChange:
     """Returns the change for a RoleBinding or ClusterRoleBinding. A binding to another role has to be recreated."""
     subjects = desired.get("subjects") or []
     if stored is None:
-        return RbacChange(desired, "create", missing=[_as_go(subject, _SUBJECT) for subject in subjects])
-    change = _begin(stored, desired)
+        return RbacChange(desired, "create", missing=[_format_go_struct(subject, _SUBJECT) for subject in subjects])
+    change = _merge_metadata(stored, desired)
     current_role, wanted_role = (
-        tuple(each.get(name, "") for name in _names(_REF)) for each in (stored["roleRef"], desired["roleRef"])
+        tuple(each.get(name, "") for name in _json_field_names(_REF))
+        for each in (stored["roleRef"], desired["roleRef"])
     )
     if current_role != wanted_role:
         return RbacChange(desired, "recreate", change.is_protected)
     bound = stored.get("subjects") or []
-    change.missing, missing = _without(subjects, bound)
-    change.extra, extra = _without(bound, subjects)
+    change.missing, missing = _subtract_subjects(subjects, bound)
+    change.extra, extra = _subtract_subjects(bound, subjects)
     if missing or (removes_extra and extra):
         change.document["subjects"] = subjects if removes_extra else bound + missing
         change.operation = "update"
     return change
 
 
-def _begin(stored: Document, desired: Document) -> RbacChange:
+def _merge_metadata(stored: Document, desired: Document) -> RbacChange:
     """Returns a change that adds missing labels and annotations."""
     metadata = dict(stored["metadata"])
     change = RbacChange(stored | {"metadata": metadata})
@@ -81,7 +86,9 @@ def _begin(stored: Document, desired: Document) -> RbacChange:
     return change
 
 
-def _aggregate(change: RbacChange, stored: Document | None, desired: Document | None, *, removes_extra: bool) -> None:
+def _merge_aggregation_rule(
+    change: RbacChange, stored: Document | None, desired: Document | None, *, removes_extra: bool
+) -> None:
     """Adds the change of the aggregation rule, which selects the roles whose rules this role includes."""
     existing = (stored or {}).get("clusterRoleSelectors") or []
     required = (desired or {}).get("clusterRoleSelectors") or []
@@ -97,20 +104,22 @@ def _aggregate(change: RbacChange, stored: Document | None, desired: Document | 
         change.operation = "update"
 
 
-def _without(subjects: list[Document], excluded: list[Document]) -> tuple[list[str], list[Document]]:
+def _subtract_subjects(subjects: list[Document], excluded: list[Document]) -> tuple[list[str], list[Document]]:
     """Returns the subjects that are not in `excluded`, without duplicates: formatted as in Go, and as documents."""
-    excluded_texts = {_as_go(subject, _SUBJECT) for subject in excluded}
-    remaining = {text: subject for subject in subjects if (text := _as_go(subject, _SUBJECT)) not in excluded_texts}
+    excluded_texts = {_format_go_struct(subject, _SUBJECT) for subject in excluded}
+    remaining = {
+        text: subject for subject in subjects if (text := _format_go_struct(subject, _SUBJECT)) not in excluded_texts
+    }
     return list(remaining), list(remaining.values())
 
 
-def _as_go(value: Document, fields: tuple[str, ...]) -> str:
+def _format_go_struct(value: Document, fields: tuple[str, ...]) -> str:
     """Formats an object like a Go struct with %+v."""
     empty: Any = [] if fields is _RULE else ""
-    pairs = zip(fields, _names(fields), strict=True)
-    return "{" + " ".join(f"{label}:{go_text(value.get(name) or empty)}" for label, name in pairs) + "}"
+    pairs = zip(fields, _json_field_names(fields), strict=True)
+    return "{" + " ".join(f"{label}:{format_go_value(value.get(name) or empty)}" for label, name in pairs) + "}"
 
 
-def _names(fields: tuple[str, ...]) -> list[str]:
+def _json_field_names(fields: tuple[str, ...]) -> list[str]:
     """Returns the JSON names of Go's fields."""
     return [f"api{each[3:]}" if each.startswith("API") else each[0].lower() + each[1:] for each in fields]

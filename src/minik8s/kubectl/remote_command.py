@@ -20,11 +20,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from minik8s.kit.net import upgrade
-from minik8s.kit.spdy.connection import Connection
+from minik8s.kit.spdy.connection import SpdyConnection
 from minik8s.kit.spdy.stream import SpdyStream
-from minik8s.kubectl.connection.command_line import Flags
-from minik8s.kubectl.connection.errors import CommandError, Unreachable
-from minik8s.kubectl.connection.rest import RestClient, refusal
+from minik8s.kubectl.connection.command_line import FlagValues
+from minik8s.kubectl.connection.errors import CommandError, ServerUnreachable
+from minik8s.kubectl.connection.rest import RestClient, failure_from_response
 
 Document = dict[str, Any]
 _CHUNK_BYTES = 64 * 1024
@@ -41,7 +41,7 @@ class StreamDescriptors:
     is_terminal: bool = False
 
 
-def is_terminal(flags: Flags) -> bool:
+def uses_terminal(flags: FlagValues) -> bool:
     """Whether the command gets a terminal: the flag -t is set, and standard input is a terminal."""
     if flags.tty and not sys.stdin.isatty():
         print("Unable to use a TTY - input is not a terminal or the right kind of file", file=sys.stderr)
@@ -54,8 +54,8 @@ def run(rest: RestClient, path: str, ends: StreamDescriptors, **query: Any) -> D
     streams = {"stdin": ends.stdin is not None, "stdout": ends.stdout is not None}
     streams |= {"stderr": ends.stderr is not None and not ends.is_terminal, "tty": ends.is_terminal}
     options = query | {name: "true" for name, is_wanted in streams.items() if is_wanted}
-    with _raw(ends.stdin) if ends.is_terminal and ends.stdin is not None else contextlib.nullcontext():
-        return asyncio.run(_converse(rest, path, options, ends))
+    with _raw_terminal_mode(ends.stdin) if ends.is_terminal and ends.stdin is not None else contextlib.nullcontext():
+        return asyncio.run(_stream_until_exit(rest, path, options, ends))
 
 
 def exit_code(status: Document) -> int:
@@ -69,16 +69,16 @@ def exit_code(status: Document) -> int:
 
 
 @contextlib.asynccontextmanager
-async def dial(rest: RestClient, path: str, versions: tuple[str, ...], **query: Any) -> AsyncIterator[Connection]:
+async def dial(rest: RestClient, path: str, versions: tuple[str, ...], **query: Any) -> AsyncIterator[SpdyConnection]:
     """Opens a SPDY connection to `path` on the server. Raises CommandError."""
     headers = [("X-Stream-Protocol-Version", version) for version in versions]
     for name, value in rest.headers.items():
         headers += [(name, each) for each in (value if isinstance(value, list) else [value])]
     try:
-        link = await upgrade.ask(
+        link = await upgrade.request_upgrade(
             rest.host,
             rest.port,
-            rest.target(path, query),
+            rest.request_target(path, query),
             protocol="SPDY/3.1",
             tls=rest.tls,
             server_name=rest.server_name,
@@ -86,10 +86,10 @@ async def dial(rest: RestClient, path: str, versions: tuple[str, ...], **query: 
             connection=await asyncio.to_thread(rest.connect),
         )
     except upgrade.UpgradeRefused as error:
-        raise refusal(error.status, error.body) from error
+        raise failure_from_response(error.status, error.body) from error
     except OSError as error:
-        raise Unreachable(f"Unable to connect to the server: {error or 'request timed out'}") from error
-    connection = Connection(link, is_client=True)
+        raise ServerUnreachable(f"Unable to connect to the server: {error or 'request timed out'}") from error
+    connection = SpdyConnection(link, is_client=True)
     running = asyncio.create_task(connection.run())
     try:
         yield connection
@@ -98,17 +98,17 @@ async def dial(rest: RestClient, path: str, versions: tuple[str, ...], **query: 
         await running
 
 
-async def _converse(rest: RestClient, path: str, query: Document, ends: StreamDescriptors) -> Document:
+async def _stream_until_exit(rest: RestClient, path: str, query: Document, ends: StreamDescriptors) -> Document:
     async with dial(rest, path, _VERSIONS, **query) as connection:
-        error = await connection.open({"streamtype": "error"})
+        error = await connection.open_stream({"streamtype": "error"})
         if ends.stdin is not None:
-            _feed(await connection.open({"streamtype": "stdin"}), ends.stdin)
+            _send_input(await connection.open_stream({"streamtype": "stdin"}), ends.stdin)
         outputs = []
         for name, fd in (("stdout", ends.stdout), ("stderr", ends.stderr if not ends.is_terminal else None)):
             if fd is not None:
-                outputs.append(_drain(await connection.open({"streamtype": name}), fd))
+                outputs.append(_copy_output(await connection.open_stream({"streamtype": name}), fd))
         if ends.is_terminal:
-            _follow_size(await connection.open({"streamtype": "resize"}))
+            _send_terminal_sizes(await connection.open_stream({"streamtype": "resize"}))
         await asyncio.gather(*outputs)
         result = b""
         with contextlib.suppress(ConnectionError):
@@ -121,7 +121,7 @@ async def _converse(rest: RestClient, path: str, query: Document, ends: StreamDe
     return status
 
 
-async def _drain(stream: SpdyStream, fd: int) -> None:
+async def _copy_output(stream: SpdyStream, fd: int) -> None:
     with contextlib.suppress(ConnectionError):  # Nodes also reset a stream to end it.
         while data := await stream.read():
             await asyncio.to_thread(write_all, fd, data)
@@ -134,7 +134,7 @@ def write_all(fd: int, data: bytes) -> None:
         view = view[os.write(fd, view) :]
 
 
-def _feed(stream: SpdyStream, fd: int) -> None:
+def _send_input(stream: SpdyStream, fd: int) -> None:
     """Sends input from `fd` to the stream.
 
     It runs in a thread that is never joined, because its read may never return.
@@ -145,19 +145,21 @@ def _feed(stream: SpdyStream, fd: int) -> None:
         with contextlib.suppress(OSError, RuntimeError):  # The command or the event loop has ended.
             while data := os.read(fd, _CHUNK_BYTES):
                 asyncio.run_coroutine_threadsafe(stream.write(data), loop).result()
-            asyncio.run_coroutine_threadsafe(stream.finish(), loop).result()
+            asyncio.run_coroutine_threadsafe(stream.half_close(), loop).result()
 
     threading.Thread(target=work, daemon=True).start()
 
 
-def _follow_size(stream: SpdyStream) -> None:
+def _send_terminal_sizes(stream: SpdyStream) -> None:
     """Sends the size of the terminal, at the start and after each change."""
     loop, telling = asyncio.get_running_loop(), set[asyncio.Task[None]]()
 
     def tell() -> None:
         with contextlib.suppress(OSError):
             rows, columns = struct.unpack("HHHH", fcntl.ioctl(1, termios.TIOCGWINSZ, bytes(8)))[:2]
-            task = loop.create_task(_quietly(stream, json.dumps({"Width": columns, "Height": rows}).encode()))
+            task = loop.create_task(
+                _send_ignoring_errors(stream, json.dumps({"Width": columns, "Height": rows}).encode())
+            )
             telling.add(task)
             task.add_done_callback(telling.discard)
 
@@ -165,13 +167,13 @@ def _follow_size(stream: SpdyStream) -> None:
     tell()
 
 
-async def _quietly(stream: SpdyStream, data: bytes) -> None:
+async def _send_ignoring_errors(stream: SpdyStream, data: bytes) -> None:
     with contextlib.suppress(ConnectionError):
         await stream.write(data)
 
 
 @contextlib.contextmanager
-def _raw(fd: int) -> Iterator[None]:
+def _raw_terminal_mode(fd: int) -> Iterator[None]:
     """Puts the terminal into raw mode, so that keys such as Ctrl-C go to the remote command."""
     before = termios.tcgetattr(fd)
     tty.setraw(fd, termios.TCSANOW)  # Keys that were already typed are kept.

@@ -5,22 +5,30 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from minik8s.kubectl import manifests
-from minik8s.kubectl.connection.command_line import Flag, Flags
+from minik8s.kubectl.connection.command_line import FlagDefinition, FlagValues
 from minik8s.kubectl.connection.discovery import DiscoveredResource
-from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, StatusFailure, Unreachable, quoted
+from minik8s.kubectl.connection.errors import (
+    CommandError,
+    ErrorCollector,
+    ServerStatusError,
+    ServerUnreachable,
+    go_quote,
+)
 from minik8s.kubectl.connection.session import CommandContext
 
 Document = dict[str, Any]
 
 FILENAME = (
-    Flag("filename", "f", kind="list", help="Filename, directory, or URL to files."),
-    Flag("kustomize", "k", help="Directory of a kustomization, in place of -f."),
-    Flag("recursive", "R", kind="bool", help="Process the directory used in -f, --filename recursively."),
+    FlagDefinition("filename", "f", kind="list", help="Filename, directory, or URL to files."),
+    FlagDefinition("kustomize", "k", help="Directory of a kustomization, in place of -f."),
+    FlagDefinition("recursive", "R", kind="bool", help="Process the directory used in -f, --filename recursively."),
 )
-SELECTOR = Flag("selector", "l", help="Selector (label query), supports '=', '==', '!=', 'in', 'notin'.")
-FIELD_SELECTOR = Flag("field-selector", help="Selector (field query), supports '=', '==', and '!='.")
-ALL = Flag("all", kind="bool", help="Select all resources, in the namespace of the specified resource types.")
-ALL_NAMESPACES = Flag("all-namespaces", "A", kind="bool", help="The requested object(s) across all namespaces.")
+SELECTOR = FlagDefinition("selector", "l", help="Selector (label query), supports '=', '==', '!=', 'in', 'notin'.")
+FIELD_SELECTOR = FlagDefinition("field-selector", help="Selector (field query), supports '=', '==', and '!='.")
+ALL = FlagDefinition("all", kind="bool", help="Select all resources, in the namespace of the specified resource types.")
+ALL_NAMESPACES = FlagDefinition(
+    "all-namespaces", "A", kind="bool", help="The requested object(s) across all namespaces."
+)
 
 NONE_NAMED = """You must provide one or more resources by argument or filename.
 Example resource specifications include:
@@ -40,19 +48,19 @@ class ResourceArgument:
     document: Document = field(default_factory=dict)
     source: str = ""
 
-    def path(self, subresource: str = "") -> str:
+    def url_path(self, subresource: str = "") -> str:
         """The URL path of the object.
 
         Raises CommandError without a name, because the path would be that of all objects.
         """
         if not self.name:
             raise CommandError("resource name may not be empty")
-        return self.resource.path(self.namespace, self.name, subresource)
+        return self.resource.url_path(self.namespace, self.name, subresource)
 
     @property
-    def label(self) -> str:
+    def qualified_name(self) -> str:
         """`deployment.apps/web`."""
-        return self.resource.label(self.name)
+        return self.resource.display_name(self.name)
 
 
 def parse_arguments(kubectl: CommandContext, words: list[str]) -> list[tuple[DiscoveredResource, str]]:
@@ -69,36 +77,38 @@ def parse_arguments(kubectl: CommandContext, words: list[str]) -> list[tuple[Dis
                 )
             if not kind or not name or "/" in name:
                 raise CommandError("arguments in resource/name form must have a single resource and name")
-            pairs += [(resource, name) for resource in kinds(kubectl, kind)]
+            pairs += [(resource, name) for resource in resolve_resource_types(kubectl, kind)]
         return pairs
     if not words:
         return []
     names = words[1:] or [""]
-    return [(resource, name) for resource in kinds(kubectl, words[0]) for name in names]
+    return [(resource, name) for resource in resolve_resource_types(kubectl, words[0]) for name in names]
 
 
-def kinds(kubectl: CommandContext, text: str) -> list[DiscoveredResource]:
+def resolve_resource_types(kubectl: CommandContext, text: str) -> list[DiscoveredResource]:
     """Returns the resources for `pods,svc` or `all`. Raises CommandError."""
     resources: list[DiscoveredResource] = []
     for word in text.split(","):
         if word == "all":
-            resources += kubectl.discovery.in_category("all")
+            resources += kubectl.discovery.resources_in_category("all")
         elif word:
-            resources.append(kubectl.discovery.find(word))
+            resources.append(kubectl.discovery.find_resource(word))
     return resources
 
 
-def from_files(kubectl: CommandContext, flags: Flags, faults: ErrorCollector) -> Iterator[ResourceArgument]:
+def objects_from_files(
+    kubectl: CommandContext, flags: FlagValues, faults: ErrorCollector
+) -> Iterator[ResourceArgument]:
     """Yields the objects in the files of -f that match the flag -l, without reading them from the server."""
-    selector = _selector(vars(flags).get("selector") or "")
-    for document, source in read_all(flags):
-        with faults.of_one():
-            item = of_document(kubectl, document, source)
+    selector = _parse_label_selector(vars(flags).get("selector") or "")
+    for document, source in read_manifests(flags):
+        with faults.collect_errors():
+            item = argument_for_document(kubectl, document, source)
             if selector is None or selector.matches(item.document["metadata"].get("labels") or {}):
                 yield item
 
 
-def read_all(flags: Flags) -> Iterator[tuple[Document, str]]:
+def read_manifests(flags: FlagValues) -> Iterator[tuple[Document, str]]:
     """Yields the objects in the files of -f, each with the name of its source. Raises CommandError."""
     for name in flags.filename:
         if name.startswith(manifests.KUSTOMIZATION):
@@ -110,29 +120,29 @@ def read_all(flags: Flags) -> Iterator[tuple[Document, str]]:
             yield from manifests.read(name, recursive=flags.recursive)
 
 
-def _selector(text: str) -> Any:
+def _parse_label_selector(text: str) -> Any:
     """Parses a label selector; None if it is empty, which selects everything. Raises CommandError."""
     if not text:
         return None
     from minik8s.api.errors import StatusError
-    from minik8s.api.syntax.selectors import parse_labels
+    from minik8s.api.syntax.selectors import parse_label_selector
 
     try:
-        return parse_labels(text)
+        return parse_label_selector(text)
     except StatusError as error:
-        raise CommandError(f"the provided selector {quoted(text)} is not valid: {error.message}") from error
+        raise CommandError(f"the provided selector {go_quote(text)} is not valid: {error.message}") from error
 
 
-def of_document(kubectl: CommandContext, document: Document, source: str = "") -> ResourceArgument:
+def argument_for_document(kubectl: CommandContext, document: Document, source: str = "") -> ResourceArgument:
     """Returns the ResourceArgument for a document, and sets the namespace of the document. Raises CommandError."""
     try:
-        resource = kubectl.discovery.of_document(document)
-    except (StatusFailure, Unreachable):  # The server does not respond: no error of this object.
+        resource = kubectl.discovery.resource_of_document(document)
+    except (ServerStatusError, ServerUnreachable):  # The server does not respond: no error of this object.
         raise
     except CommandError as failure:
         metadata = document.get("metadata") or {}
-        place = f"resource mapping not found for name: {quoted(metadata.get('name', ''))}"
-        place += f" namespace: {quoted(metadata.get('namespace', ''))} from {quoted(source)}"
+        place = f"resource mapping not found for name: {go_quote(metadata.get('name', ''))}"
+        place += f" namespace: {go_quote(metadata.get('namespace', ''))} from {go_quote(source)}"
         raise CommandError(f"{place}: {failure}") from failure
     metadata = document.setdefault("metadata", {})
     namespace = metadata.get("namespace") or ""
@@ -149,21 +159,23 @@ def check_namespace(kubectl: CommandContext, namespace: str) -> None:
     """Raises CommandError if an object names another namespace than the command line."""
     if kubectl.is_namespace_asked and namespace != kubectl.namespace:
         raise CommandError(
-            f"the namespace from the provided object {quoted(namespace)} does not match the namespace"
-            f" {quoted(kubectl.namespace)}. You must pass '--namespace={namespace}' to perform this operation."
+            f"the namespace from the provided object {go_quote(namespace)} does not match the namespace"
+            f" {go_quote(kubectl.namespace)}. You must pass '--namespace={namespace}' to perform this operation."
         )
 
 
-def live(kubectl: CommandContext, words: list[str], flags: Flags, faults: ErrorCollector) -> Iterator[ResourceArgument]:
+def fetch_live_objects(
+    kubectl: CommandContext, words: list[str], flags: FlagValues, faults: ErrorCollector
+) -> Iterator[ResourceArgument]:
     """Yields the selected objects in their current state on the server.
 
     Raises CommandError if the arguments select nothing.
     """
     values = vars(flags)
     if values.get("filename"):
-        for item in from_files(kubectl, flags, faults):
-            with faults.of_one():
-                item.document = kubectl.rest.get(item.path())
+        for item in objects_from_files(kubectl, flags, faults):
+            with faults.collect_errors():
+                item.document = kubectl.rest.get(item.url_path())
                 yield item
         return
     is_many = bool(values.get("all") or values.get("selector") or values.get("field_selector"))
@@ -175,32 +187,32 @@ def live(kubectl: CommandContext, words: list[str], flags: Flags, faults: ErrorC
         if not name and not is_many:
             raise CommandError("resource(s) were provided, but no name was specified")
         namespace = "" if values.get("all_namespaces") or not resource.is_namespaced else kubectl.namespace
-        with faults.of_one():
+        with faults.collect_errors():
             if name:
                 item = ResourceArgument(resource, namespace, name)
-                item.document = kubectl.rest.get(item.path())
+                item.document = kubectl.rest.get(item.url_path())
                 yield item
             else:
-                yield from listed(kubectl, resource, namespace, flags)
+                yield from list_objects(kubectl, resource, namespace, flags)
 
 
-def listed(
-    kubectl: CommandContext, resource: DiscoveredResource, namespace: str, flags: Flags
+def list_objects(
+    kubectl: CommandContext, resource: DiscoveredResource, namespace: str, flags: FlagValues
 ) -> Iterator[ResourceArgument]:
     """Yields all objects of a kind that match the selectors."""
     values = vars(flags)
     query: Document = {"labelSelector": values.get("selector"), "fieldSelector": values.get("field_selector")}
     try:
-        for page in pages(kubectl, resource.path(namespace), **query):
+        for page in list_pages(kubectl, resource.url_path(namespace), **query):
             for each in page.get("items") or []:
                 document = {"apiVersion": resource.api_version, "kind": resource.kind} | each
                 metadata = document["metadata"]
                 yield ResourceArgument(resource, metadata.get("namespace", ""), metadata["name"], document)
-    except StatusFailure as failure:
-        raise about_selectors(resource, query, failure) from failure
+    except ServerStatusError as failure:
+        raise error_with_selectors(resource, query, failure) from failure
 
 
-def pages(kubectl: CommandContext, path: str, limit: int = 500, **query: Any) -> Iterator[Document]:
+def list_pages(kubectl: CommandContext, path: str, limit: int = 500, **query: Any) -> Iterator[Document]:
     """Yields the pages of a long list."""
     page = kubectl.rest.get(path, limit=limit or None, **query)
     yield page
@@ -209,11 +221,13 @@ def pages(kubectl: CommandContext, path: str, limit: int = 500, **query: Any) ->
         yield page
 
 
-def about_selectors(resource: DiscoveredResource, query: Document, failure: StatusFailure) -> StatusFailure:
+def error_with_selectors(
+    resource: DiscoveredResource, query: Document, failure: ServerStatusError
+) -> ServerStatusError:
     """Returns the error for a failed list request, with the selectors that it used."""
     label, field_ = (query.get(f"{kind}Selector") or "" for kind in ("label", "field"))
     if failure.reason != "BadRequest" or not (label or field_):
         return failure
     kind = f"{resource.group}/{resource.version}, Resource={resource.plural}"
-    place = f"match label selector {quoted(label)}, field selector {quoted(field_)}"
-    return StatusFailure(failure.status | {"message": f"Unable to find {quoted(kind)} that {place}: {failure}"})
+    place = f"match label selector {go_quote(label)}, field selector {go_quote(field_)}"
+    return ServerStatusError(failure.status | {"message": f"Unable to find {go_quote(kind)} that {place}: {failure}"})

@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from minik8s.kubectl.connection.errors import CommandError, quoted
+from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.pods import selector_of
+from minik8s.kubectl.pod_selection import pod_selector_of
 
 Document = dict[str, Any]
 REVISION = "deployment.kubernetes.io/revision"
@@ -13,12 +13,12 @@ CHANGE_CAUSE = "kubernetes.io/change-cause"
 
 def replicasets_of(kubectl: CommandContext, deployment: Document) -> list[Document]:
     """Returns the ReplicaSets that a Deployment controls, oldest revision first."""
-    return sorted(_owned(kubectl, deployment, "replicasets"), key=revision_of)
+    return sorted(_list_owned_objects(kubectl, deployment, "replicasets"), key=revision_of)
 
 
 def controller_revisions_of(kubectl: CommandContext, workload: Document) -> list[Document]:
     """Returns the ControllerRevisions of a DaemonSet or StatefulSet, oldest revision first."""
-    return sorted(_owned(kubectl, workload, "controllerrevisions"), key=lambda each: int(each["revision"]))
+    return sorted(_list_owned_objects(kubectl, workload, "controllerrevisions"), key=lambda each: int(each["revision"]))
 
 
 def revision_of(document: Document) -> int:
@@ -26,10 +26,10 @@ def revision_of(document: Document) -> int:
     return int((document["metadata"].get("annotations") or {}).get(REVISION) or 0)
 
 
-def _owned(kubectl: CommandContext, owner: Document, plural: str) -> list[Document]:
+def _list_owned_objects(kubectl: CommandContext, owner: Document, plural: str) -> list[Document]:
     metadata = owner["metadata"]
     path = f"/apis/apps/v1/namespaces/{metadata['namespace']}/{plural}"
-    items = kubectl.rest.get(path, labelSelector=selector_of(owner)).get("items") or []
+    items = kubectl.rest.get(path, labelSelector=pod_selector_of(owner)).get("items") or []
     return [
         each
         for each in items
@@ -37,7 +37,7 @@ def _owned(kubectl: CommandContext, owner: Document, plural: str) -> list[Docume
     ]
 
 
-def progress(workload: Document) -> tuple[str, bool]:
+def rollout_status(workload: Document) -> tuple[str, bool]:
     """Returns the status line of `rollout status`, and whether the rollout is complete.
 
     Raises CommandError for a rollout that has failed.
@@ -49,22 +49,22 @@ def progress(workload: Document) -> tuple[str, bool]:
     if workload["metadata"].get("generation", 0) > status.get("observedGeneration", 0):
         return f"Waiting for {kind} spec update to be observed...", False
     if kind == "statefulset":
-        return _of_statefulset(spec, status)
-    waiting = f"Waiting for {kind} {quoted(name)} rollout to finish:"
+        return _statefulset_status(spec, status)
+    waiting = f"Waiting for {kind} {go_quote(name)} rollout to finish:"
     if kind == "deployment":
-        return _of_deployment(name, spec, status, waiting)
+        return _deployment_status(name, spec, status, waiting)
     updated, desired = status.get("updatedNumberScheduled", 0), status.get("desiredNumberScheduled", 0)
     if updated < desired:
         return f"{waiting} {updated} out of {desired} new pods have been updated...", False
     if (available := status.get("numberAvailable", 0)) < desired:
         return f"{waiting} {available} of {desired} updated pods are available...", False
-    return f"{kind} {quoted(name)} successfully rolled out", True
+    return f"{kind} {go_quote(name)} successfully rolled out", True
 
 
-def _of_deployment(name: str, spec: Document, status: Document, waiting: str) -> tuple[str, bool]:
+def _deployment_status(name: str, spec: Document, status: Document, waiting: str) -> tuple[str, bool]:
     for condition in status.get("conditions") or []:
         if condition["type"] == "Progressing" and condition.get("reason") == "ProgressDeadlineExceeded":
-            raise CommandError(f"deployment {quoted(name)} exceeded its progress deadline")
+            raise CommandError(f"deployment {go_quote(name)} exceeded its progress deadline")
     desired, total = spec.get("replicas", 1), status.get("replicas", 0)
     updated, available = status.get("updatedReplicas", 0), status.get("availableReplicas", 0)
     if updated < desired:
@@ -73,10 +73,10 @@ def _of_deployment(name: str, spec: Document, status: Document, waiting: str) ->
         return f"{waiting} {total - updated} old replicas are pending termination...", False
     if available < updated:
         return f"{waiting} {available} of {updated} updated replicas are available...", False
-    return f"deployment {quoted(name)} successfully rolled out", True
+    return f"deployment {go_quote(name)} successfully rolled out", True
 
 
-def _of_statefulset(spec: Document, status: Document) -> tuple[str, bool]:
+def _statefulset_status(spec: Document, status: Document) -> tuple[str, bool]:
     desired, ready, updated = spec.get("replicas", 1), status.get("readyReplicas", 0), status.get("updatedReplicas", 0)
     if ready < desired:
         return f"Waiting for {desired - ready} pods to be ready...", False

@@ -8,7 +8,7 @@ import os
 import sys
 from collections.abc import Iterable, Sequence
 
-from minik8s.kubectl.connection.command_line import FALSE, TRUE, CommandSpec, Flag, first_word, parse
+from minik8s.kubectl.connection.command_line import FALSE, TRUE, CommandSpec, FlagDefinition, command_name_index, parse
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
 from minik8s.kubectl.manifests import KUSTOMIZATION
@@ -61,7 +61,7 @@ COMMANDS = (
 )
 ABSENT = ("alpha",)
 _OLD_DRY_RUNS = {"unchanged": "client"} | dict.fromkeys(TRUE, "client") | dict.fromkeys(FALSE, "none")
-_HELP = Flag("help", "h", kind="bool", help="Show this help text.")
+_HELP = FlagDefinition("help", "h", kind="bool", help="Show this help text.")
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -69,7 +69,7 @@ def main(arguments: Sequence[str]) -> int:
     if sys.stdout is None:  # The shell has closed it: `>&-`.
         sys.stdout = os.fdopen(os.open(os.devnull, os.O_WRONLY), "w")
     try:
-        code = _run(list(arguments))
+        code = _run_command_line(list(arguments))
         sys.stdout.flush()
         return code
     except CommandError as failure:
@@ -84,30 +84,30 @@ def main(arguments: Sequence[str]) -> int:
         return 141
 
 
-def _run(arguments: list[str]) -> int:
+def _run_command_line(arguments: list[str]) -> int:
     if arguments[:1] == ["__complete"]:
-        from minik8s.kubectl.completion_words import candidates
+        from minik8s.kubectl.completion_words import completion_candidates
 
-        print("\n".join(candidates(arguments[1:], (name for name, _ in COMMANDS), load)))
+        print("\n".join(completion_candidates(arguments[1:], (name for name, _ in COMMANDS), load_command)))
         return 0
-    place = first_word(GLOBAL_FLAGS, arguments)
+    place = command_name_index(GLOBAL_FLAGS, arguments)
     if place is None:
         parse((*GLOBAL_FLAGS, _HELP), arguments)
-        from minik8s.kubectl.output.usage import overview
+        from minik8s.kubectl.output.usage import format_command_list
 
-        print(overview(COMMANDS), end="")
+        print(format_command_list(COMMANDS), end="")
         return 0
     names, rest = [arguments[place]], arguments[:place] + arguments[place + 1 :]
     if names[0] == "help":
-        return _run([*rest, "--help"])
+        return _run_command_line([*rest, "--help"])
     if place == 0 and names[0] not in dict(COMMANDS):
         from minik8s.kubectl.commands import plugin
 
-        if line := plugin.find(arguments):
+        if line := plugin.find_plugin_command(arguments):
             os.execv(line[0], line)  # noqa: S606 - a plugin on the user's PATH
-    chosen = load(names[0])
+    chosen = load_command(names[0])
     while chosen.commands:
-        place = first_word((*GLOBAL_FLAGS, *chosen.flags), rest)
+        place = command_name_index((*GLOBAL_FLAGS, *chosen.flags), rest)
         below = {name: each for each in chosen.commands for name in (each.name, *each.aliases)}
         if place is None or rest[place] not in below:
             if place is not None and chosen.run is None:
@@ -116,60 +116,62 @@ def _run(arguments: list[str]) -> int:
             break
         chosen = below[rest[place]]
         names.append(rest.pop(place))
-    return _invoke(chosen, names, rest)
+    return _invoke_command(chosen, names, rest)
 
 
-def load(name: str) -> CommandSpec:
+def load_command(name: str) -> CommandSpec:
     """Returns the command with this name. Raises CommandError."""
     if name in ABSENT:
         raise CommandError(
             f'unknown command "{name}" for "kubectl": `minik8s kubectl` does not have it (docs/status.md)'
         )
     if name not in dict(COMMANDS):
-        raise CommandError(f'unknown command "{name}" for "kubectl"{suggested(name, dict(COMMANDS))}')
+        raise CommandError(f'unknown command "{name}" for "kubectl"{format_suggestions(name, dict(COMMANDS))}')
     module = importlib.import_module(f"minik8s.kubectl.commands.{name.replace('-', '_')}")
     command: CommandSpec = module.COMMAND
     return command
 
 
-def _invoke(chosen: CommandSpec, names: list[str], arguments: list[str]) -> int:
+def _invoke_command(chosen: CommandSpec, names: list[str], arguments: list[str]) -> int:
     flags = {flag.name: flag for flag in (*GLOBAL_FLAGS, _HELP, *chosen.flags)}
     try:
         words, values = parse(flags.values(), arguments)
     except CommandError as failure:
         raise CommandError(f"{failure}\nSee 'kubectl {' '.join(names)} --help' for usage.") from failure
     if values.help or chosen.run is None:
-        from minik8s.kubectl.output.usage import page
+        from minik8s.kubectl.output.usage import format_command_help
 
-        print(page(chosen, names, dict(COMMANDS)[names[0]]), end="")
+        print(format_command_help(chosen, names, dict(COMMANDS)[names[0]]), end="")
         return 0 if values.help else 1
     if instead := _OLD_DRY_RUNS.get(dry_run := vars(values).get("dry_run", "")):
         old_flag = "--dry-run" if dry_run == "unchanged" else f"--dry-run={dry_run}"
         print(f"Warning: {old_flag} is deprecated and can be replaced with --dry-run={instead}.", file=sys.stderr)
-        values = values.replaced(dry_run=instead)
+        values = values.with_values(dry_run=instead)
     if vars(values).get("kustomize"):
-        values = values.replaced(filename=[KUSTOMIZATION + values.kustomize])
+        values = values.with_values(filename=[KUSTOMIZATION + values.kustomize])
     # Some commands redefine a global flag: `--user` of `create rolebinding` is not a user of the kubeconfig.
-    hidden = {flag.name.replace("-", "_"): flag.initial() for flag in GLOBAL_FLAGS if flags[flag.name] is not flag}
-    return chosen.run(CommandContext(values.replaced(**hidden)), words, values) or 0
+    hidden = {
+        flag.name.replace("-", "_"): flag.default_value() for flag in GLOBAL_FLAGS if flags[flag.name] is not flag
+    }
+    return chosen.run(CommandContext(values.with_values(**hidden)), words, values) or 0
 
 
 _EDITS_MAX = 2
 _OTHER_WORDS = {"list": "get", "ls": "get", "inspect": "describe", "rm": "delete", "remove": "delete"}
 
 
-def suggested(word: str, names: Iterable[str]) -> str:
+def format_suggestions(word: str, names: Iterable[str]) -> str:
     """Returns the lines with similar commands for the error message about `word`; "" if no command is similar."""
     lower = word.lower()
     close = [
         name
         for name in names
-        if name.startswith(lower) or _OTHER_WORDS.get(lower) == name or _edits(lower, name) <= _EDITS_MAX
+        if name.startswith(lower) or _OTHER_WORDS.get(lower) == name or _edit_distance(lower, name) <= _EDITS_MAX
     ]
     return "\n\nDid you mean this?\n" + "\n".join(f"\t{name}" for name in close) if close else ""
 
 
-def _edits(word: str, other: str) -> int:
+def _edit_distance(word: str, other: str) -> int:
     """Returns the edit distance between two words."""
     costs = list(range(len(other) + 1))
     for place, letter in enumerate(word, 1):

@@ -13,7 +13,7 @@ CONCURRENT_STARTS = 32
 _STARTING_S, _READY_CHECK_S = 20.0, 0.1
 
 if TYPE_CHECKING:
-    from minik8s.node.kubelet.devices.simulated_devices import SimulatedDevices
+    from minik8s.node.kubelet.devices.simulated_devices import SimulatedDevicePublisher
     from minik8s.node.kubelet.kubelet import Kubelet
     from minik8s.node.runtime.server import RuntimeServer
 
@@ -27,7 +27,7 @@ class SimulatedNodes:
         self,
         kubelets: Mapping[str, "Kubelet"],
         runtimes: Sequence["RuntimeServer"],
-        devices: Sequence["SimulatedDevices"] = (),
+        devices: Sequence["SimulatedDevicePublisher"] = (),
         concurrent_starts: int = CONCURRENT_STARTS,
     ) -> None:
         self.registry = CollectorRegistry()
@@ -53,7 +53,9 @@ class SimulatedNodes:
                 beneath.create_task(runtime.run())
             async with asyncio.TaskGroup() as group:
                 starting = asyncio.Semaphore(self._concurrent_starts)
-                waiting = [(kubelet, group.create_task(kubelet.stand_by())) for kubelet in self._kubelets.values()]
+                waiting = [
+                    (kubelet, group.create_task(kubelet.keep_node_alive())) for kubelet in self._kubelets.values()
+                ]
                 for kubelet, standing_by in waiting:
                     await starting.acquire()
                     standing_by.cancel()

@@ -66,7 +66,7 @@ class Consensus(Protocol):
     async def add_member(self, name: str, address: tuple[str, int], *, learner: bool) -> None:
         """Add a member. Raises the errors of raft.errors, as do the next two methods."""
 
-    async def promote(self, name: str) -> None:
+    async def promote_learner(self, name: str) -> None:
         """Make a learner a voter."""
 
     async def remove_member(self, name: str) -> None:
@@ -114,7 +114,7 @@ class SingleMemberConsensus:
     async def add_member(self, name: str, address: tuple[str, int], *, learner: bool) -> None:
         raise QuorumAtRisk("this store has only one member")
 
-    async def promote(self, name: str) -> None:
+    async def promote_learner(self, name: str) -> None:
         raise MemberNotLearner(f"{name!r} is a voter")
 
     async def remove_member(self, name: str) -> None:

@@ -18,12 +18,12 @@ class InitialCluster(msgspec.Struct, frozen=True):
 
     @property
     def id(self) -> int:
-        return _id(*(f"{self.member_id(name):x}" for name in sorted(self.peer_urls)))
+        return _numeric_id(*(f"{self.member_id(name):x}" for name in sorted(self.peer_urls)))
 
 
 def member_id(peer_urls: Iterable[str], token: str) -> int:
     """Compute a member's id from URLs and token only, as etcd does, so that all members compute the same id."""
-    return _id(*sorted(peer_urls), token)
+    return _numeric_id(*sorted(peer_urls), token)
 
 
 def parse_cluster(text: str, token: str) -> InitialCluster:
@@ -54,9 +54,9 @@ def parse_urls(text: str) -> tuple[str, ...]:
     return urls
 
 
-def _id(*texts: str) -> int:
-    return int.from_bytes(_digest(texts)[:8], "big")
+def _numeric_id(*texts: str) -> int:
+    return int.from_bytes(_sha256_digest(texts)[:8], "big")
 
 
-def _digest(texts: Iterable[str]) -> bytes:
+def _sha256_digest(texts: Iterable[str]) -> bytes:
     return hashlib.sha256("\0".join(texts).encode()).digest()

@@ -19,10 +19,10 @@ from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.node import RaftNode
 from minik8s.store.servers import http_endpoints, json_gateway
 from minik8s.store.servers.grpc_server import Server, ServerConfig
-from minik8s.store.servers.metrics import StoreCollector
+from minik8s.store.servers.metrics import StoreMetricsCollector
 from minik8s.store.services.autocompaction import Retention
 from minik8s.store.services.periodic_tasks import PeriodicTasks, PeriodicTasksConfig
-from minik8s.store.services.service import Service, ServiceConfig
+from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2
 
@@ -66,14 +66,14 @@ class Member:
         self._config = config
         self.registry = CollectorRegistry()
         machine = StoreStateMachine()
-        self._raft = RaftNode(_raft_config(config), machine, clock=clock, rng=rng, has_run=machine.has_run)
-        self.service = Service(_service_config(config), machine, self._raft, clock=clock, rng=rng)
-        self._upkeep = PeriodicTasks(_upkeep_config(config), self.service, clock=clock)
+        self._raft = RaftNode(_raft_config(config), machine, clock=clock, rng=rng, has_run=machine.was_in_cluster)
+        self.service = KvWatchLeaseService(_service_config(config), machine, self._raft, clock=clock, rng=rng)
+        self._upkeep = PeriodicTasks(_periodic_tasks_config(config), self.service, clock=clock)
         addresses = [parse_url(url)[:2] for url in config.listen_client_urls]
         self._server = Server(
             ServerConfig(addresses, config.client_identity, config.client_certificate_required), self.service
         )
-        self.registry.register(StoreCollector(self.service))
+        self.registry.register(StoreMetricsCollector(self.service))
         ProcessCollector(registry=self.registry)
 
     def checks(self) -> Mapping[str, health.Check]:
@@ -83,12 +83,12 @@ class Member:
         config = self._config
         async with (
             TaskGroup() as group,
-            http_endpoints.serving(
+            http_endpoints.serve_endpoints(
                 config.metrics_urls,
                 config.client_identity,
                 self.checks(),
                 self.registry,
-                json_gateway.routes(self._server.find),
+                json_gateway.routes(self._server.method_resolver),
                 2 * config.request_bytes_max,  # for base64 and the JSON around it
             ) as over_http,
         ):
@@ -136,7 +136,7 @@ def _service_config(config: Config) -> ServiceConfig:
     )
 
 
-def _upkeep_config(config: Config) -> PeriodicTasksConfig:
+def _periodic_tasks_config(config: Config) -> PeriodicTasksConfig:
     published = rpc_pb2.Member(
         ID=config.cluster.member_id(config.name),
         name=config.name,

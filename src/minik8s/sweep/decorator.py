@@ -8,14 +8,14 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from minik8s.api.syntax.duration import duration_s
+from minik8s.api.syntax.duration import parse_duration_s
 from minik8s.install.errors import InstallError
 from minik8s.sweep import known_findings
 from minik8s.sweep.observation.differences import Exemptions
-from minik8s.sweep.observation.secret_values import secrets_in
-from minik8s.sweep.reports.text import report
+from minik8s.sweep.observation.secret_redaction import secrets_in
+from minik8s.sweep.reports.text import format_report
 from minik8s.sweep.setup.scenario import Scenario
-from minik8s.sweep.sweep import Sweep, selection
+from minik8s.sweep.sweep import Sweep, parse_selection
 from minik8s.testing.cluster_handle import KubectlError
 
 if TYPE_CHECKING:
@@ -59,29 +59,29 @@ def sweep(
                 try:
                     test(cluster, *arguments, **fixtures)
                 except (AssertionError, pytest.fail.Exception) as error:  # The latter would end the sweep.
-                    raise AssertionError(with_statement(error)) from error
+                    raise AssertionError(describe_test_failure(error)) from error
 
             name = f"{inspect.getfile(test)}::{test.__qualname__}"
             lines = [program] if program else []
-            scenario = Scenario(lines, [(name, step)], (), _paths(crds), _paths(given), engine=engine)
-            file, wanted = known_findings.file_for(scenario), [only] if isinstance(only, str) else only
+            scenario = Scenario(lines, [(name, step)], (), _as_paths(crds), _as_paths(given), engine=engine)
+            file, wanted = known_findings.findings_file(scenario), [only] if isinstance(only, str) else only
             known = known_findings.load(file)
             sweep = Sweep(
                 scenario,
                 clusters,
-                recover_s=duration_s(recover),
-                only=[*map(selection, wanted)],
+                recover_s=parse_duration_s(recover),
+                only=[*map(parse_selection, wanted)],
                 first=known,
                 report=print,
                 exemptions=exemptions,
                 runs_file=known_findings.runs_file(file),
                 secrets=secrets_in(scenario.given),
             )
-            with sweep.secrets.hidden_in(InstallError, KubectlError):
+            with sweep.secrets.redact_errors(InstallError, KubectlError):
                 result = sweep.run()
-            if problem := known_findings.remember(file, result, known):
+            if problem := known_findings.remember_findings(file, result, known):
                 warnings.warn(problem, stacklevel=2)
-            text = sweep.secrets.text(report(result))
+            text = sweep.secrets.redact_text(format_report(result))
             if result.findings:
                 raise AssertionError(f"the sweep has found what breaks the program\n\n{text}")
             if result.is_interrupted:
@@ -97,11 +97,11 @@ def sweep(
     return decorate
 
 
-def with_statement(error: BaseException) -> str:
+def describe_test_failure(error: BaseException) -> str:
     """Return the message of a failed test, which may be empty, and then the statement of the test that has failed."""
     _, *frames = traceback.extract_tb(error.__traceback__)
     return f"{error}\n{frames[0].line if frames else ''}".strip() or type(error).__name__
 
 
-def _paths(given: str | Path | Sequence[str | Path]) -> list[Path]:
+def _as_paths(given: str | Path | Sequence[str | Path]) -> list[Path]:
     return [Path(each) for each in ([given] if isinstance(given, str | Path) else given)]

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from minik8s.cluster.directory.cluster import default_data_directory
-from minik8s.sweep.disturbances.classes import parse
+from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.setup.scenario import Scenario
 from minik8s.sweep.verdict.results import SweepResult
@@ -15,7 +15,7 @@ from minik8s.sweep.verdict.results import SweepResult
 _FOLDER = ".sweeps"  # No cluster can have this name.
 
 
-def file_for(scenario: Scenario) -> Path:
+def findings_file(scenario: Scenario) -> Path:
     """Return the file for the findings of a scenario. Raises ClusterError if there is no home directory."""
     paths = [str(path.absolute()) for path in (*scenario.crds, *scenario.given)]
     if scenario.installation:  # Most Kubebuilder projects have the same command and the same steps.
@@ -32,11 +32,11 @@ def runs_file(file: Path) -> Path:
 def load(file: Path) -> list[Disturbance]:
     """Return the disturbances in the file. A missing or damaged file has none."""
     with contextlib.suppress(OSError, ValueError, TypeError, AttributeError):
-        return [parse(text) for text in json.loads(file.read_text())]
+        return [parse_disturbance(text) for text in json.loads(file.read_text())]
     return []
 
 
-def remember(file: Path, result: SweepResult, known: Sequence[Disturbance]) -> str:
+def remember_findings(file: Path, result: SweepResult, known: Sequence[Disturbance]) -> str:
     """Save the findings of a sweep, and the known ones of which it has not found out whether they still exist.
 
     Returns why this has failed, if so: a full disk must not cost the report.

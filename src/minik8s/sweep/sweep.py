@@ -1,4 +1,4 @@
-"""Sweeps a scenario: runs it undisturbed (`learning`), then with one disturbance at a time (`disturbing`)."""
+"""Sweeps a scenario: runs it undisturbed to learn a baseline, and then with one disturbance at a time."""
 
 import shutil
 import threading
@@ -11,29 +11,34 @@ from math import inf
 from pathlib import Path
 from time import monotonic
 
-from minik8s.sweep import kept_runs
-from minik8s.sweep.disturbances.classes import likeliest_first, parse, plan_all, selected_kinds
-from minik8s.sweep.disturbances.disturbance import CHANGED, KINDS, Disturbance, moments
-from minik8s.sweep.disturbances.second_faults import SECOND_FAULT, SecondFaults
+from minik8s.sweep import baseline_cache
+from minik8s.sweep.baseline_learning import BaselineLearner, LearnedBehavior
+from minik8s.sweep.baseline_learning import SweepError as SweepError
+from minik8s.sweep.disturbance_runner import DisturbanceRunner
+from minik8s.sweep.disturbances.catalog import (
+    parse_disturbance,
+    plan_all_disturbances,
+    selected_kinds,
+    sort_likeliest_first,
+)
+from minik8s.sweep.disturbances.disturbance import CHANGED, KINDS, Disturbance, write_moments
+from minik8s.sweep.disturbances.faults_during_recovery import SECOND_FAULT, RecoveryFaultPlanner
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.disturbing import Disturbing
-from minik8s.sweep.learning import Learned, Learning
-from minik8s.sweep.learning import SweepError as SweepError
+from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Exemptions
-from minik8s.sweep.observation.ids import WILDCARD, matches
-from minik8s.sweep.observation.objects import Document
-from minik8s.sweep.observation.problems import UNFINISHED
-from minik8s.sweep.observation.secret_values import SecretValues
+from minik8s.sweep.observation.end_state_problems import UNFINISHED
+from minik8s.sweep.observation.finding_ids import WILDCARD, id_matches
+from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
 from minik8s.sweep.runs.cluster_pool import ClusterPool, cluster_pool
 from minik8s.sweep.runs.settling import RunTimeouts
 from minik8s.sweep.runs.sweep_cluster import SweepCluster
-from minik8s.sweep.setup.clusters import NewCluster, clusters_for
+from minik8s.sweep.setup.clusters import NewCluster, cluster_factory
 from minik8s.sweep.setup.scenario import Scenario
+from minik8s.sweep.verdict.baseline_verdict import describe_limitation, describe_run, no_writes_finding
 from minik8s.sweep.verdict.findings import Finding
 from minik8s.sweep.verdict.permissions import Permissions
-from minik8s.sweep.verdict.results import NotTried, SweepResult, reason
+from minik8s.sweep.verdict.results import SkippedSweepPart, SweepResult, describe_error
 from minik8s.sweep.verdict.schedule import Shard
-from minik8s.sweep.verdict.undisturbed import description, limit, read_only
 from minik8s.testing.exit_guard import kill_at_exit
 
 
@@ -60,7 +65,7 @@ class Sweep:
     budget_s: float = inf
     """After this time from its start, the sweep leaves out the other disturbances. Undisturbed runs are always made."""
     shard: Shard = field(default_factory=Shard)
-    secrets: SecretValues = field(default_factory=SecretValues)
+    secrets: SharedSecretRedactor = field(default_factory=SharedSecretRedactor)
     """Pass each text about the result through this before you show it."""
     clusters_max: int = 0
     """While the CPUs are idle or repetitions wait, more clusters start, up to this number."""
@@ -77,39 +82,39 @@ class Sweep:
         When the disturbances have begun, Ctrl-C and unexpected errors only end the sweep, and the result says so.
         """
         _check_programs(self.scenario)
-        self._report("starting the clusters")
-        with self._result_kept(), kill_at_exit() as mark, clusters_for(self.scenario) as new_cluster:
-            self._report(f"the clusters are ready after {monotonic() - self._begun_s:.0f} s")
-            self.run_in(new_cluster, mark)
+        self._report_line("starting the clusters")
+        with self._keep_partial_result(), kill_at_exit() as mark, cluster_factory(self.scenario) as new_cluster:
+            self._report_line(f"the clusters are ready after {monotonic() - self._begun_s:.0f} s")
+            self.run_in_clusters(new_cluster, mark)
         self.result.lasted_s = monotonic() - self._begun_s
         return self.result
 
-    def run_in(self, new_cluster: NewCluster, mark: str) -> SweepResult:
+    def run_in_clusters(self, new_cluster: NewCluster, mark: str) -> SweepResult:
         """Run the sweep in clusters that a function starts. `mark`: see `exit_guard.kill_at_exit`."""
         cancelled = threading.Event()
         make = partial(SweepCluster, self.scenario, new_cluster, mark, cancelled, self.secrets, self.exemptions)
-        with self._result_kept(), cluster_pool(make, self.clusters, cancelled) as pool:
-            self.run_with(pool)
+        with self._keep_partial_result(), cluster_pool(make, self.clusters, cancelled) as pool:
+            self.run_with_pool(pool)
             self._is_over = True
         self.result.lasted_s = monotonic() - self._begun_s
         return self.result
 
-    def run_with(self, pool: ClusterPool) -> SweepResult:
+    def run_with_pool(self, pool: ClusterPool) -> SweepResult:
         """Run the sweep in a pool of clusters."""
         result = self.result
         try:
-            learned = self._learn(pool)
+            learned = self._learn_baseline(pool)
         except SweepError as error:
-            raise SweepError(self.secrets.text(str(error))) from error.__cause__
-        self._add_undisturbed(learned)
+            raise SweepError(self.secrets.redact_text(str(error))) from error.__cause__
+        self._record_undisturbed_runs(learned)
         if result.findings or learned.baseline.endless_changes:
             return result
-        undisturbed = self._undisturbed(pool, learned)
+        undisturbed = self._undisturbed_runs(pool, learned)
         permissions = Permissions(self._base_objects(pool, SweepCluster.roles), undisturbed.requests)
-        planned = self._planned(undisturbed, learned)
-        has_second_faults = SECOND_FAULT in self.kinds or (bool(undisturbed.resources) and not self.kinds)
+        planned = self._plan_disturbances(undisturbed, learned)
+        has_second_faults = SECOND_FAULT in self.kinds or (bool(undisturbed.primary_objects) and not self.kinds)
         result.planned, deadline_s = len(planned), self._begun_s + self.budget_s
-        disturbing = Disturbing(
+        disturbing = DisturbanceRunner(
             pool,
             self.clusters,
             self.timeouts,
@@ -117,39 +122,43 @@ class Sweep:
             learned,
             planned,
             result,
-            self._report,
+            self._report_line,
             deadline_s,
             self.clusters_max,
             undisturbed,
             permissions,
-            SecondFaults(undisturbed) if has_second_faults and not self.only else None,
+            RecoveryFaultPlanner(undisturbed) if has_second_faults and not self.only else None,
         )
-        with self._result_kept():
-            disturbing.try_all()
-        disturbing.conclude()
+        with self._keep_partial_result():
+            disturbing.try_all_disturbances()
+        disturbing.record_findings()
         for found in permissions.findings(learned.usual_run, learned.problems):
             self._add_problem(found)
-        result.unused_permissions = permissions.unused if self._is_whole and not result.over_budget else []
+        result.unused_permissions = (
+            permissions.unused_verb_lines if self._is_full_sweep and not result.over_budget else []
+        )
         for found in result.findings:
-            found.hide = self.secrets.id
+            found.hide = self.secrets.redact_id
         if not (planned or result.not_tried):
-            result.not_tried.append(NotTried("all disturbances", "the program makes no request that can be disturbed"))
-        if self._is_whole and result.is_complete and not result.over_budget:
+            result.not_tried.append(
+                SkippedSweepPart("all disturbances", "the program makes no request that can be disturbed")
+            )
+        if self._is_full_sweep and result.is_complete and not result.over_budget:
             ids = [found.id for found, _ in result.accepted]
             result.obsolete = sorted(
-                pattern for pattern in self.exemptions.accepted if not any(matches(pattern, each) for each in ids)
+                pattern for pattern in self.exemptions.accepted if not any(id_matches(pattern, each) for each in ids)
             )
         return result
 
     @property
-    def _is_whole(self) -> bool:
+    def _is_full_sweep(self) -> bool:
         return not (self.only or self.kinds) and self.shard.shards == 1
 
-    def _report(self, line: str) -> None:
-        self.report(self.secrets.text(line))
+    def _report_line(self, line: str) -> None:
+        self.report(self.secrets.redact_text(line))
 
     @contextmanager
-    def _result_kept(self) -> Iterator[None]:
+    def _keep_partial_result(self) -> Iterator[None]:
         """Let Ctrl-C and errors end only the block if there may be findings."""
         try:
             yield
@@ -158,73 +167,79 @@ class Sweep:
                 raise
             if isinstance(error, Exception):
                 with suppress(OSError):  # The output may be closed.
-                    self._report(traceback.format_exc())
+                    self._report_line(traceback.format_exc())
             if self._is_over:  # Only the deletion of the clusters was disturbed.
                 return
             if isinstance(error, Exception):
-                self.result.error = reason(error)
+                self.result.error = describe_error(error)
             else:
                 self.result.is_interrupted = True
 
-    def _learn(self, pool: ClusterPool) -> Learned:
+    def _learn_baseline(self, pool: ClusterPool) -> LearnedBehavior:
         has_programs = bool(self.scenario.programs)
-        learning = Learning(pool, self.timeouts, self.recover_s, self.exemptions, self._report, has_programs)
-        kept = kept_runs.load(self.runs_file) if self.runs_file and self.only else []
-        if kept and (learned := learning.recall(kept)):
+        learning = BaselineLearner(
+            pool, self.timeouts, self.recover_s, self.exemptions, self._report_line, has_programs
+        )
+        kept = baseline_cache.load(self.runs_file) if self.runs_file and self.only else []
+        if kept and (learned := learning.reuse_kept_runs(kept)):
             return learned
         learned = learning.learn()
         if self.runs_file:
-            kept_runs.save(self.runs_file, learned.runs if learned.is_regular else [], self.secrets)
+            baseline_cache.save(self.runs_file, learned.runs if learned.is_deterministic else [], self.secrets)
         return learned
 
-    def _add_undisturbed(self, learned: Learned) -> None:
+    def _record_undisturbed_runs(self, learned: LearnedBehavior) -> None:
         """Add to the result how the undisturbed runs end, and what is wrong in them."""
         result = self.result
         result.usual_run = learned.usual_run
-        result.undisturbed = description(result.usual_run)
+        result.undisturbed = describe_run(result.usual_run)
         for found in learned.problems:
             self._add_problem(found)
         if learned.baseline.endless_changes and not result.findings:
             text = "runs whose changes never end cannot be compared: --ignore leaves out the fields that change"
-            result.not_tried.append(NotTried("all disturbances", text))
+            result.not_tried.append(SkippedSweepPart("all disturbances", text))
 
     def _add_problem(self, found: Finding) -> None:
-        found.hide = self.secrets.id
-        if why := self.exemptions.reason(found.id):
+        found.hide = self.secrets.redact_id
+        if why := self.exemptions.acceptance_reason(found.id):
             self.result.accepted.append((found, why))
         elif found.differences[0].kind in UNFINISHED:
-            self.result.not_tried.append(NotTried(found.id, limit(found, self.scenario.engine)))
+            self.result.not_tried.append(SkippedSweepPart(found.id, describe_limitation(found, self.scenario.engine)))
         else:
             self.result.findings.append(found)
 
-    def _planned(self, undisturbed: UndisturbedRuns, learned: Learned) -> list[Disturbance]:
+    def _plan_disturbances(self, undisturbed: UndisturbedRuns, learned: LearnedBehavior) -> list[Disturbance]:
         """Return the disturbances to try, in their order."""
-        planned = self._selected(undisturbed) if self.only else self._possible(undisturbed, learned)
-        if self._is_whole:
+        planned = (
+            self._selected_disturbances(undisturbed) if self.only else self._possible_disturbances(undisturbed, learned)
+        )
+        if self._is_full_sweep:
             self.result.judged = {*self.first} - {*planned}  # The programs do not make these requests any more.
         if self.budget_s < inf:
-            planned = likeliest_first(planned)
+            planned = sort_likeliest_first(planned)
         known = [each for each in self.first if each in planned]
-        own = [each for each in dict.fromkeys([*known, *planned]) if self.shard.has(each)]
+        own = [each for each in dict.fromkeys([*known, *planned]) if self.shard.contains(each)]
         if planned and not own:
-            self.result.not_tried.append(NotTried("all disturbances", "all belong to other shards: use fewer shards"))
+            self.result.not_tried.append(
+                SkippedSweepPart("all disturbances", "all belong to other shards: use fewer shards")
+            )
         return own
 
-    def _selected(self, undisturbed: UndisturbedRuns) -> list[Disturbance]:
+    def _selected_disturbances(self, undisturbed: UndisturbedRuns) -> list[Disturbance]:
         """Return the disturbances of `only`. Raises SweepError if one with wildcards names none."""
         selected = [each for each in self.only if isinstance(each, Disturbance)]
         patterns = [each for each in self.only if isinstance(each, str)]
-        possible = plan_all(undisturbed) if patterns else []
+        possible = plan_all_disturbances(undisturbed) if patterns else []
         for pattern in patterns:
-            if not (named := [each for each in possible if matches(pattern, each.id)]):
+            if not (named := [each for each in possible if id_matches(pattern, each.id)]):
                 raise SweepError(f"the scenario has no disturbance {pattern}")
             selected += named
         for each in selected:
-            if each.kind not in (*KINDS, CHANGED) and not undisturbed.resources:
+            if each.kind not in (*KINDS, CHANGED) and not undisturbed.primary_objects:
                 raise SweepError(f"the disturbance {each.kind} needs --apply, and a program that keeps running")
         return selected
 
-    def _undisturbed(self, pool: ClusterPool, learned: Learned) -> UndisturbedRuns:
+    def _undisturbed_runs(self, pool: ClusterPool, learned: LearnedBehavior) -> UndisturbedRuns:
         """Return what the disturbances are planned from."""
         return UndisturbedRuns(
             learned.runs,
@@ -242,13 +257,15 @@ class Sweep:
             return []
         task = pool.submit(read)
         if error := task.exception():
-            self.result.not_tried.append(NotTried(f"what depends on the {read.__name__} of the cluster", reason(error)))
+            self.result.not_tried.append(
+                SkippedSweepPart(f"what depends on the {read.__name__} of the cluster", describe_error(error))
+            )
         return [] if error else task.result()
 
-    def _possible(self, undisturbed: UndisturbedRuns, learned: Learned) -> list[Disturbance]:
+    def _possible_disturbances(self, undisturbed: UndisturbedRuns, learned: LearnedBehavior) -> list[Disturbance]:
         """Return the disturbances of the requested kinds for what the undisturbed runs have in common."""
-        planned, kinds = plan_all(undisturbed), selected_kinds(self.kinds)
-        writes = (moments([*run.start_requests, *run.requests], undisturbed.names) for run in learned.runs)
+        planned, kinds = plan_all_disturbances(undisturbed), selected_kinds(self.kinds)
+        writes = (write_moments([*run.start_requests, *run.requests], undisturbed.names) for run in learned.runs)
         if not any(each.kind in KINDS for each in planned) and any(map(any, writes)):
             raise SweepError(
                 "the undisturbed runs have no write of the program in common. If it is still starting in some of them, "
@@ -260,15 +277,19 @@ class Sweep:
         if not own or (should_react and all(each.is_at_start for each in own)):
             containers = self.scenario.installation.containers if self.scenario.installation else ()
             has_webhooks = any(port.is_webhook for each in containers for port in each.ports)
-            self._add_problem(read_only(learned.usual_run, has_webhooks=has_webhooks, writes_at_start=bool(own)))
+            self._add_problem(
+                no_writes_finding(learned.usual_run, has_webhooks=has_webhooks, writes_at_start=bool(own))
+            )
         elif not chosen:
-            self.result.not_tried.append(NotTried("all disturbances", "none of these kinds applies to the program"))
+            self.result.not_tried.append(
+                SkippedSweepPart("all disturbances", "none of these kinds applies to the program")
+            )
         return chosen
 
 
-def selection(text: str) -> Disturbance | str:
+def parse_selection(text: str) -> Disturbance | str:
     """Return an item of `Sweep.only`, given its ID. Raises ValueError."""
-    return text if WILDCARD in text else parse(text)
+    return text if WILDCARD in text else parse_disturbance(text)
 
 
 def _check_programs(scenario: Scenario) -> None:

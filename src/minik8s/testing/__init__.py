@@ -19,9 +19,9 @@ __all__ = ["Cluster", "sweep"]
 
 
 def __getattr__(name: str) -> object:
-    from minik8s.kit.linux.platforms import unsupported_platform
+    from minik8s.kit.linux.platforms import unsupported_platform_hint
 
-    if name in __all__ and (message := unsupported_platform()):
+    if name in __all__ and (message := unsupported_platform_hint()):
         raise ImportError(message)
     if name == "Cluster":
         from minik8s.testing.cluster import Cluster

@@ -10,12 +10,12 @@ from typing import Self
 
 import msgspec
 
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load_cluster
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
-from minik8s.cluster.launch import Launch, start
+from minik8s.cluster.launch import ClusterLauncher, start_cluster
 from minik8s.cluster.processes import supervisor_pool
-from minik8s.cluster.processes.crashes import crashes
+from minik8s.cluster.processes.crashes import find_crashes
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.kit.data import ids
@@ -98,15 +98,15 @@ class Cluster(FaultInjection):
             )  # Runs after the cluster has stopped, before its logs are deleted.
             kubectl_fork_server.prepare()  # A start leaves one core idle at first.
             progress = StartupProgress(io.StringIO())
-            launch, supervisor = start(
+            launch, supervisor = start_cluster(
                 directory,
-                msgspec.structs.replace(self._settings(name, directory), extra_config=self._extra_config),
+                msgspec.structs.replace(self._requested_settings(name, directory), extra_config=self._extra_config),
                 progress,
                 _START_S,
                 follow_parent=True,
                 keep_supervisor=True,
             )
-            entered.callback(supervisor_pool.give_back, supervisor, directory, threading.current_thread())
+            entered.callback(supervisor_pool.release_supervisor, supervisor, directory, threading.current_thread())
             self.attach(launch.cluster, directory, str(directory / "kubeconfig"))
             self._entered, self._is_started = entered.pop_all(), True
         return self
@@ -118,19 +118,19 @@ class Cluster(FaultInjection):
     def keep(self, name: str) -> Self:
         """Start the cluster as `minik8s up --name NAME` does, and leave it running; or use it if it already runs."""
         directory = default_data_directory().absolute() / name
-        settings, progress = self._settings(name, directory), StartupProgress(io.StringIO())
+        settings, progress = self._requested_settings(name, directory), StartupProgress(io.StringIO())
         if is_running(directory):
-            Launch(resolve_settings(directory, settings), directory, progress).confirm(_START_S)
+            ClusterLauncher(resolve_settings(directory, settings), directory, progress).ensure_ready(_START_S)
         else:
-            _, supervisor = start(directory, settings, progress, _START_S, follow_parent=False)
+            _, supervisor = start_cluster(directory, settings, progress, _START_S, follow_parent=False)
             supervisor.returncode = 0  # Python would warn that this process still runs. It is meant to.
-        record = load(directory)
+        record = load_cluster(directory)
         assert record
         self.attach(record, directory, settings.kubeconfig)
         self._is_started = True
         return self
 
-    def _settings(self, name: str, directory: Path) -> RequestedSettings:
+    def _requested_settings(self, name: str, directory: Path) -> RequestedSettings:
         return RequestedSettings(
             name=name,
             stores=self._stores,
@@ -147,18 +147,18 @@ class Cluster(FaultInjection):
 
 def warn_of_crashes(directory: Path) -> None:
     """Issue a ComponentCrash warning for each crash in the logs of a cluster."""
-    for crash in crashes(directory):
+    for crash in find_crashes(directory):
         warnings.warn(f"component crash in cluster {directory.name}: {crash}", ComponentCrash, stacklevel=2)
 
 
 def existing(directory: Path) -> FaultInjection:
     """Return the running cluster in `directory`, which is left running. Raises ClusterError if none runs there."""
-    record = load(directory)
+    record = load_cluster(directory)
     if record is None or not is_running(directory):
         raise ClusterError(f"no cluster {directory.name} is running; start it: minik8s up --name {directory.name}")
     cluster = FaultInjection()
     file = directory / "test.kubeconfig"
-    admin = Certificates(record, directory / "pki").admin()
-    kubeconfig.add(file, kubeconfig.entries(record.context, record.api_url, admin))
+    admin = ClusterCertificates(record, directory / "pki").admin_identity()
+    kubeconfig.add_entries(file, kubeconfig.admin_kubeconfig(record.context, record.api_url, admin))
     cluster.attach(record, directory, str(file))
     return cluster

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.cluster import ClusterError
-from minik8s.cluster.directory.requested_settings import locked
-from minik8s.cluster.processes.component_locks import hold, is_held
+from minik8s.cluster.directory.requested_settings import lock_data_directory
+from minik8s.cluster.processes.component_locks import hold_shared_lock, is_locked
 from minik8s.cluster.teardown import stop_cluster
 from minik8s.testing.exit_guard import delete_at_exit
 
@@ -21,28 +21,30 @@ def directory_for(name: str) -> Iterator[Path]:
     All test clusters of a user are in one directory: clusters there choose different addresses. Raises ClusterError
     if other users can access that directory.
     """
-    home = _home()
+    home = _test_clusters_home()
     owner = home / f"{name}.owner"
     with contextlib.ExitStack() as held:
-        with locked(home):
-            _sweep(home)
-            held.callback(_forget, owner)  # Also after an interruption before the cluster has begun to start.
-            held.enter_context(hold(owner))
+        with lock_data_directory(home):
+            _delete_abandoned_in(home)
+            held.callback(
+                _delete_owner_file, owner
+            )  # Also after an interruption before the cluster has begun to start.
+            held.enter_context(hold_shared_lock(owner))
         with delete_at_exit(home / name):
             try:
                 yield home / name
             finally:
-                _delete(home / name)
+                _delete_cluster(home / name)
 
 
 def delete_abandoned(*homes: str) -> None:
     """Delete the clusters of test runs that were killed, in these directories of test clusters."""
     for home in map(Path, homes):
-        with locked(home):
-            _sweep(home)
+        with lock_data_directory(home):
+            _delete_abandoned_in(home)
 
 
-def _home() -> Path:
+def _test_clusters_home() -> Path:
     home = Path(tempfile.gettempdir()) / f"minik8s-test-{os.getuid()}"
     with contextlib.suppress(FileExistsError):
         home.mkdir(mode=0o700)
@@ -52,20 +54,20 @@ def _home() -> Path:
     return home
 
 
-def _sweep(home: Path) -> None:
+def _delete_abandoned_in(home: Path) -> None:
     """Delete the clusters of test runs that were killed."""
     for owner in home.glob("*.owner"):
-        if not is_held(owner):
-            _delete(owner.with_suffix(""))
+        if not is_locked(owner):
+            _delete_cluster(owner.with_suffix(""))
             owner.unlink(missing_ok=True)
 
 
-def _forget(owner: Path) -> None:
+def _delete_owner_file(owner: Path) -> None:
     """Delete the file that marks the owner of a directory, unless the directory is still there."""
     if not owner.with_suffix("").exists():
         owner.unlink(missing_ok=True)
 
 
-def _delete(directory: Path) -> None:
+def _delete_cluster(directory: Path) -> None:
     stop_cluster(directory, grace_s=1.0)
     deletion.delete_files(directory)  # The layers of images are kept, so that the next run need not pull them.

@@ -12,10 +12,10 @@ from threading import Thread
 from time import monotonic, sleep
 
 from minik8s.cluster.clients.api import ApiClient
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster as Record
 from minik8s.kit.data import ids
-from minik8s.kit.process.python import PYTHON
+from minik8s.kit.process.python_command import PYTHON
 from minik8s.testing import kubectl_fork_server
 from minik8s.testing.exit_guard import VARIABLE, kill_at_exit
 from minik8s.testing.report import describe
@@ -43,15 +43,15 @@ class ClusterHandle:
         """Connect this handle to the running cluster in `directory`."""
         self.record, self.directory = record, directory
         self.kubeconfig, self.url = kubeconfig, record.api_url
-        self._certificates = Certificates(record, directory / "pki")
-        self._api = ApiClient(self.url, self._certificates.admin())
+        self._certificates = ClusterCertificates(record, directory / "pki")
+        self._api = ApiClient(self.url, self._certificates.admin_identity())
 
     def kubectl(self, *args: str | int | Path, stdin: str = "") -> str:
         """Run kubectl, and return what it prints. kubectl need not be installed. Raises KubectlError if it fails.
 
         cluster.kubectl("rollout", "status", "deployment/web", "--namespace", namespace)
         """
-        return _checked(kubectl_fork_server.run(["--kubeconfig", self.kubeconfig, *map(str, args)], stdin))
+        return _checked_output(kubectl_fork_server.run(["--kubeconfig", self.kubeconfig, *map(str, args)], stdin))
 
     @contextmanager
     def namespace(self, prefix: str = "test") -> Iterator[str]:
@@ -60,7 +60,7 @@ class ClusterHandle:
         name = f"{legal}-{ids.new_suffix(ids.system_random(), 5)}"  # Other test runs may use the same cluster.
         self._api.create("/api/v1/namespaces", {"metadata": {"name": name}})
         try:
-            self._until_account(name)
+            self._wait_for_service_account(name)
             yield name
         finally:
             with suppress(OSError, http.client.HTTPException):  # The cluster may be stopped, or have a fault.
@@ -92,9 +92,13 @@ class ClusterHandle:
 
         If a folder contains a kustomization, its resources are applied.
         """
-        from minik8s.install import applying, rendering  # loads much that few tests need
+        from minik8s.install import apply_objects, manifest_rendering  # loads much that few tests need
 
-        text = applying.as_text(rendering.render(Path(path))) if rendering.is_kustomization(Path(path)) else ""
+        text = (
+            apply_objects.kubectl_input(manifest_rendering.render(Path(path)))
+            if manifest_rendering.is_kustomization(Path(path))
+            else ""
+        )
         line = ("apply", "--server-side", "--filename", "-" if text else path, "--output=name")
         applied = self.kubectl(*line, stdin=text).split()
         names = [name for name in applied if name.startswith("customresourcedefinition")]
@@ -108,7 +112,7 @@ class ClusterHandle:
             spec = self._api.get(f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{name}", _SERVED_S)["spec"]
             for version in spec["versions"]:
                 if version["served"]:
-                    self._until_served(f"/apis/{spec['group']}/{version['name']}", spec["names"]["plural"])
+                    self._wait_until_served(f"/apis/{spec['group']}/{version['name']}", spec["names"]["plural"])
 
     @contextmanager
     def installed(
@@ -128,9 +132,9 @@ class ClusterHandle:
         `path` is a kustomization, a Helm chart or manifests. The other arguments are as the flags of `minik8s up`.
         At the end, the operator's admission webhooks are deleted, and its other objects stay.
         """
-        from minik8s.install import applying, project, running  # loads much that few tests need
+        from minik8s.install import apply_objects, operator_runner, project  # loads much that few tests need
 
-        installation = project.load(
+        installation = project.load_installation(
             [Path(path)],
             [program] if program else [],
             namespace=namespace,
@@ -138,13 +142,16 @@ class ClusterHandle:
             deployments=[deployment] if deployment else [],
             has_host_network=host_network,
         )
-        applying.install(self, installation, print)
+        apply_objects.install(self, installation, print)
         try:
-            with kill_at_exit() as mark, running.running(self, installation, {VARIABLE: mark}) as operators:
+            with (
+                kill_at_exit() as mark,
+                operator_runner.run_operators(self, installation, {VARIABLE: mark}) as operators,
+            ):
                 yield [operator.log for operator in operators]
         finally:
             with suppress(KubectlError):  # The cluster may be stopped, or have a fault.
-                applying.delete_webhooks(self, installation)
+                apply_objects.delete_webhooks(self, installation)
 
     @contextmanager
     def port_forward(self, target: str, port: int, *, namespace: str = "default") -> Iterator[str]:
@@ -176,7 +183,7 @@ class ClusterHandle:
         line = [*_PROGRAM, "image", "load", str(source), *place]
         done = subprocess.run(line, capture_output=True, text=True, check=False)
         done.args = ["minik8s", *line[len(_PROGRAM) :]]
-        _checked(done)
+        _checked_output(done)
 
     @contextmanager
     def rewound(self) -> Iterator[None]:
@@ -186,39 +193,39 @@ class ClusterHandle:
         """
         from minik8s.cluster import rewind  # Imported late, because it loads gRPC.
 
-        before = rewind.objects(self.record, self._certificates)
+        before = rewind.read_restorable_objects(self.record, self._certificates)
         try:
             yield
         finally:
-            rewind.put_back(self.record, self._certificates, before)
+            rewind.restore_objects(self.record, self._certificates, before)
 
     def describe(self, namespace: str) -> str:
         """Return what may explain a failure in a namespace: events, unready pods, and the end of their logs.
 
         The values of Secrets are hidden.
         """
-        from minik8s.timeline.secrets import redactor_of  # loads much that only failed tests need
+        from minik8s.timeline.secret_collection import redactor_of  # loads much that only failed tests need
 
-        return redactor_of(self.record, self.directory).text(describe(self._api, namespace))
+        return redactor_of(self.record, self.directory).redact_text(describe(self._api, namespace))
 
-    def _until_account(self, namespace: str) -> None:
+    def _wait_for_service_account(self, namespace: str) -> None:
         """Wait for the ServiceAccount `default` of a new namespace: pods are rejected until it exists."""
         for _ in self._api.watch(f"/api/v1/namespaces/{namespace}/serviceaccounts?watch=1", _ACCOUNT_S):
             return
 
-    def _until_served(self, path: str, plural: str) -> None:
-        admin = self._certificates.admin()
+    def _wait_until_served(self, path: str, plural: str) -> None:
+        admin = self._certificates.admin_identity()
 
         deadline_s = monotonic() + _SERVED_S
         for name in self.record.apiserver_names:
             api = ApiClient(f"https://{self.record.outer_ip}:{self.record.ports[f'{name}/rest']}", admin)
-            while not _serves(api, path, plural):
+            while not _serves_resource(api, path, plural):
                 if monotonic() > deadline_s:
                     raise AssertionError(f"{name} does not serve {path}/{plural}")
                 sleep(_LOOK_EVERY_S)
 
 
-def _serves(api: ApiClient, path: str, plural: str) -> bool:
+def _serves_resource(api: ApiClient, path: str, plural: str) -> bool:
     with suppress(http.client.HTTPException):  # 404 from an API server that does not serve the group yet
         return any(resource["name"] == plural for resource in api.get(path)["resources"])
     return False
@@ -227,7 +234,7 @@ def _serves(api: ApiClient, path: str, plural: str) -> bool:
 _PROGRAM = [*PYTHON, "-c", "from minik8s.cli.entry import run; run()"]
 
 
-def _checked(done: "subprocess.CompletedProcess[str]") -> str:
+def _checked_output(done: "subprocess.CompletedProcess[str]") -> str:
     """Return the output of a command. Raises KubectlError if the command failed."""
     if done.returncode:
         message = done.stderr.strip() or done.stdout.strip() or f"ended with {done.returncode}"

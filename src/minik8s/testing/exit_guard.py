@@ -27,7 +27,7 @@ _DELETE = (
 )
 
 
-class _Guard:
+class _GuardProcess:
     """The process that acts when this process has ended."""
 
     def __init__(self) -> None:
@@ -47,7 +47,7 @@ class _Guard:
             self._process.stdin.write(f"{line}\n")
             self._process.stdin.flush()
 
-    def end(self) -> None:
+    def stop(self) -> None:
         """Let the process end. If it has much to delete, or a fork of this process still runs, do not wait for it."""
         if self.owner == os.getpid():
             with contextlib.suppress(subprocess.TimeoutExpired):
@@ -55,13 +55,13 @@ class _Guard:
 
 
 _lock = threading.Lock()
-_guards: list[_Guard] = []
+_guards: list[_GuardProcess] = []
 
 
-def _guard() -> _Guard:
+def _get_guard_process() -> _GuardProcess:
     with _lock:
         if not _guards or _guards[0].owner != os.getpid():  # A fork needs its own.
-            _guards[:] = [_Guard()]
+            _guards[:] = [_GuardProcess()]
         return _guards[0]
 
 
@@ -70,13 +70,13 @@ def dismiss() -> None:
     """End the process that guards this test run, after it has ended and deleted what is left."""
     with _lock:
         while _guards:
-            _guards.pop().end()
+            _guards.pop().stop()
 
 
 @contextlib.contextmanager
 def delete_at_exit(directory: Path) -> Iterator[None]:
     """Delete the test cluster in this directory if this process ends during the block."""
-    guard = _guard()
+    guard = _get_guard_process()
     guard.write(f"{_CREATED}{directory}")
     try:
         yield
@@ -88,7 +88,7 @@ def delete_at_exit(directory: Path) -> Iterator[None]:
 @contextlib.contextmanager
 def kill_at_exit() -> Iterator[str]:
     """Yield a value for `VARIABLE` in the environment of programs, which end with the block or with this process."""
-    mark = f"{_guard().mark}/{uuid.uuid4().hex}"
+    mark = f"{_get_guard_process().mark}/{uuid.uuid4().hex}"
     try:
         yield mark
     finally:

@@ -8,16 +8,16 @@ from threading import Event
 from typing import TYPE_CHECKING
 
 from minik8s.api.fault_injection.request_filter import RequestFilter
-from minik8s.api.syntax.duration import duration_s
+from minik8s.api.syntax.duration import parse_duration_s
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.testing.cluster_handle import ClusterHandle
 from minik8s.testing.request_lint import suspicious_requests
 
 if TYPE_CHECKING:
     from minik8s.cluster.clients.request_log import LoggedRequest
-    from minik8s.cluster.faults.faults import ClusterFaults
+    from minik8s.cluster.faults.api_faults import ApiFault
+    from minik8s.cluster.faults.faults import ClusterFaultInjector
     from minik8s.cluster.faults.outage import Outage
-    from minik8s.cluster.faults.requests import ApiFault
     from minik8s.testing.snapshots import ClusterSnapshot
 
 
@@ -61,15 +61,15 @@ class FaultInjection(ClusterHandle):
 
     def killed(self, target: str) -> "AbstractContextManager[Outage]":
         """Kill the target (SIGKILL), and keep it stopped during the block: `with cluster.killed("node-1"): ...`"""
-        return self._faults.killed(target)
+        return self._cluster_faults.killed(target)
 
     def paused(self, target: str) -> "AbstractContextManager[Outage]":
         """Freeze the target during the block (SIGSTOP): it does not respond, but its connections stay open."""
-        return self._faults.paused(target)
+        return self._cluster_faults.paused(target)
 
     def cut(self, target: str) -> "AbstractContextManager[Outage]":
         """Cut a store off from the other stores, or an API server from all stores. Clients still reach both."""
-        return self._faults.cut(target)
+        return self._cluster_faults.cut(target)
 
     def requests(
         self,
@@ -86,10 +86,10 @@ class FaultInjection(ClusterHandle):
         writes = [each for each in cluster.requests(namespace=namespace, user_agent="kopf*") if each.is_write]
         assert all(write.has_changed for write in writes)
         """
-        from minik8s.cluster.clients.request_log import requests
+        from minik8s.cluster.clients.request_log import read_logged_requests
 
-        meant = _selection(verbs, resources, namespace, name, user, user_agent)
-        return requests(self.record, self.directory, meant)
+        meant = _request_filter(verbs, resources, namespace, name, user, user_agent)
+        return read_logged_requests(self.record, self.directory, meant)
 
     @contextmanager
     def api_fault(
@@ -118,13 +118,13 @@ class FaultInjection(ClusterHandle):
         `minik8s fault api --help` lists the kinds. Without a filter, all requests match except those of kubectl.
         """
         from minik8s.api.fault_injection.faults import Fault
-        from minik8s.cluster.faults.requests import api_fault
+        from minik8s.cluster.faults.api_faults import inject_api_fault
 
-        meant = _selection(verbs, resources, namespace, name, user, user_agent)
+        meant = _request_filter(verbs, resources, namespace, name, user, user_agent)
         fault = Fault(
             kind, meant, times=times, skip=skip, probability=probability, seed=seed, delay_s=delay_s, events=events
         )
-        with api_fault(self.record, self.directory, fault) as struck:
+        with inject_api_fault(self.record, self.directory, fault) as struck:
             yield struck
 
     def later(self, by: str, *, step: str = "") -> None:
@@ -133,13 +133,13 @@ class FaultInjection(ClusterHandle):
         Time moves in steps of a tenth of the whole, at least one minute, so that events that depend on each other
         happen in order. `step` sets another size. Programs in pods, and your tests, still see the machine's time.
         """
-        from minik8s.cluster.faults.clock_skip import advance
+        from minik8s.cluster.faults.clock_skip import advance_clock
 
-        advance(self.record, self.directory, duration_s(str(by)), duration_s(step) if step else 0.0)
+        advance_clock(self.record, self.directory, parse_duration_s(str(by)), parse_duration_s(step) if step else 0.0)
 
     def restart(self, target: str) -> None:
         """Restart the target as an update does, and return when it is healthy: `cluster.restart("apiserver")`."""
-        self._faults.restart(target)
+        self._cluster_faults.restart(target)
 
     @contextmanager
     def faults(self, seed: int) -> Iterator[list[str]]:
@@ -153,7 +153,7 @@ class FaultInjection(ClusterHandle):
         over = Event()
         log: list[str] = []
         with ThreadPoolExecutor(1, "minik8s-faults") as pool:
-            faults = pool.submit(lambda: log.extend(self._faults.scheduled(seed, over)))
+            faults = pool.submit(lambda: log.extend(self._cluster_faults.run_schedule(seed, over)))
             try:
                 yield log
             finally:
@@ -161,31 +161,33 @@ class FaultInjection(ClusterHandle):
         faults.result()  # raises an exception of the thread
 
     @cached_property
-    def _faults(self) -> "ClusterFaults":
+    def _cluster_faults(self) -> "ClusterFaultInjector":
         from minik8s.cluster.faults.faults import (
-            ClusterFaults,  # loads gRPC, which tests without faults do not need
+            ClusterFaultInjector,  # loads gRPC, which tests without faults do not need
         )
 
-        return ClusterFaults(self.record, self.directory)
+        return ClusterFaultInjector(self.record, self.directory)
 
 
 class Fork(FaultInjection):
     """A cluster that was forked from a snapshot. All its components run in one process."""
 
     @cached_property
-    def _faults(self) -> "ClusterFaults":
+    def _cluster_faults(self) -> "ClusterFaultInjector":
         raise ClusterError(
             "the components of a fork share one process, so none of them can be killed, paused, cut off or restarted: "
             "use the cluster of which you made the snapshot"
         )
 
 
-def _selection(verbs: str | Iterable[str], resources: str | Iterable[str], *rest: str) -> RequestFilter:
-    from minik8s.api.fault_injection.request_filter_parsing import selection  # Loads all kinds, which few tests need.
+def _request_filter(verbs: str | Iterable[str], resources: str | Iterable[str], *rest: str) -> RequestFilter:
+    from minik8s.api.fault_injection.request_filter_parsing import (
+        build_request_filter,  # Loads all kinds, which few tests need.
+    )
 
-    return selection(_words(verbs), _words(resources), *rest)
+    return build_request_filter(_split_values(verbs), _split_values(resources), *rest)
 
 
-def _words(values: str | Iterable[str]) -> tuple[str, ...]:
+def _split_values(values: str | Iterable[str]) -> tuple[str, ...]:
     """Split a comma-separated string, or return the strings of an iterable."""
     return tuple(filter(None, map(str.strip, values.split(",")))) if isinstance(values, str) else tuple(values)

@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.timeline.collect import collect
+from minik8s.timeline.collect import collect_timeline
 from minik8s.timeline.document import Timeline, encode
 from minik8s.ui.render import render_page
 
@@ -16,7 +16,7 @@ def write_report(
 ) -> None:
     """Write the page of a cluster that runs in `directory`: what happened since a time of this machine. Raises OSError,
     ClusterError."""
-    write_page(file, collect(cluster, directory, title=title, summary=summary, since_ms=since_s * 1000))
+    write_page(file, collect_timeline(cluster, directory, title=title, summary=summary, since_ms=since_s * 1000))
 
 
 def write_page(file: Path, timeline: Timeline) -> None:

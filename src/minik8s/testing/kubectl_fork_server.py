@@ -10,10 +10,10 @@ import threading
 from contextlib import suppress
 
 from minik8s.kit.linux import system_calls
-from minik8s.kit.process.python import PYTHON
+from minik8s.kit.process.python_command import PYTHON
 
 
-class _Server:
+class _ForkServer:
     """The helper process that forks a process for each kubectl command. It ends with this process."""
 
     def __init__(self) -> None:
@@ -21,7 +21,7 @@ class _Server:
         with theirs:
             self._process = subprocess.Popen([*PYTHON, "-m", "minik8s.kubectl.fork_server"], stdin=theirs.fileno())
 
-    def end(self) -> None:
+    def stop(self) -> None:
         with suppress(OSError):  # The helper may have been killed.
             self.asked.shutdown(socket.SHUT_RDWR)  # Closing is not enough: forks of this process hold the socket, too.
         self.asked.close()
@@ -29,14 +29,14 @@ class _Server:
 
 
 _lock = threading.Lock()
-_servers: list[_Server] = []
+_servers: list[_ForkServer] = []
 
 
 def prepare() -> None:
     """Start the helper process, so that it has imported its modules when the first command comes."""
     with _lock:
         if not _servers:
-            _servers.append(_Server())
+            _servers.append(_ForkServer())
 
 
 def run(arguments: list[str], stdin: str = "") -> "subprocess.CompletedProcess[str]":
@@ -50,9 +50,9 @@ def run(arguments: list[str], stdin: str = "") -> "subprocess.CompletedProcess[s
             for file, text in zip(files, (json.dumps(request).encode(), stdin.encode()), strict=False):
                 os.write(file, text)
                 os.lseek(file, 0, os.SEEK_SET)
-            _send([*files, theirs.fileno()])
-        code = _follow(ours)
-        outputs = [_read(file) for file in files[2:4]]
+            _send_to_server([*files, theirs.fileno()])
+        code = _wait_for_exit_code(ours)
+        outputs = [_read_output(file) for file in files[2:4]]
         return subprocess.CompletedProcess(["kubectl", *arguments], code, *outputs)
     finally:
         ours.close()
@@ -65,21 +65,21 @@ def dismiss() -> None:
     """End the helper process."""
     with _lock:
         while _servers:
-            _servers.pop().end()
+            _servers.pop().stop()
 
 
-def _send(files: list[int]) -> None:
+def _send_to_server(files: list[int]) -> None:
     with _lock:
         if _servers:
             with suppress(OSError):  # The helper may have been killed.
                 socket.send_fds(_servers[0].asked, [b"?"], files)
                 return
-            _servers.pop().end()
-        _servers.append(_Server())
+            _servers.pop().stop()
+        _servers.append(_ForkServer())
         socket.send_fds(_servers[0].asked, [b"?"], files)
 
 
-def _follow(connection: socket.socket) -> int:
+def _wait_for_exit_code(connection: socket.socket) -> int:
     """Wait for the command at the other end of the socket, and return its exit code. Kill it on an exception."""
     if not (pid := connection.recv(32)):
         return -signal.SIGKILL
@@ -91,7 +91,7 @@ def _follow(connection: socket.socket) -> int:
         raise
 
 
-def _read(file: int) -> str:
+def _read_output(file: int) -> str:
     os.lseek(file, 0, os.SEEK_SET)
     with os.fdopen(os.dup(file), encoding="utf-8", errors="replace") as text:
         return text.read()

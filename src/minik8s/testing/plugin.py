@@ -73,7 +73,7 @@ def pytest_configure_node(node: Any) -> None:
 
             stack = ExitStack()
             try:
-                config.stash[_SHARED] = stack, str(stack.enter_context(_new(config)).directory)
+                config.stash[_SHARED] = stack, str(stack.enter_context(_new_cluster(config)).directory)
             except ClusterError as error:
                 raise pytest.UsageError(str(error)) from None
         node.workerinput[_DIRECTORY] = config.stash[_SHARED][1]
@@ -98,7 +98,7 @@ def minik8s(pytestconfig: pytest.Config) -> "Iterator[FaultInjection]":
         assert "v1.36" in minik8s.kubectl("version")
     """
     with ExitStack() as stack:
-        cluster = _cluster(pytestconfig, stack)
+        cluster = _session_cluster(pytestconfig, stack)
         patch = stack.enter_context(pytest.MonkeyPatch.context())
         patch.setenv("KUBECONFIG", cluster.kubeconfig)
         for client in ("kubernetes", "kubernetes_asyncio"):
@@ -142,13 +142,13 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
 def _hide_secrets(item: pytest.Item, report: pytest.TestReport, cluster: "FaultInjection") -> None:
     """Hide them in the report of a failure, and in that of the teardown, from which JUnit files take the output."""
     from minik8s.testing.report import redact_in_place
-    from minik8s.timeline.secrets import redactor_of
+    from minik8s.timeline.secret_collection import redactor_of
 
     if report.failed and _REDACTOR not in item.stash:
         item.stash[_REDACTOR] = redactor_of(cluster.record, cluster.directory)
     if redactor := item.stash.get(_REDACTOR, None):
         report.longrepr = redact_in_place(report.longrepr, redactor)
-        report.sections = [(title, redactor.text(text)) for title, text in report.sections]
+        report.sections = [(title, redactor.redact_text(text)) for title, text in report.sections]
 
 
 def _write_page(directory: str, item: pytest.Item, error: str, cluster: "FaultInjection") -> str:
@@ -166,19 +166,19 @@ def _write_page(directory: str, item: pytest.Item, error: str, cluster: "FaultIn
     return str(file)
 
 
-def _cluster(config: pytest.Config, stack: ExitStack) -> "FaultInjection":
+def _session_cluster(config: pytest.Config, stack: ExitStack) -> "FaultInjection":
     from pathlib import Path
 
-    from minik8s.kit.linux.platforms import unsupported_platform
+    from minik8s.kit.linux.platforms import unsupported_platform_hint
 
-    if message := unsupported_platform():
+    if message := unsupported_platform_hint():
         raise pytest.fail.Exception(message, pytrace=False)
     from minik8s.cluster.processes import supervisor_pool
 
     worker = getattr(config, "workerinput", {})
     is_new = not (config.getoption("--minik8s-use") or config.getoption("--minik8s-keep") or _DIRECTORY in worker)
     if is_new:
-        supervisor_pool.prepare()  # The supervisor loads its modules while this process loads its own.
+        supervisor_pool.prestart_supervisor()  # The supervisor loads its modules while this process loads its own.
     from minik8s.cluster.directory.cluster import ClusterError, default_data_directory
     from minik8s.testing.cluster import existing
 
@@ -188,16 +188,16 @@ def _cluster(config: pytest.Config, stack: ExitStack) -> "FaultInjection":
         if shared := worker.get(_DIRECTORY):
             return existing(Path(shared))
         if config.getoption("--minik8s-keep"):
-            return _new(config).keep("-".join(filter(None, ("pytest", worker.get("workerid", "")))))
-        return stack.enter_context(_new(config))
+            return _new_cluster(config).keep("-".join(filter(None, ("pytest", worker.get("workerid", "")))))
+        return stack.enter_context(_new_cluster(config))
     except (ClusterError, pytest.UsageError) as error:  # The message says what to do; a traceback would hide it.
         raise pytest.fail.Exception(str(error), pytrace=False) from None
 
 
-def _new(config: pytest.Config) -> "Cluster":
+def _new_cluster(config: pytest.Config) -> "Cluster":
     from minik8s.testing.cluster import Cluster
 
-    stores, apiservers, nodes = (_number(config, f"minik8s_{what}") for what in _SIZES)
+    stores, apiservers, nodes = (_int_setting(config, f"minik8s_{what}") for what in _SIZES)
     return Cluster(
         stores=stores,
         apiservers=apiservers,
@@ -208,7 +208,7 @@ def _new(config: pytest.Config) -> "Cluster":
     )
 
 
-def _number(config: pytest.Config, setting: str) -> int:
+def _int_setting(config: pytest.Config, setting: str) -> int:
     text = config.getini(setting)
     try:
         return int(text)

@@ -22,9 +22,9 @@ def describe(api: ApiClient, namespace: str) -> str:
         events = api.get(f"/api/v1/namespaces/{namespace}/events", _TIMEOUT_S)["items"]
         pods = api.get(f"/api/v1/namespaces/{namespace}/pods", _TIMEOUT_S)["items"]
         unready = [pod for pod in pods if not is_well(pod)]
-        lines = [*map(event_line, sorted(events, key=_time)[-_EVENTS_MAX:]), *map(pod_line, unready)]
+        lines = [*map(event_line, sorted(events, key=_event_time)[-_EVENTS_MAX:]), *map(pod_line, unready)]
         for pod in unready[:_PODS_MAX]:
-            lines += _logs(api, pod)
+            lines += _pod_log_lines(api, pod)
     except (OSError, http.client.HTTPException) as error:
         return f"the cluster does not respond: {error or type(error).__name__}"
     return "\n".join(lines) or f"no events, and all {len(pods)} pods are ready or succeeded"
@@ -33,7 +33,7 @@ def describe(api: ApiClient, namespace: str) -> str:
 def redact_in_place(failure: Any, redactor: Redactor) -> Any:
     """Hide the values of Secrets in pytest's description of a failure, a text or a tree of dataclasses. Returns it."""
     if isinstance(failure, str):
-        return redactor.text(failure)
+        return redactor.redact_text(failure)
     if isinstance(failure, list | tuple):
         return type(failure)(redact_in_place(each, redactor) for each in failure)
     if dataclasses.is_dataclass(failure):
@@ -63,7 +63,7 @@ def pod_line(pod: Document) -> str:
     status = pod.get("status", {})
     reasons = [
         f"{container['name']} {why.get('reason') or kind}"
-        for container in _containers(pod)
+        for container in _container_statuses(pod)
         for kind, why in (container.get("state") or {}).items()
         if kind != "running"
     ]
@@ -76,21 +76,21 @@ def pod_line(pod: Document) -> str:
     return f"pod/{pod['metadata']['name']} is not ready: {status.get('phase', 'Pending')}{why}"
 
 
-def _logs(api: ApiClient, pod: Document) -> Iterator[str]:
+def _pod_log_lines(api: ApiClient, pod: Document) -> Iterator[str]:
     name, namespace = pod["metadata"]["name"], pod["metadata"]["namespace"]
-    for container in _containers(pod):
+    for container in _container_statuses(pod):
         path = f"/api/v1/namespaces/{namespace}/pods/{name}/log?container={container['name']}&tailLines={_LOG_LINES}"
         try:
-            text = api.text(path, _TIMEOUT_S)
+            text = api.get_text(path, _TIMEOUT_S)
         except (OSError, http.client.HTTPException):
             continue  # The container has not started, or the node is gone; the lines above show it.
         yield from (f"pod/{name} {container['name']} | {line}" for line in text.splitlines())
 
 
-def _containers(pod: Document) -> list[Document]:
+def _container_statuses(pod: Document) -> list[Document]:
     status = pod.get("status", {})
     return [*(status.get("initContainerStatuses") or []), *(status.get("containerStatuses") or [])]
 
 
-def _time(event: Document) -> str:
+def _event_time(event: Document) -> str:
     return event.get("lastTimestamp") or event.get("eventTime") or event["metadata"]["creationTimestamp"]

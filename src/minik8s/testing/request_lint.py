@@ -23,8 +23,8 @@ def suspicious_requests(requests: Iterable[LoggedRequest]) -> Iterator[str]:
         idle = sum(each.is_write and each.code < 400 and not each.has_changed for each in found)
         if idle >= _IDLE_WRITES:
             yield f"{program}: {what}: {idle} of {len(found)} writes changed nothing"
-        if len(found) >= _READS and verb in ("get", "list") and len(found) > _READS_PER_S * _lasted_s(found):
-            yield f"{program}: {what}: {len(found)} times within {_lasted_s(found):.1f} s"
+        if len(found) >= _READS and verb in ("get", "list") and len(found) > _READS_PER_S * _duration_s(found):
+            yield f"{program}: {what}: {len(found)} times within {_duration_s(found):.1f} s"
         # A watch that its client closed (499) is not an error.
         refused = [each for each in found if each.code >= 400 and each.code not in (404, 499 if verb == "watch" else 0)]
         for code in sorted({each.code for each in refused}):
@@ -32,6 +32,6 @@ def suspicious_requests(requests: Iterable[LoggedRequest]) -> Iterator[str]:
             yield f"{program}: {what}: {code}{f' ({len(messages)} times)' if len(messages) > 1 else ''}: {messages[-1]}"
 
 
-def _lasted_s(found: list[LoggedRequest]) -> float:
+def _duration_s(found: list[LoggedRequest]) -> float:
     first, last = (datetime.fromisoformat(each.at) for each in (found[0], found[-1]))
     return (last - first).total_seconds()

@@ -10,11 +10,11 @@ from pathlib import Path
 from time import monotonic, sleep
 from typing import Generic, Self, TypeVar
 
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster as Record
-from minik8s.cluster.directory.cluster import ClusterError, load
+from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.processes import supervisor_pool
-from minik8s.cluster.processes.process import stop
+from minik8s.cluster.processes.process_identity import stop_processes
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.cluster.snapshots import snapshot
 from minik8s.cluster.snapshots.fork_requests import ForkRequest, ForkResponse, request_fork
@@ -43,7 +43,7 @@ class ClusterSnapshot(Generic[ForkHandle]):
     def saved(self) -> Iterator[Self]:
         """Save the state for the block. If the cluster has ended when the snapshot starts, they share a supervisor."""
         with directory_for(f"test-{ids.new_suffix(ids.system_random(), 8)}") as self._home:
-            self._saved = snapshot.take(self._record, self._directory, self._home)
+            self._saved = snapshot.take_snapshot(self._record, self._directory, self._home)
             try:
                 yield self
             finally:
@@ -54,8 +54,8 @@ class ClusterSnapshot(Generic[ForkHandle]):
             if self._saved is None:
                 entered.enter_context(self.saved())
             assert self._saved
-            supervisor = snapshot.start(self._saved, self._home, _START_S, follow_parent=True)
-            entered.callback(supervisor_pool.give_back, supervisor, self._home, threading.current_thread())
+            supervisor = snapshot.start_snapshot_process(self._saved, self._home, _START_S, follow_parent=True)
+            entered.callback(supervisor_pool.release_supervisor, supervisor, self._home, threading.current_thread())
             self._is_supervised = lambda: supervisor.poll() is None
             self._entered = entered.pop_all()
         return self
@@ -82,15 +82,15 @@ class ClusterSnapshot(Generic[ForkHandle]):
         if response.error:
             raise ClusterError(f"cannot fork the snapshot: {response.error}")
         try:
-            record, state = load(directory), read_state(directory)
+            record, state = load_cluster(directory), read_state(directory)
             assert record and state
-            file, admin = directory / "kubeconfig", Certificates(record, directory / "pki").admin()
-            kubeconfig.add(file, kubeconfig.entries(record.context, record.api_url, admin))
+            file, admin = directory / "kubeconfig", ClusterCertificates(record, directory / "pki").admin_identity()
+            kubeconfig.add_entries(file, kubeconfig.admin_kubeconfig(record.context, record.api_url, admin))
             fork = self._new_handle()
             fork.attach(record, directory, str(file))
             yield fork
         finally:
             if state := read_state(directory):
                 state.supervisor.kill(signal.SIGKILL)  # It has nothing to save.
-                stop([state.supervisor], 5.0)
+                stop_processes([state.supervisor], 5.0)
             shutil.rmtree(directory, ignore_errors=True)

@@ -13,8 +13,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from minik8s.cluster.clients.revisions import ObjectVersion, Revisions
-from minik8s.kit.crypto.tls import write_private
+from minik8s.cluster.clients.revisions import ObjectVersion, ObjectVersionRange
+from minik8s.kit.crypto.tls import write_private_file
 
 FORMAT = 1  # of the files. Those of other formats are left alone.
 _NAME = re.compile(rf"(\d{{20}})-(\d{{20}})-(\d{{20}})\.{FORMAT}\.jsonl\.gz")
@@ -24,7 +24,7 @@ _LEVEL = 6  # of the compression: higher ones take much longer, and save little
 _EXTENDED_BYTES_MAX = 1024 * 1024  # Larger files are not extended, but followed by another one.
 
 
-class _File(NamedTuple):
+class _ArchiveFile(NamedTuple):
     """A file of the archive. Its name contains which revisions it has, as in Revisions."""
 
     after: int
@@ -34,7 +34,7 @@ class _File(NamedTuple):
     size: int
 
 
-class _Line(msgspec.Struct, rename="camel", omit_defaults=True):
+class _ArchiveLine(msgspec.Struct, rename="camel", omit_defaults=True):
     """A version of an object in a file."""
 
     key: str
@@ -44,60 +44,60 @@ class _Line(msgspec.Struct, rename="camel", omit_defaults=True):
     is_new: bool = False
 
 
-class Archived(msgspec.Struct):
+class ArchivedVersions(msgspec.Struct):
     """Versions of objects, and the times of their revisions."""
 
-    revisions: Revisions
+    revisions: ObjectVersionRange
     times_ms: dict[int, float]
 
 
-def archive(directory: Path) -> Path:
+def archive_directory(directory: Path) -> Path:
     """Return the folder with the old versions of a cluster's objects."""
     return directory / "history"
 
 
 def last_revision(directory: Path) -> int:
     """Return the last revision that the archive contains, or 0."""
-    return max((file.last for file in _files(directory)), default=0)
+    return max((file.last for file in _archive_files(directory)), default=0)
 
 
-def add(directory: Path, archived: Archived, bytes_max: int) -> None:
+def add_versions(directory: Path, archived: ArchivedVersions, bytes_max: int) -> None:
     """Add versions to the archive, and delete the oldest ones over the limit. Raises OSError."""
-    revisions, files = archived.revisions, _files(directory)
-    archive(directory).mkdir(mode=0o700, exist_ok=True)
-    lines = b"".join(_encoded(each, archived.times_ms[each.revision]) for each in revisions.versions)
+    revisions, files = archived.revisions, _archive_files(directory)
+    archive_directory(directory).mkdir(mode=0o700, exist_ok=True)
+    lines = b"".join(_encode_version(each, archived.times_ms[each.revision]) for each in revisions.versions)
     content, after, extended = gzip.compress(lines, _LEVEL) if lines else b"", revisions.after, None
     if files and not revisions.oldest and files[-1].last == after and files[-1].size < _EXTENDED_BYTES_MAX:
         extended = files[-1]
         content, after = extended.path.read_bytes() + content, extended.after
     oldest = extended.oldest if extended else revisions.oldest
     name = f"{after:020}-{revisions.last:020}-{oldest:020}.{FORMAT}.jsonl.gz"
-    write_private(archive(directory) / name, content)
+    write_private_file(archive_directory(directory) / name, content)
     if extended and extended.path.name != name:
         extended.path.unlink()
-    files = _files(directory)
+    files = _archive_files(directory)
     while files and sum(file.size for file in files) > bytes_max:
         files.pop(0).path.unlink()
 
 
 def clear(directory: Path) -> None:
     """Delete all old versions. Raises OSError."""
-    for file in _files(directory):
+    for file in _archive_files(directory):
         file.path.unlink(missing_ok=True)
 
 
-def read(directory: Path) -> Iterator[Archived]:
+def read(directory: Path) -> Iterator[ArchivedVersions]:
     """Yield the content of each file, in the order of their revisions. Raises OSError."""
-    for file in _files(directory):
+    for file in _archive_files(directory):
         with contextlib.suppress(FileNotFoundError):  # It may be deleted meanwhile.
             content = gzip.decompress(file.path.read_bytes())
-            lines = [msgspec.json.decode(line, type=_Line) for line in content.splitlines()]
-            versions = [ObjectVersion(line.key, line.revision, _value(line), line.is_new) for line in lines]
+            lines = [msgspec.json.decode(line, type=_ArchiveLine) for line in content.splitlines()]
+            versions = [ObjectVersion(line.key, line.revision, _stored_value(line), line.is_new) for line in lines]
             times_ms = {line.revision: line.at_ms for line in lines}
-            yield Archived(Revisions(versions, file.after, file.last, file.oldest), times_ms)
+            yield ArchivedVersions(ObjectVersionRange(versions, file.after, file.last, file.oldest), times_ms)
 
 
-def joined(earlier: Iterable[ObjectVersion], later: Revisions) -> list[ObjectVersion]:
+def join_versions(earlier: Iterable[ObjectVersion], later: ObjectVersionRange) -> list[ObjectVersion]:
     """Return earlier versions with later ones. What happened between them is described by its result. Pure."""
     start = later.oldest or later.after
     kept = [version for version in earlier if version.revision <= start]
@@ -115,19 +115,21 @@ def joined(earlier: Iterable[ObjectVersion], later: Revisions) -> list[ObjectVer
     return [*before, *(version for version in later.versions if version.revision > start)]
 
 
-def _value(line: _Line) -> bytes:
+def _stored_value(line: _ArchiveLine) -> bytes:
     value = bytes(line.value)
     return b"" if value == b"null" else value
 
 
-def _encoded(version: ObjectVersion, at_ms: float) -> bytes:
+def _encode_version(version: ObjectVersion, at_ms: float) -> bytes:
     value = msgspec.Raw(version.value or b"null")
-    return msgspec.json.encode(_Line(version.key, version.revision, at_ms, value, version.is_new)) + b"\n"
+    return msgspec.json.encode(_ArchiveLine(version.key, version.revision, at_ms, value, version.is_new)) + b"\n"
 
 
-def _files(directory: Path) -> list[_File]:
+def _archive_files(directory: Path) -> list[_ArchiveFile]:
     """Return the files in the order of their revisions."""
-    found = ((path, _NAME.fullmatch(path.name)) for path in archive(directory).glob("*.gz"))
+    found = ((path, _NAME.fullmatch(path.name)) for path in archive_directory(directory).glob("*.gz"))
     return sorted(
-        _File(int(match[1]), int(match[2]), int(match[3]), path, path.stat().st_size) for path, match in found if match
+        _ArchiveFile(int(match[1]), int(match[2]), int(match[3]), path, path.stat().st_size)
+        for path, match in found
+        if match
     )

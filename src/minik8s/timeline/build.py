@@ -7,16 +7,16 @@ import msgspec
 
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.cluster.clients.revisions import ObjectVersion
-from minik8s.timeline import times
+from minik8s.timeline import revision_times
+from minik8s.timeline.change_attribution import ChangeAuthorTracker, link_requests_to_changes, revision_times_ms
 from minik8s.timeline.component_logs import ComponentHistory
 from minik8s.timeline.document import Timeline
-from minik8s.timeline.objects import ObjectHistory, decoded
-from minik8s.timeline.requests import ChangeAuthors, joined, revision_ends
+from minik8s.timeline.object_history import ObjectHistory, decode_version
 
 Document = dict[str, Any]
 
 
-class Records(msgspec.Struct, frozen=True, kw_only=True):
+class TimelineSources(msgspec.Struct, frozen=True, kw_only=True):
     """What is known about a run: the versions of objects, the requests of the audit logs, components, and faults."""
 
     cluster: str
@@ -35,8 +35,8 @@ class TimedVersion(NamedTuple):
     at_ms: float
 
 
-def timeline(
-    records: Records,
+def build_timeline(
+    records: TimelineSources,
     hide: Callable[[Document], Document],
     *,
     title: str = "",
@@ -47,16 +47,16 @@ def timeline(
 
     `hide` returns what the timeline may contain of a Secret.
     """
-    history, managers = ObjectHistory(hide), ChangeAuthors()
+    history, managers = ObjectHistory(hide), ChangeAuthorTracker()
     changes, managed = [], {}
-    for version, document, at_ms in existing_since(timed(records), since_ms):
-        manager = managers.next(version.key, document)
-        if change := history.add(version, document, at_ms):
+    for version, document, at_ms in versions_since(timed_versions(records), since_ms):
+        manager = managers.next_author(version.key, document)
+        if change := history.add_version(version, document, at_ms):
             changes.append(change)
             if manager and at_ms >= since_ms:
                 managed[version.revision] = manager
-    logged = [each for each in records.requests if times.milliseconds(each.at) >= since_ms]
-    requests, changes = joined(logged, managed, changes, history.identities)
+    logged = [each for each in records.requests if revision_times.parse_time_ms(each.at) >= since_ms]
+    requests, changes = link_requests_to_changes(logged, managed, changes, history.identities)
     marks = [each for each in records.components.marks if (each.until_ms or each.at_ms) >= since_ms]
     return Timeline(
         cluster=records.cluster,
@@ -73,21 +73,21 @@ def timeline(
     )
 
 
-def timed(records: Records) -> list[TimedVersion]:
+def timed_versions(records: TimelineSources) -> list[TimedVersion]:
     """Return the versions of all objects that can be read, with their times."""
     readable = []
     for version in records.versions:
         try:
-            readable.append((version, decoded(version)))
+            readable.append((version, decode_version(version)))
         except ValueError:  # a key that is no object, or an encrypted one
             continue
-    moments = ((version.revision, times.written_at_ms(document or {})) for version, document in readable)
-    known_ms = {**records.seen_ms, **revision_ends(records.requests)}
-    at_ms = times.in_order(moments, known_ms, records.now_ms)
+    moments = ((version.revision, revision_times.written_at_ms(document or {})) for version, document in readable)
+    known_ms = {**records.seen_ms, **revision_times_ms(records.requests)}
+    at_ms = revision_times.revision_times(moments, known_ms, records.now_ms)
     return [TimedVersion(version, document, at) for (version, document), at in zip(readable, at_ms, strict=True)]
 
 
-def existing_since(versions: Iterable[TimedVersion], since_ms: float) -> list[TimedVersion]:
+def versions_since(versions: Iterable[TimedVersion], since_ms: float) -> list[TimedVersion]:
     """Return the versions from a moment on, and before them the last one of each object that existed then."""
     before: dict[str, TimedVersion] = {}
     later = []

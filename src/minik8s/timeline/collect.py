@@ -5,26 +5,26 @@ from math import inf
 from pathlib import Path
 
 from minik8s.cluster.clients.request_log import LoggedRequest, logged_until_now
-from minik8s.cluster.clients.revisions import ObjectVersion, Revisions, read_revisions
-from minik8s.cluster.clients.store_members import CallError, ask
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.clients.revisions import ObjectVersion, ObjectVersionRange, read_revisions
+from minik8s.cluster.clients.store_members import CallError, fetch_member_status
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.faults import clock_skip, fault_log
 from minik8s.timeline import archive
-from minik8s.timeline.build import Records, timed, timeline
-from minik8s.timeline.component_logs import ComponentHistory, history_of, lines_of
-from minik8s.timeline.document import Mark, Timeline
-from minik8s.timeline.faults import cluster_time_ms, in_cluster_time, marks_of
-from minik8s.timeline.members import member_state
-from minik8s.timeline.redacted import redacted
-from minik8s.timeline.secrets import new_redactor, read_secrets
+from minik8s.timeline.build import TimelineSources, build_timeline, timed_versions
+from minik8s.timeline.component_logs import ComponentHistory, component_history, parse_log_lines
+from minik8s.timeline.document import Timeline, TimelineMarker
+from minik8s.timeline.faults import cluster_time_ms, fault_marks, in_cluster_time
+from minik8s.timeline.secret_collection import new_redactor, read_secrets
+from minik8s.timeline.secret_redaction import redact_timeline
+from minik8s.timeline.store_member_states import member_state
 
 _MILLISECONDS = 1000.0
 _FIRST_VERSIONS = 100
 _MEMBER_TIMEOUT_S = 1.0
 
 
-def collect(
+def collect_timeline(
     cluster: Cluster, directory: Path, *, title: str = "", summary: str = "", since_ms: float = 0.0
 ) -> Timeline:
     """Return the timeline of a running cluster from a time of this machine on, or as far as it goes back.
@@ -32,35 +32,37 @@ def collect(
     The values of Secrets and their copies are hidden, also in `title` and `summary`. If the store does not respond, the
     timeline shows no objects. Raises ClusterError.
     """
-    since_ms = since_ms and cluster_time_ms(since_ms, fault_log.read(directory))
+    since_ms = since_ms and cluster_time_ms(since_ms, fault_log.read_faults(directory))
     try:
-        records = read(cluster, directory, since_ms)
+        records = read_records(cluster, directory, since_ms)
     except CallError as error:
-        now_ms = clock_skip.now_s(directory) * _MILLISECONDS
+        now_ms = clock_skip.cluster_time_s(directory) * _MILLISECONDS
         components = read_components(directory)
         text = f"the store does not respond, so its objects are missing: {error}"
-        components.marks.append(Mark(at_ms=now_ms, type="note", text=text))
-        records = Records(cluster=cluster.name, versions=(), components=components, now_ms=now_ms)
+        components.marks.append(TimelineMarker(at_ms=now_ms, type="note", text=text))
+        records = TimelineSources(cluster=cluster.name, versions=(), components=components, now_ms=now_ms)
     redactor = new_redactor()
-    redactor.add(read_secrets(cluster, directory, records.versions))
-    return redacted(timeline(records, redactor.secret, title=title, summary=summary, since_ms=since_ms), redactor)
+    redactor.remember_secret_values(read_secrets(cluster, directory, records.versions))
+    return redact_timeline(
+        build_timeline(records, redactor.redact_secret, title=title, summary=summary, since_ms=since_ms), redactor
+    )
 
 
-def read(cluster: Cluster, directory: Path, since_ms: float = 0.0) -> Records:
+def read_records(cluster: Cluster, directory: Path, since_ms: float = 0.0) -> TimelineSources:
     """Read all records of a running cluster, or those that are needed for a timeline from `since_ms` on. Raises
     CallError."""
-    identity = Certificates(cluster, directory / "pki").store_client()
+    identity = ClusterCertificates(cluster, directory / "pki").store_client_identity()
     revisions = read_revisions(cluster.store_urls, identity)
     versions, seen_ms = revisions.versions, dict[int, float]()
-    if revisions.oldest and not (since_ms and since_ms > _first_ms(revisions)):
-        versions, seen_ms = _with_archive(directory, revisions)
+    if revisions.oldest and not (since_ms and since_ms > _complete_since_ms(revisions)):
+        versions, seen_ms = _merge_with_archive(directory, revisions)
     # The requests are read after the versions, so that the audit log contains those that made them.
-    requests, components = _requests(cluster, directory), read_components(directory)
-    now_ms = clock_skip.now_s(directory) * _MILLISECONDS
+    requests, components = _logged_requests(cluster, directory), read_components(directory)
+    now_ms = clock_skip.cluster_time_s(directory) * _MILLISECONDS
     urls = dict(zip(cluster.store_names, cluster.store_urls, strict=False))
-    members = [ask(url, identity, name=name, timeout_s=_MEMBER_TIMEOUT_S) for name, url in urls.items()]
+    members = [fetch_member_status(url, identity, name=name, timeout_s=_MEMBER_TIMEOUT_S) for name, url in urls.items()]
     components.members += [member_state(member, now_ms) for member in members]
-    return Records(
+    return TimelineSources(
         cluster=cluster.name,
         versions=versions,
         seen_ms=seen_ms,
@@ -70,37 +72,37 @@ def read(cluster: Cluster, directory: Path, since_ms: float = 0.0) -> Records:
     )
 
 
-def _first_ms(revisions: Revisions) -> float:
+def _complete_since_ms(revisions: ObjectVersionRange) -> float:
     """Return the time from which on the store has all versions."""
     later = [version for version in revisions.versions if version.revision > revisions.oldest]
-    found = timed(Records(cluster="", versions=later[:_FIRST_VERSIONS], now_ms=inf))
+    found = timed_versions(TimelineSources(cluster="", versions=later[:_FIRST_VERSIONS], now_ms=inf))
     return next((each.at_ms for each in found if each.at_ms), inf)
 
 
-def _with_archive(directory: Path, revisions: Revisions) -> tuple[list[ObjectVersion], dict[int, float]]:
+def _merge_with_archive(directory: Path, revisions: ObjectVersionRange) -> tuple[list[ObjectVersion], dict[int, float]]:
     """Return the versions in the archive and the store, and the times of those in the archive."""
     versions: list[ObjectVersion] = []
     times_ms: dict[int, float] = {}
     for archived in archive.read(directory):
-        versions = archive.joined(versions, archived.revisions)
+        versions = archive.join_versions(versions, archived.revisions)
         times_ms |= archived.times_ms
-    return archive.joined(versions, revisions), times_ms
+    return archive.join_versions(versions, revisions), times_ms
 
 
 def read_components(directory: Path) -> ComponentHistory:
     """Return what the logs of a cluster's supervisor and store members report, and the injected faults."""
-    lines = (line for log in _logs(directory / "logs") for line in lines_of(log))
-    history = history_of(sorted(lines, key=lambda line: line.at_ms))
-    faults = fault_log.read(directory)
-    history.marks += marks_of(faults)
+    lines = (line for log in _component_logs(directory / "logs") for line in parse_log_lines(log))
+    history = component_history(sorted(lines, key=lambda line: line.at_ms))
+    faults = fault_log.read_faults(directory)
+    history.marks += fault_marks(faults)
     return in_cluster_time(history, faults)
 
 
-def _requests(cluster: Cluster, directory: Path) -> list[LoggedRequest]:
+def _logged_requests(cluster: Cluster, directory: Path) -> list[LoggedRequest]:
     return logged_until_now(cluster, directory) if cluster.logs_requests else []
 
 
-def _logs(folder: Path) -> Iterator[str]:
+def _component_logs(folder: Path) -> Iterator[str]:
     for name in ("supervisor", "store-*"):
         for path in (*folder.glob(f"{name}.log.1"), *folder.glob(f"{name}.log")):
             if not path.is_symlink():

@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from minik8s.timeline.document import ComponentState, Mark, MemberState
-from minik8s.timeline.times import milliseconds
+from minik8s.timeline.document import ComponentState, MemberState, TimelineMarker
+from minik8s.timeline.revision_times import parse_time_ms
 
 _LINE = re.compile(r"(\d{4}-\d\d-\d\dT[\d:.]+Z) [A-Z]+ (\S+) (.*)")
 _FACT = re.compile(r' (\w+)=("(?:[^"\\]|\\.)*"|\S*)')
@@ -26,22 +26,22 @@ class LogLine(NamedTuple):
 class ComponentHistory(msgspec.Struct):
     """What happened to the components of a cluster, as their logs record it."""
 
-    marks: list[Mark] = []
+    marks: list[TimelineMarker] = []
     members: list[MemberState] = []
     components: list[ComponentState] = []
 
 
-def lines_of(log: str) -> Iterator[LogLine]:
+def parse_log_lines(log: str) -> Iterator[LogLine]:
     """Yield the lines of a log that have a time."""
     for line in log.splitlines():
         if match := _LINE.fullmatch(line):
             at, module, text = match.groups()
-            facts = {name: _value(value) for name, value in _FACT.findall(text)}
+            facts = {name: _parse_value(value) for name, value in _FACT.findall(text)}
             first = _FACT.search(text)
-            yield LogLine(milliseconds(at), module, text[: first.start()] if first else text, facts)
+            yield LogLine(parse_time_ms(at), module, text[: first.start()] if first else text, facts)
 
 
-def history_of(lines: Iterable[LogLine]) -> ComponentHistory:
+def component_history(lines: Iterable[LogLine]) -> ComponentHistory:
     """Return what the lines of all logs report. They must be in the order of their times."""
     history = ComponentHistory([], [], [])
     exits: dict[str, int] = {}  # component → the index of its last exit in the marks
@@ -54,12 +54,12 @@ def history_of(lines: Iterable[LogLine]) -> ComponentHistory:
                     ended = exits.pop(name)
                     history.marks[ended] = msgspec.structs.replace(history.marks[ended], until_ms=line.at_ms)
                     restarts[name] = restarts.get(name, 0) + 1
-                    history.marks.append(_mark(line, "restart", name, f"{name} was started again"))
-                history.components.append(_component(line, name, "running", restarts))
+                    history.marks.append(_mark_from_line(line, "restart", name, f"{name} was started again"))
+                history.components.append(_component_state(line, name, "running", restarts))
             case "component ended" if name := line.facts.get("component"):
                 exits[name] = len(history.marks)
-                history.marks.append(_mark(line, "exit", name, f"{name} ended: {line.facts.get('why', '')}"))
-                history.components.append(_component(line, name, "stopped", restarts))
+                history.marks.append(_mark_from_line(line, "exit", name, f"{name} ended: {line.facts.get('why', '')}"))
+                history.components.append(_component_state(line, name, "stopped", restarts))
                 if name in terms:
                     history.members.append(MemberState(at_ms=line.at_ms, name=name, role="down", term=terms[name]))
             case "became raft leader" | "lost raft leadership" | "raft started" | "following a later term":
@@ -69,19 +69,19 @@ def history_of(lines: Iterable[LogLine]) -> ComponentHistory:
                 history.members.append(MemberState(at_ms=line.at_ms, name=name, role=role, term=terms[name]))
                 if role == "leader":
                     text = f"{name} became the leader of the store (term {terms[name]})"
-                    history.marks.append(_mark(line, "election", name, text))
+                    history.marks.append(_mark_from_line(line, "election", name, text))
     return history
 
 
-def _mark(line: LogLine, kind: str, component: str, text: str) -> Mark:
-    return Mark(at_ms=line.at_ms, type=kind, component=component, text=text)
+def _mark_from_line(line: LogLine, kind: str, component: str, text: str) -> TimelineMarker:
+    return TimelineMarker(at_ms=line.at_ms, type=kind, component=component, text=text)
 
 
-def _component(line: LogLine, name: str, state: str, restarts: dict[str, int]) -> ComponentState:
+def _component_state(line: LogLine, name: str, state: str, restarts: dict[str, int]) -> ComponentState:
     return ComponentState(at_ms=line.at_ms, name=name, state=state, restarts=restarts.get(name, 0))
 
 
-def _value(text: str) -> str:
+def _parse_value(text: str) -> str:
     try:
         return str(json.loads(text)) if text.startswith('"') else text
     except ValueError:

@@ -14,7 +14,7 @@ FORMAT = 1
 class ObjectIdentity(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """An object, which may have been deleted. An object with the same name and another uid is another one."""
 
-    id: int  # its index in `objects`
+    id: int  # its index in `object_history`
     kind: str
     api_version: str
     resource: str  # the plural name of its kind, such as pods
@@ -25,10 +25,10 @@ class ObjectIdentity(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     @property
     def qualified_resource(self) -> str:
         """The resource with its group, such as deployments.apps."""
-        return qualified(self.resource, self.api_version)
+        return qualified_resource_name(self.resource, self.api_version)
 
 
-class Change(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
+class TimelineObjectChange(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """A new version of an object, or its deletion.
 
     `value` is the whole object: after its creation, in the first version that is known, and when no merge patch can
@@ -58,7 +58,7 @@ class ApiRequest(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     fault: str = ""  # the injected fault that hit it: lost
 
 
-class Mark(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class TimelineMarker(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """Something that happened to a component or the cluster."""
 
     at_ms: float
@@ -89,7 +89,7 @@ class ComponentState(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     restarts: int = 0
 
 
-class Focus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class InitialPageFocus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The moment and the object that a page shows first. The page chooses what is None."""
 
     at_ms: float | None = None
@@ -106,15 +106,15 @@ class Timeline(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     start_ms: float
     end_ms: float
     objects: list[ObjectIdentity] = []
-    changes: list[Change] = []
+    changes: list[TimelineObjectChange] = []
     requests: list[ApiRequest] = []
-    marks: list[Mark] = []
+    marks: list[TimelineMarker] = []
     members: list[MemberState] = []
     components: list[ComponentState] = []
-    focus: Focus | None = None
+    focus: InitialPageFocus | None = None
 
 
-def qualified(resource: str, api_version: str) -> str:
+def qualified_resource_name(resource: str, api_version: str) -> str:
     """Return the name of a resource with its group, as several groups may have a resource `services`."""
     group = api_version.rpartition("/")[0]
     return f"{resource}.{group}" if group else resource

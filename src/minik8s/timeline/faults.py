@@ -7,27 +7,27 @@ import msgspec
 
 from minik8s.cluster.faults.fault_log import LoggedFault
 from minik8s.timeline.component_logs import ComponentHistory
-from minik8s.timeline.document import ComponentState, Mark, MemberState
+from minik8s.timeline.document import ComponentState, MemberState, TimelineMarker
 
 _MILLISECONDS = 1000.0
 _NEEDED_TO_WRITE = ("store", "apiserver")
 """The components whose faults can stop writes. After other faults, the measured time is only that of one write."""
 
 
-T = TypeVar("T", Mark, MemberState, ComponentState)
+T = TypeVar("T", TimelineMarker, MemberState, ComponentState)
 
 
-def marks_of(faults: Iterable[LoggedFault]) -> Iterator[Mark]:
+def fault_marks(faults: Iterable[LoggedFault]) -> Iterator[TimelineMarker]:
     """Yield a mark for each fault, and one for the time without writes that it caused."""
     for fault in faults:
         if not fault.text:
             continue
         at_ms, until_ms = fault.at_s * _MILLISECONDS, fault.until_s and fault.until_s * _MILLISECONDS
-        yield Mark(at_ms=at_ms, until_ms=until_ms, type="fault", component=fault.component, text=fault.text)
+        yield TimelineMarker(at_ms=at_ms, until_ms=until_ms, type="fault", component=fault.component, text=fault.text)
         if fault.writes_after_s is not None and fault.component.startswith(_NEEDED_TO_WRITE):
             ends_ms = at_ms + fault.writes_after_s * _MILLISECONDS
             text = f"no write succeeded for {fault.writes_after_s:.2f} s"
-            yield Mark(at_ms=at_ms, until_ms=ends_ms, type="outage", component=fault.component, text=text)
+            yield TimelineMarker(at_ms=at_ms, until_ms=ends_ms, type="outage", component=fault.component, text=text)
 
 
 def cluster_time_ms(at_ms: float, faults: Iterable[LoggedFault]) -> float:

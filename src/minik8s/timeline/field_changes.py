@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from minik8s.kit.data.tree import is_same
+from minik8s.kit.data.json_tree import is_same_json
 
 _IDENTIFYING = ("name", "type", "uid", "ip", "key", "containerPort", "port")
 """The fields that identify the elements of a list, in the order of preference."""
@@ -35,38 +35,40 @@ class FieldChange(NamedTuple):
 
 def field_changes(before: Mapping[str, Any], after: Mapping[str, Any]) -> list[FieldChange]:
     """Return the fields that differ. Generations and times of conditions are left out if there are others."""
-    found = list(_differences(before, after, ""))
+    found = list(_diff_values(before, after, ""))
     telling = [change for change in found if change.path.rpartition(".")[2] not in _ROUTINE]
     return telling or found
 
 
-def _differences(before: Any, after: Any, path: str) -> Iterator[FieldChange]:
+def _diff_values(before: Any, after: Any, path: str) -> Iterator[FieldChange]:
     if isinstance(before, Mapping) and isinstance(after, Mapping):
-        yield from _of_members(before, after, path, "{}.{}" if path else "{}{}")
+        yield from _diff_members(before, after, path, "{}.{}" if path else "{}{}")
     elif isinstance(before, list) and isinstance(after, list):
-        old, new = _named(before), _named(after)
+        old, new = _elements_by_name(before), _elements_by_name(after)
         if old is None or new is None:
             yield FieldChange(path, after)
-        elif is_same(old, new):
+        elif is_same_json(old, new):
             yield FieldChange(path, after)  # Only the order has changed.
         else:
-            yield from _of_members(old, new, path, "{}[{}]")
+            yield from _diff_members(old, new, path, "{}[{}]")
     else:
         yield FieldChange(path, after)
 
 
-def _of_members(before: Mapping[str, Any], after: Mapping[str, Any], path: str, pattern: str) -> Iterator[FieldChange]:
+def _diff_members(
+    before: Mapping[str, Any], after: Mapping[str, Any], path: str, pattern: str
+) -> Iterator[FieldChange]:
     for name in (*after, *(name for name in before if name not in after)):
         below = f"{path}[{name}]" if "." in name or "/" in name else pattern.format(path, name)
         if name not in after:
             yield FieldChange(below, is_removed=True)
         elif name not in before:
             yield FieldChange(below, after[name])
-        elif not is_same(before[name], after[name]):
-            yield from _differences(before[name], after[name], below)
+        elif not is_same_json(before[name], after[name]):
+            yield from _diff_values(before[name], after[name], below)
 
 
-def _named(elements: list[Any]) -> dict[str, Any] | None:
+def _elements_by_name(elements: list[Any]) -> dict[str, Any] | None:
     """Return the elements of a list by the field that identifies them; None if there is no such field."""
     if not all(isinstance(element, dict) for element in elements):
         return None

@@ -2,30 +2,30 @@
 
 from typing import Any
 
-from minik8s.kit.data.tree import is_same
+from minik8s.kit.data.json_tree import is_same_json
 
 
-class NotExpressible(Exception):
+class NullNotPatchable(Exception):
     """A merge patch cannot set a member of an object to null, as null deletes it."""
 
 
-def difference(old: dict[str, Any], new: dict[str, Any]) -> dict[str, Any]:
-    """Return the merge patch that changes `old` into `new`. Raises NotExpressible."""
+def create_patch(old: dict[str, Any], new: dict[str, Any]) -> dict[str, Any]:
+    """Return the merge patch that changes `old` into `new`. Raises NullNotPatchable."""
     patch: dict[str, Any] = dict.fromkeys(old.keys() - new.keys())
     for name, value in new.items():
         before = old.get(name)
-        if name in old and is_same(before, value):
+        if name in old and is_same_json(before, value):
             continue
         if isinstance(value, dict):
-            patch[name] = difference(before if isinstance(before, dict) else {}, value)
+            patch[name] = create_patch(before if isinstance(before, dict) else {}, value)
         elif value is None:
-            raise NotExpressible
+            raise NullNotPatchable
         else:
             patch[name] = value
     return patch
 
 
-def merge(target: Any, patch: Any) -> Any:
+def apply_patch(target: Any, patch: Any) -> Any:
     """Return `target` with a merge patch applied. Changes neither of them."""
     if not isinstance(patch, dict):
         return patch
@@ -34,14 +34,14 @@ def merge(target: Any, patch: Any) -> Any:
         if value is None:
             merged.pop(name, None)
         else:
-            merged[name] = merge(merged.get(name), value)
+            merged[name] = apply_patch(merged.get(name), value)
     return merged
 
 
-def fields(patch: dict[str, Any], above: str = "") -> list[str]:
+def changed_field_paths(patch: dict[str, Any], above: str = "") -> list[str]:
     """Return the paths of the fields that a patch changes, such as `spec.replicas`."""
     found = []
     for name, value in patch.items():
         path = f"{above}[{name}]" if "." in name or "/" in name else f"{above}.{name}" if above else name
-        found += fields(value, path) if isinstance(value, dict) and value else [path]
+        found += changed_field_paths(value, path) if isinstance(value, dict) and value else [path]
     return found

@@ -7,57 +7,59 @@ from typing import Any, NamedTuple
 import msgspec
 
 from minik8s.cluster.clients.revisions import ObjectVersion
-from minik8s.timeline.build import Records, timed, timeline
-from minik8s.timeline.document import ApiRequest, Change, ObjectIdentity
-from minik8s.timeline.merge_patch import merge
-from minik8s.timeline.objects import decoded, resource_of
+from minik8s.timeline.build import TimelineSources, build_timeline, timed_versions
+from minik8s.timeline.document import ApiRequest, ObjectIdentity, TimelineObjectChange
+from minik8s.timeline.merge_patch import apply_patch
+from minik8s.timeline.object_history import decode_version, resource_of
 
 Document = dict[str, Any]
 
 
-class ListedVersion(NamedTuple):
+class VersionWithPredecessor(NamedTuple):
     """A version of an object, with the one before. `after` is None for a deletion, `before` for a creation."""
 
-    change: Change
+    change: TimelineObjectChange
     identity: ObjectIdentity
     request: ApiRequest | None
     before: Document | None
     after: Document | None
 
 
-def key_of(versions: Iterable[ObjectVersion], resource: str, group: str, namespace: str, name: str) -> str:
+def find_store_key(versions: Iterable[ObjectVersion], resource: str, group: str, namespace: str, name: str) -> str:
     """Return the key of an object in the store, from any of its versions; "" if there was no such object."""
     suffix = f"/{namespace}/{name}" if namespace else f"/{name}"
     for version in versions:
         if version.key.endswith(suffix) and resource_of(version.key, namespace, name) == resource:
             with contextlib.suppress(ValueError):
-                document = decoded(version) or {}
+                document = decode_version(version) or {}
                 if document.get("apiVersion", "/").rpartition("/")[0] == group:
                     return version.key
     return ""
 
 
-def only(records: Records, key: str) -> Records:
+def records_for_key(records: TimelineSources, key: str) -> TimelineSources:
     """Return the records of one key. The others are only needed to find out the times."""
-    seen_ms = {each.version.revision: each.at_ms for each in timed(records) if each.version.key == key}
+    seen_ms = {each.version.revision: each.at_ms for each in timed_versions(records) if each.version.key == key}
     versions = [version for version in records.versions if version.key == key]
     return msgspec.structs.replace(records, versions=versions, seen_ms={**records.seen_ms, **seen_ms})
 
 
-def versions_of(records: Records) -> Iterator[ListedVersion]:
+def versions_of(records: TimelineSources) -> Iterator[VersionWithPredecessor]:
     """Yield the versions of the objects in `records`, in the order of their revisions."""
-    found = timeline(records, lambda secret: secret)
+    found = build_timeline(records, lambda secret: secret)
     current: dict[int, Document] = {}
     for change in found.changes:
         before = current.pop(change.object, None)
         after = None
         if change.type != "delete":
-            after = current[change.object] = change.value or merge(before, change.patch)
+            after = current[change.object] = change.value or apply_patch(before, change.patch)
         request = found.requests[change.request] if change.request is not None else None
-        yield ListedVersion(change, found.objects[change.object], request, before, after)
+        yield VersionWithPredecessor(change, found.objects[change.object], request, before, after)
 
 
-def as_it_was(versions: Iterable[ListedVersion], *, revision: int | None, at_ms: float = 0.0) -> ListedVersion | None:
+def as_it_was(
+    versions: Iterable[VersionWithPredecessor], *, revision: int | None, at_ms: float = 0.0
+) -> VersionWithPredecessor | None:
     """Return the version that existed at a revision, or at a time; None if there was no object yet."""
     existing = None
     for version in versions:
@@ -67,7 +69,7 @@ def as_it_was(versions: Iterable[ListedVersion], *, revision: int | None, at_ms:
     return existing
 
 
-def with_revision(version: ListedVersion) -> Document:
+def with_resource_version(version: VersionWithPredecessor) -> Document:
     """Return the object of a version as the API returned it, with its resourceVersion."""
     assert version.after is not None
     metadata = version.after["metadata"] | {"resourceVersion": str(version.change.revision)}

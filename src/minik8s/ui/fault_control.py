@@ -6,29 +6,29 @@ from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.cluster.faults.faults import ClusterFaults
+from minik8s.cluster.faults.faults import ClusterFaultInjector
 from minik8s.cluster.faults.outage import FaultError, Outage
 
 
-class _Lasting(NamedTuple):
+class _ActiveFault(NamedTuple):
     """A fault that lasts until the reader ends it."""
 
     end: threading.Event
     thread: threading.Thread
 
 
-class FaultControl:
+class UiFaultInjector:
     """Starts and ends faults. Its methods block, and raise FaultError."""
 
     def __init__(self, cluster: Cluster, directory: Path) -> None:
-        self._faults = ClusterFaults(cluster, directory)
-        self._lasting: dict[str, _Lasting] = {}
+        self._faults = ClusterFaultInjector(cluster, directory)
+        self._lasting: dict[str, _ActiveFault] = {}
         self.actions = ["kill", "stop", "pause", *(["partition"] if cluster.links else [])]
 
-    def perform(self, action: str, target: str) -> str:
+    def perform_action(self, action: str, target: str) -> str:
         """Start a fault, or end it with the action `revive`. Returns what happened, once writes succeed again."""
         if action == "revive":
-            return self._revive(target)
+            return self._end_fault(target)
         if target in self._lasting:
             raise FaultError(f"{target} has a fault already: revive it first")
         if action == "kill":
@@ -36,9 +36,9 @@ class FaultControl:
         start = {"stop": self._faults.killed, "pause": self._faults.paused, "partition": self._faults.cut}.get(action)
         if start is None:
             raise FaultError(f"there is no action {action!r}; there are kill, stop, pause, partition, revive")
-        return str(self._start(start(target), target))
+        return str(self._start_fault(start(target), target))
 
-    def _start(self, fault: AbstractContextManager[Outage], target: str) -> Outage:
+    def _start_fault(self, fault: AbstractContextManager[Outage], target: str) -> Outage:
         """Keep a fault active in a thread of its own, until it is revived."""
         started = threading.Event()
         end = threading.Event()
@@ -58,7 +58,7 @@ class FaultControl:
                 self._lasting.pop(target, None)
 
         thread = threading.Thread(target=hold, daemon=True, name=f"minik8s-fault-{target}")
-        self._lasting[target] = _Lasting(end, thread)
+        self._lasting[target] = _ActiveFault(end, thread)
         thread.start()
 
         started.wait()
@@ -66,7 +66,7 @@ class FaultControl:
             raise errors[0]
         return outages[0]
 
-    def _revive(self, target: str) -> str:
+    def _end_fault(self, target: str) -> str:
         lasting = self._lasting.get(target)
         if lasting is None:
             return f"resumed {', '.join(self._faults.resume(target))}"

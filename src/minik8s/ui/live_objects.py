@@ -5,9 +5,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from minik8s.timeline.document import Change, ObjectIdentity, Timeline, qualified
-from minik8s.timeline.merge_patch import NotExpressible, difference, merge
-from minik8s.timeline.objects import is_heartbeat, shown
+from minik8s.timeline.document import ObjectIdentity, Timeline, TimelineObjectChange, qualified_resource_name
+from minik8s.timeline.merge_patch import NullNotPatchable, apply_patch, create_patch
+from minik8s.timeline.object_history import displayed_fields, is_heartbeat
 
 Document = dict[str, Any]
 
@@ -36,16 +36,18 @@ class LiveObjects:
             elif change.value is not None:
                 self._alive[key] = identity.id, identity.uid, change.value
             else:
-                self._alive[key] = identity.id, identity.uid, merge(self._alive[key][2], change.patch)
+                self._alive[key] = identity.id, identity.uid, apply_patch(self._alive[key][2], change.patch)
 
     def put(
         self, resource: str, document: Document, at_ms: float, *, is_new: bool
-    ) -> tuple[ObjectIdentity | None, Change | None]:
+    ) -> tuple[ObjectIdentity | None, TimelineObjectChange | None]:
         """Add a version of an object. Returns its identity if it was unknown, and the change unless there is none."""
         metadata = document["metadata"]
-        key = ObjectKey(qualified(resource, document["apiVersion"]), metadata.get("namespace", ""), metadata["name"])
+        key = ObjectKey(
+            qualified_resource_name(resource, document["apiVersion"]), metadata.get("namespace", ""), metadata["name"]
+        )
         uid, revision = metadata.get("uid", ""), int(metadata.get("resourceVersion") or 0)
-        document = shown(document, self._hide)
+        document = displayed_fields(document, self._hide)
         known = self._alive.get(key)
         if known is None or known[1] != uid:
             identity = ObjectIdentity(
@@ -60,23 +62,25 @@ class LiveObjects:
             self._count += 1
             self._alive[key] = identity.id, uid, document
             kind = "create" if is_new else "update"
-            return identity, Change(at_ms=at_ms, revision=revision, object=identity.id, type=kind, value=document)
+            return identity, TimelineObjectChange(
+                at_ms=at_ms, revision=revision, object=identity.id, type=kind, value=document
+            )
         number, _, before = known
         self._alive[key] = number, uid, document
-        change = Change(at_ms=at_ms, revision=revision, object=number, type="update")
+        change = TimelineObjectChange(at_ms=at_ms, revision=revision, object=number, type="update")
         try:
-            patch = difference(before, document)
-        except NotExpressible:
+            patch = create_patch(before, document)
+        except NullNotPatchable:
             return None, msgspec.structs.replace(change, value=document)
         is_same = not patch or is_heartbeat(before, document)
         return None, None if is_same else msgspec.structs.replace(change, patch=patch)
 
-    def delete(self, key: ObjectKey, revision: int, at_ms: float) -> Change | None:
+    def delete(self, key: ObjectKey, revision: int, at_ms: float) -> TimelineObjectChange | None:
         """Remove an object. Returns the change, if the object was known."""
         known = self._alive.pop(key, None)
-        return Change(at_ms=at_ms, revision=revision, object=known[0], type="delete") if known else None
+        return TimelineObjectChange(at_ms=at_ms, revision=revision, object=known[0], type="delete") if known else None
 
-    def missing(self, resource: str, namespace: str, documents: Iterable[Document]) -> list[ObjectKey]:
+    def missing_from_list(self, resource: str, namespace: str, documents: Iterable[Document]) -> list[ObjectKey]:
         """Return the known objects of a resource that a list does not contain. An empty `namespace` means all."""
         listed = {(each["metadata"].get("namespace", ""), each["metadata"]["name"]) for each in documents}
         return [

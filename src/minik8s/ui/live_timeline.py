@@ -13,10 +13,18 @@ import msgspec
 
 from minik8s.api.redaction import Redactor
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.timeline.document import ApiRequest, Change, ComponentState, Mark, MemberState, ObjectIdentity, Timeline
+from minik8s.timeline.change_attribution import ChangeAuthor, link_requests_to_changes
+from minik8s.timeline.document import (
+    ApiRequest,
+    ComponentState,
+    MemberState,
+    ObjectIdentity,
+    Timeline,
+    TimelineMarker,
+    TimelineObjectChange,
+)
 from minik8s.timeline.document import encode as encode_timeline
-from minik8s.timeline.redacted import redacted
-from minik8s.timeline.requests import ChangeAuthor, joined
+from minik8s.timeline.secret_redaction import redact_timeline
 
 _WAIT_FOR_REQUEST_MS = 3000.0
 _WAIT_FOR_UNLOGGED_MS = 400.0
@@ -27,27 +35,27 @@ _CHANGES_MAX = 200_000
 _ALIVE_EVERY_MS = 500.0
 
 
-class TimelinePart(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
+class TimelineUpdate(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """What is added to a timeline: the same lists as in a whole one."""
 
     end_ms: float
     objects: list[ObjectIdentity] = []
-    changes: list[Change] = []
+    changes: list[TimelineObjectChange] = []
     requests: list[ApiRequest] = []
-    marks: list[Mark] = []
+    marks: list[TimelineMarker] = []
     members: list[MemberState] = []
     components: list[ComponentState] = []
 
 
-def is_same(one: Mark, other: Mark) -> bool:
+def is_same_mark(one: TimelineMarker, other: TimelineMarker) -> bool:
     """Whether two marks describe the same thing."""
     return (one.at_ms, one.type, one.component) == (other.at_ms, other.type, other.component)
 
 
-class _Pending(NamedTuple):
+class _PendingChange(NamedTuple):
     """A change that waits for its request, with the program that made it according to its managedFields."""
 
-    change: Change
+    change: TimelineObjectChange
     manager: ChangeAuthor | None
     until_ms: float
 
@@ -59,9 +67,9 @@ class LiveTimeline:
         """Pages get nothing that `redactor` knows by then. With `has_requests`, changes wait for their requests."""
         self._timeline, self._now_ms, self._redactor = past, now_ms, redactor
         self._has_requests = has_requests
-        self._changes: list[_Pending] = []
+        self._changes: list[_PendingChange] = []
         self._requests: list[tuple[LoggedRequest, float]] = []
-        self._part = TimelinePart(end_ms=past.end_ms)
+        self._part = TimelineUpdate(end_ms=past.end_ms)
         self._parts: deque[bytes] = deque(maxlen=_PARTS_MAX)
         self._position = 0
         self._flushed = asyncio.Event()
@@ -82,20 +90,20 @@ class LiveTimeline:
         self._timeline.objects.append(identity)
         self._part.objects.append(identity)
 
-    def add_change(self, change: Change, manager: ChangeAuthor | None) -> None:
+    def add_change(self, change: TimelineObjectChange, manager: ChangeAuthor | None) -> None:
         """Add a change of an object."""
         is_unlogged = self._timeline.objects[change.object].resource in _UNLOGGED
         wait_ms = (_WAIT_FOR_UNLOGGED_MS if is_unlogged else _WAIT_FOR_REQUEST_MS) if self._has_requests else 0.0
-        self._changes.append(_Pending(change, manager, self._now_ms() + wait_ms))
+        self._changes.append(_PendingChange(change, manager, self._now_ms() + wait_ms))
 
     def add_request(self, request: LoggedRequest) -> None:
         """Add a request from the log of an API server."""
         self._requests.append((request, self._now_ms()))
 
-    def add_mark(self, mark: Mark) -> None:
+    def add_mark(self, mark: TimelineMarker) -> None:
         """Add something that happened to a component, or more about it: then its time and component are the same."""
         marks = self._timeline.marks
-        known = (number for number, each in enumerate(marks) if is_same(each, mark))
+        known = (number for number, each in enumerate(marks) if is_same_mark(each, mark))
         if (number := next(known, None)) is None:
             marks.append(mark)
         else:
@@ -115,29 +123,31 @@ class LiveTimeline:
     def flush(self) -> None:
         """Pass on to the pages what was added. Call it often."""
         now_ms = self._now_ms()
-        self._add_matched(now_ms)
+        self._add_matched_changes(now_ms)
         part = msgspec.structs.replace(self._part, end_ms=now_ms)
         is_empty = not any((part.objects, part.changes, part.requests, part.marks, part.members, part.components))
         if is_empty and now_ms - self._timeline.end_ms < _ALIVE_EVERY_MS:
             return
         self._timeline = msgspec.structs.replace(self._timeline, end_ms=now_ms)
-        self._part = TimelinePart(end_ms=now_ms)
-        self._publish(msgspec.json.encode(redacted(part, self._redactor)))
+        self._part = TimelineUpdate(end_ms=now_ms)
+        self._publish_part(msgspec.json.encode(redact_timeline(part, self._redactor)))
 
-    def _publish(self, part: bytes) -> None:
+    def _publish_part(self, part: bytes) -> None:
         self._position += 1
         self._parts.append(part)
         self._flushed.set()
         self._flushed = asyncio.Event()
 
-    def _add_matched(self, now_ms: float) -> None:
+    def _add_matched_changes(self, now_ms: float) -> None:
         """Add the changes and requests that belong together, and those that have waited long enough."""
         changes = self._take_changes(now_ms)
         requests = self._take_requests({each.change.revision for each in changes}, now_ms)
         if not changes and not requests:
             return
         managers = {each.change.revision: each.manager for each in changes if each.manager}
-        new, linked = joined(requests, managers, [each.change for each in changes], self._timeline.objects)
+        new, linked = link_requests_to_changes(
+            requests, managers, [each.change for each in changes], self._timeline.objects
+        )
         first = len(self._timeline.requests)
         linked = [
             each if each.request is None else msgspec.structs.replace(each, request=first + each.request)
@@ -151,7 +161,7 @@ class LiveTimeline:
         ):
             mine.extend(added)  # type: ignore[arg-type]
 
-    def _take_changes(self, now_ms: float) -> list[_Pending]:
+    def _take_changes(self, now_ms: float) -> list[_PendingChange]:
         """Remove the changes that can be shown. Those of an object keep their order, as each patches the last."""
         pending = {each.change.revision for each in self._changes}
         covered = {
@@ -160,8 +170,8 @@ class LiveTimeline:
             if pending.issuperset(request.revisions) or since_ms + _WAIT_FOR_UNLOGGED_MS <= now_ms
             for revision in request.revisions
         }
-        taken: list[_Pending] = []
-        waiting: list[_Pending] = []
+        taken: list[_PendingChange] = []
+        waiting: list[_PendingChange] = []
         waiting_objects: set[int] = set()
         for each in self._changes:
             is_ready = each.until_ms <= now_ms or each.change.revision in covered
@@ -184,12 +194,12 @@ class LiveTimeline:
         self._requests = waiting
         return taken
 
-    def document(self) -> tuple[int, bytes]:
+    def encode_with_position(self) -> tuple[int, bytes]:
         """Return the whole timeline, and its position: the number of the last part in it."""
         self.flush()  # Otherwise the next part would repeat objects that the timeline has already.
-        return self._position, encode_timeline(redacted(self._timeline, self._redactor))
+        return self._position, encode_timeline(redact_timeline(self._timeline, self._redactor))
 
-    async def parts(self, after: int) -> AsyncIterator[tuple[int, bytes]]:
+    async def stream_parts(self, after: int) -> AsyncIterator[tuple[int, bytes]]:
         """Yield all parts after a position, with their own. Ends when some of them are not available any more."""
         while not self._is_closed:
             flushed, position = self._flushed, self._position

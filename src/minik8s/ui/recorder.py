@@ -12,18 +12,18 @@ from minik8s.cluster.directory.cluster import Cluster, ClusterError
 from minik8s.cluster.faults import clock_skip
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import SystemClock
-from minik8s.kit.time.shielded import shielded
-from minik8s.timeline.build import timeline as build
-from minik8s.timeline.collect import read
+from minik8s.kit.time.shielded_wait import await_shielded
+from minik8s.timeline.build import build_timeline as build
+from minik8s.timeline.collect import read_records
 from minik8s.timeline.document import Timeline
-from minik8s.timeline.secrets import new_redactor, read_secrets
-from minik8s.ui.component_follower import ComponentFollower
+from minik8s.timeline.secret_collection import new_redactor, read_secrets
+from minik8s.ui.api_object_watcher import ApiObjectWatcher, Unreachable, readable_resources
+from minik8s.ui.audit_log_watcher import AuditLogWatcher
+from minik8s.ui.component_state_watcher import ComponentStateWatcher
 from minik8s.ui.live_objects import LiveObjects
 from minik8s.ui.live_timeline import LiveTimeline
-from minik8s.ui.object_follower import ObjectFollower, Unreachable, readable
-from minik8s.ui.request_follower import RequestFollower
-from minik8s.ui.user_api import ApiResource, RequestRefused, UserApi
-from minik8s.ui.visible import Scope, visible
+from minik8s.ui.permission_filter import ReadableScope, visible_timeline
+from minik8s.ui.user_api import ApiResource, RequestRefused, UserApiClient
 
 log = get_logger(__name__)
 
@@ -39,10 +39,10 @@ class WatchedCluster(NamedTuple):
     directory: Path
 
 
-class Recorder:
+class TimelineRecorder:
     """Keeps the live timeline of a cluster, as one user may see it."""
 
-    def __init__(self, api: UserApi, name: str, namespace: str, local: WatchedCluster | None) -> None:
+    def __init__(self, api: UserApiClient, name: str, namespace: str, local: WatchedCluster | None) -> None:
         """`namespace` is that of the user's context. With `local`, the timeline also has components and requests."""
         self.cluster_name = name
         self._api, self._namespace, self._local = api, namespace, local
@@ -50,29 +50,29 @@ class Recorder:
         self._now_ms = partial(_now_ms, local.directory if local else None)
         self._current: asyncio.Future[LiveTimeline] = asyncio.get_running_loop().create_future()
 
-    async def timeline(self) -> LiveTimeline:
+    async def wait_for_timeline(self) -> LiveTimeline:
         """Return the live timeline, once the cluster has responded."""
-        return await shielded(self._current)
+        return await await_shielded(self._current)
 
     async def run(self) -> None:
         """Record until cancelled. A timeline that has grown too long is replaced by one that begins later."""
         while True:
-            await self._record()
+            await self._record_until_full()
             self._current = asyncio.get_running_loop().create_future()
 
-    async def _record(self) -> None:
+    async def _record_until_full(self) -> None:
         """Record until the timeline is full."""
-        scopes = await self._scopes()
-        requests = RequestFollower(*self._local) if self._local and self._local.cluster.logs_requests else None
-        whole, revision = await self._past()
-        past = visible(whole, scopes)
+        scopes = await self._readable_scopes()
+        requests = AuditLogWatcher(*self._local) if self._local and self._local.cluster.logs_requests else None
+        whole, revision = await self._recent_history()
+        past = visible_timeline(whole, scopes)
         live = LiveTimeline(past, self._now_ms, self.redactor, has_requests=requests is not None)
-        objects = LiveObjects(past, self.redactor.secret)
-        followers = [ObjectFollower(self._api, scopes, self._namespace, objects, live, self._now_ms).run(revision)]
+        objects = LiveObjects(past, self.redactor.redact_secret)
+        followers = [ApiObjectWatcher(self._api, scopes, self._namespace, objects, live, self._now_ms).run(revision)]
         if requests:
             followers.append(requests.run(live, scopes))
         if self._local:
-            followers.append(ComponentFollower(*self._local, live, self._now_ms).run(past.members))
+            followers.append(ComponentStateWatcher(*self._local, live, self._now_ms).run(past.members))
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(each) for each in followers]
             self._current.set_result(live)
@@ -83,23 +83,25 @@ class Recorder:
                 task.cancel()
         live.close()
 
-    async def _scopes(self) -> dict[Scope, ApiResource]:
+    async def _readable_scopes(self) -> dict[ReadableScope, ApiResource]:
         """Return what the user may read, once the API responds."""
         while True:
             try:
-                return await readable(self._api, await self._api.resources(), self._namespace)
+                return await readable_resources(self._api, await self._api.discover_resources(), self._namespace)
             except (*Unreachable, RequestRefused):
                 await asyncio.sleep(_RETRY_S)
 
-    async def _past(self) -> tuple[Timeline, int]:
+    async def _recent_history(self) -> tuple[Timeline, int]:
         """Return what the store and the logs still have of the last minutes, and its last revision; 0 without any."""
         start_ms = self._now_ms()
         if self._local:
             try:
                 since_ms = start_ms - _PAST_MS
-                records = await asyncio.to_thread(read, *self._local, since_ms)
-                self.redactor.add(await asyncio.to_thread(read_secrets, *self._local, records.versions))
-                past = await asyncio.to_thread(build, records, new_redactor().secret, since_ms=since_ms)
+                records = await asyncio.to_thread(read_records, *self._local, since_ms)
+                self.redactor.remember_secret_values(
+                    await asyncio.to_thread(read_secrets, *self._local, records.versions)
+                )
+                past = await asyncio.to_thread(build, records, new_redactor().redact_secret, since_ms=since_ms)
                 return _from_first_entry(past), max((version.revision for version in records.versions), default=0)
             except (CallError, ClusterError, OSError) as error:
                 log.warning("the past of the cluster cannot be read", reason=str(error))
@@ -114,4 +116,4 @@ def _from_first_entry(past: Timeline) -> Timeline:
 
 def _now_ms(directory: Path | None) -> float:
     """Return the time in milliseconds since the epoch; that of the cluster if its directory is known."""
-    return (clock_skip.now_s(directory) if directory else SystemClock().now_s()) * 1000
+    return (clock_skip.cluster_time_s(directory) if directory else SystemClock().now_s()) * 1000

@@ -20,7 +20,7 @@ _EXPORT = re.compile(r"^export (?:function|class|const) (\w+)", re.MULTILINE)
 _COMPRESSED_FROM_BYTES = 1_000_000
 
 
-class _Titles(msgspec.Struct):
+class _NoScriptSummary(msgspec.Struct):
     """The part of a timeline document that readers without JavaScript see."""
 
     cluster: str
@@ -31,60 +31,61 @@ class _Titles(msgspec.Struct):
 def render_page(timeline: bytes, *, is_live: bool = False) -> str:
     """Return the page that shows a timeline, which is a JSON document. With `is_live`, it follows the cluster of the
     server that it comes from."""
-    titles = msgspec.json.decode(timeline, type=_Titles)
+    titles = msgspec.json.decode(timeline, type=_NoScriptSummary)
     if len(timeline) < _COMPRESSED_FROM_BYTES:
-        kind, data = "application/json", _inert(timeline.decode())
+        kind, data = "application/json", _escape_json_for_html(timeline.decode())
     else:
         kind, data = "application/gzip", base64.b64encode(gzip.compress(timeline, 6, mtime=0)).decode()
     parts = {
-        "policy": _policy(is_live=is_live),
+        "policy": _content_security_policy(is_live=is_live),
         "title": html.escape(titles.title or f"Cluster {titles.cluster}"),
         "summary": html.escape(titles.summary.partition("\n")[0]),
-        "style": _style(),
+        "style": _stylesheet(),
         "type": kind,
         "live": " data-live" if is_live else "",
         "data": data,
-        "script": script(),
+        "script": bundle_script(),
     }
     # One pass, so that text of the cluster that looks like a placeholder stays text.
-    return re.sub(r"\{\{(\w+)\}\}", lambda match: parts[match[1]], _asset("page.html"))
+    return re.sub(r"\{\{(\w+)\}\}", lambda match: parts[match[1]], _read_asset("page.html"))
 
 
-def _inert(json: str) -> str:
+def _escape_json_for_html(json: str) -> str:
     """Return the same JSON without characters that have a meaning in HTML."""
     return json.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
 
 
-def _policy(*, is_live: bool) -> str:
+def _content_security_policy(*, is_live: bool) -> str:
     """Return the Content-Security-Policy of a page: only its own script and style, and no other hosts."""
     connect = "'self'" if is_live else "'none'"
     return (
-        f"default-src 'none'; script-src {_hash(script())}; style-src {_hash(_style())}; img-src data:; "
+        f"default-src 'none'; script-src {_csp_hash(bundle_script())}; style-src {_csp_hash(_stylesheet())}; "
+        "img-src data:; "
         f"connect-src {connect}; base-uri 'none'; form-action 'none'"
     )
 
 
-def _hash(content: str) -> str:
+def _csp_hash(content: str) -> str:
     return f"'sha256-{base64.b64encode(hashlib.sha256(content.encode()).digest()).decode()}'"
 
 
 @cache
-def _asset(name: str) -> str:
+def _read_asset(name: str) -> str:
     return (_ASSETS / name).read_text()
 
 
 @cache
-def _style() -> str:
-    return _asset("page.css")
+def _stylesheet() -> str:
+    return _read_asset("page.css")
 
 
 @cache
-def script() -> str:
+def bundle_script() -> str:
     """Return all modules as one: a function for each, after those that it imports."""
     modules: dict[str, str] = {}
 
     def add(name: str) -> None:
-        source = _asset(f"{name}.js")
+        source = _read_asset(f"{name}.js")
         for _, imported in _IMPORT.findall(source):
             if imported not in modules:
                 add(imported)

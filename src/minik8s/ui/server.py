@@ -15,11 +15,11 @@ from functools import partial
 from aiohttp import web
 
 from minik8s.cluster.faults.outage import FaultError
-from minik8s.ui.fault_control import FaultControl
-from minik8s.ui.object_follower import Unreachable
-from minik8s.ui.recorder import Recorder, WatchedCluster
+from minik8s.ui.api_object_watcher import Unreachable
+from minik8s.ui.fault_control import UiFaultInjector
+from minik8s.ui.recorder import TimelineRecorder, WatchedCluster
 from minik8s.ui.render import render_page
-from minik8s.ui.user_api import RequestRefused, UserAccess, UserApi
+from minik8s.ui.user_api import RequestRefused, UserApiClient, UserApiCredentials
 
 _FAULTS_MAX = 16  # Further ones wait.
 _LOG_LINES = "1000"
@@ -35,7 +35,7 @@ _HEADERS = {
 _Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
-def refusal(headers: dict[str, str], token: str, *, host: str, expected_token: str) -> str:
+def refusal_reason(headers: dict[str, str], token: str, *, host: str, expected_token: str) -> str:
     """Return why a request is refused, or "" if it is allowed. `host` is this server's address with its port."""
     port = host.rpartition(":")[2]
     hosts = {host, f"localhost:{port}"}
@@ -51,7 +51,9 @@ def refusal(headers: dict[str, str], token: str, *, host: str, expected_token: s
 class PageServer:
     """Serves the page of one cluster."""
 
-    def __init__(self, recorder: Recorder, api: UserApi, faults: FaultControl | None, token: str) -> None:
+    def __init__(
+        self, recorder: TimelineRecorder, api: UserApiClient, faults: UiFaultInjector | None, token: str
+    ) -> None:
         """Without `faults`, the reader cannot inject any."""
         self._recorder, self._api, self._faults, self._token = recorder, api, faults, token
         self._host = ""
@@ -59,14 +61,14 @@ class PageServer:
 
     async def start(self, port: int) -> web.AppRunner:
         """Listen on loopback. Port 0 chooses a free one. Raises OSError."""
-        app = web.Application(middlewares=[self._check])
+        app = web.Application(middlewares=[self._authorize_request])
         app.add_routes(
             [
-                web.get("/", self._page),
-                web.get("/timeline", self._timeline),
-                web.get("/timeline/changes", self._changes),
-                web.get("/logs", self._logs),
-                web.post("/faults", self._inject),
+                web.get("/", self._serve_page),
+                web.get("/timeline", self._serve_timeline),
+                web.get("/timeline/changes", self._stream_changes),
+                web.get("/logs", self._serve_logs),
+                web.post("/faults", self._inject_fault),
             ]
         )
         runner = web.AppRunner(app, access_log=None, handler_cancellation=True, shutdown_timeout=0.5)
@@ -81,22 +83,22 @@ class PageServer:
         return f"http://{self._host}/?token={self._token}"
 
     @web.middleware
-    async def _check(self, request: web.Request, handler: _Handler) -> web.StreamResponse:
+    async def _authorize_request(self, request: web.Request, handler: _Handler) -> web.StreamResponse:
         token = request.query.get("token", "")
-        if reason := refusal(dict(request.headers), token, host=self._host, expected_token=self._token):
+        if reason := refusal_reason(dict(request.headers), token, host=self._host, expected_token=self._token):
             return web.Response(status=403, text=reason, headers=_HEADERS)
         response = await handler(request)
         if not response.prepared:
             response.headers.update(_HEADERS)
         return response
 
-    async def _page(self, request: web.Request) -> web.Response:
+    async def _serve_page(self, request: web.Request) -> web.Response:
         titles = json.dumps({"cluster": self._recorder.cluster_name}).encode()
         page = render_page(titles, is_live=True)
         return web.Response(text=page, content_type="text/html")
 
-    async def _timeline(self, request: web.Request) -> web.Response:
-        position, document = (await self._recorder.timeline()).document()
+    async def _serve_timeline(self, request: web.Request) -> web.Response:
+        position, document = (await self._recorder.wait_for_timeline()).encode_with_position()
         headers = {
             "Minik8s-Position": str(position),
             "Minik8s-Faults": "yes" if self._faults else "no",
@@ -104,7 +106,7 @@ class PageServer:
         }
         return web.Response(body=document, content_type="application/json", headers=headers)
 
-    async def _changes(self, request: web.Request) -> web.StreamResponse:
+    async def _stream_changes(self, request: web.Request) -> web.StreamResponse:
         """Send the parts of the timeline after a position as server-sent events, and `reset` when some are missing."""
         try:
             after = int(request.headers.get("Last-Event-ID") or request.query.get("after", "0"))
@@ -112,25 +114,25 @@ class PageServer:
             return web.Response(status=400, text="`after` is not a number")
         response = web.StreamResponse(headers={**_HEADERS, "Content-Type": "text/event-stream"})
         await response.prepare(request)
-        async for position, part in (await self._recorder.timeline()).parts(after):
+        async for position, part in (await self._recorder.wait_for_timeline()).stream_parts(after):
             await response.write(b"id: %d\ndata: %s\n\n" % (position, part))
         await response.write(b"event: reset\ndata: {}\n\n")
         return response
 
-    async def _logs(self, request: web.Request) -> web.Response:
+    async def _serve_logs(self, request: web.Request) -> web.Response:
         query = {name: request.query.get(name, "") for name in ("namespace", "name")}
         if not all(map(_NAME.fullmatch, query.values())):  # Anything else could lead to another path of the API.
             return web.Response(status=400, text="name a pod: namespace and name")
         path = f"/api/v1/namespaces/{query['namespace']}/pods/{query['name']}/log"
         try:
-            log = await self._api.read(path, tailLines=_LOG_LINES, container=request.query.get("container", ""))
+            log = await self._api.get_bytes(path, tailLines=_LOG_LINES, container=request.query.get("container", ""))
         except RequestRefused as error:
             return web.Response(status=error.code, text=str(error))
         except Unreachable as error:
             return web.Response(status=502, text=f"the cluster does not respond: {error}")
-        return web.Response(text=self._recorder.redactor.text(log.decode(errors="replace")))
+        return web.Response(text=self._recorder.redactor.redact_text(log.decode(errors="replace")))
 
-    async def _inject(self, request: web.Request) -> web.Response:
+    async def _inject_fault(self, request: web.Request) -> web.Response:
         if self._faults is None:
             return web.Response(status=403, text="only the owner of the cluster's directory can inject faults")
         try:
@@ -139,19 +141,24 @@ class PageServer:
         except (ValueError, LookupError, TypeError):
             return web.Response(status=400, text="expected a JSON object with action and target")
         try:
-            perform = partial(self._faults.perform, action, target)
+            perform = partial(self._faults.perform_action, action, target)
             return web.Response(text=await asyncio.get_running_loop().run_in_executor(self._threads, perform))
         except FaultError as error:
             return web.Response(status=409, text=str(error))
 
 
 async def serve(
-    local: WatchedCluster, access: UserAccess, namespace: str, token: str, port: int, report: Callable[[str], None]
+    local: WatchedCluster,
+    access: UserApiCredentials,
+    namespace: str,
+    token: str,
+    port: int,
+    report: Callable[[str], None],
 ) -> None:
     """Serve the page of a cluster until cancelled. `report` gets a line with its URL. Raises OSError."""
-    api = UserApi(access)
-    recorder = Recorder(api, local.cluster.name, namespace, local)
-    faults = FaultControl(*local)
+    api = UserApiClient(access)
+    recorder = TimelineRecorder(api, local.cluster.name, namespace, local)
+    faults = UiFaultInjector(*local)
     server = PageServer(recorder, api, faults, token)
     runner = await server.start(port)
     try:

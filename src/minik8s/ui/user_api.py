@@ -7,8 +7,8 @@ from typing import Any
 import aiohttp
 import msgspec
 
-from minik8s.kit.net.http_client import open_session, read_start, read_whole
-from minik8s.timeline.document import qualified
+from minik8s.kit.net.http_client import open_session, read_body_prefix, read_whole_body
+from minik8s.timeline.document import qualified_resource_name
 
 _BODY_BYTES_MAX = 1 << 30
 _MESSAGE_BYTES_MAX = 10_000
@@ -17,7 +17,7 @@ _WATCH_TIMEOUT = aiohttp.ClientTimeout(total=None, sock_connect=20)
 _OMITTED_GROUPS = {"events.k8s.io"}  # The events of the core group are the same objects.
 
 
-class UserAccess(msgspec.Struct, frozen=True):
+class UserApiCredentials(msgspec.Struct, frozen=True):
     """The URL of an API server, and what authenticates a user: TLS certificates and HTTP headers."""
 
     url: str
@@ -36,9 +36,9 @@ class ApiResource(msgspec.Struct, frozen=True):
     @property
     def qualified_name(self) -> str:
         """The name with the group, such as deployments.apps."""
-        return qualified(self.name, self.group_version)
+        return qualified_resource_name(self.name, self.group_version)
 
-    def path(self, namespace: str = "") -> str:
+    def list_path(self, namespace: str = "") -> str:
         """Return the path of the list, in one namespace or everywhere."""
         root = f"/apis/{self.group_version}" if "/" in self.group_version else f"/api/{self.group_version}"
         return f"{root}/namespaces/{namespace}/{self.name}" if namespace else f"{root}/{self.name}"
@@ -52,10 +52,10 @@ class RequestRefused(Exception):
         self.code = code
 
 
-class UserApi:
+class UserApiClient:
     """An HTTP client for the API of a cluster. Its methods raise RequestRefused, OSError and aiohttp.ClientError."""
 
-    def __init__(self, access: UserAccess) -> None:
+    def __init__(self, access: UserApiCredentials) -> None:
         self._access = access
         connector = aiohttp.TCPConnector(ssl=access.tls or True, limit=0)
         self._session = open_session(connector, headers=access.headers)
@@ -66,15 +66,15 @@ class UserApi:
 
     async def get(self, path: str, **query: str) -> Any:
         """Return the JSON document at a path."""
-        return msgspec.json.decode(await self.read(path, **query))
+        return msgspec.json.decode(await self.get_bytes(path, **query))
 
-    async def read(self, path: str, **query: str) -> bytes:
+    async def get_bytes(self, path: str, **query: str) -> bytes:
         """Return the body of the response to a GET request."""
         async with self._session.get(self._access.url + path, params=query, timeout=_TIMEOUT) as response:
-            await _check(response)
-            return await read_whole(response, _BODY_BYTES_MAX)
+            await _check_response(response)
+            return await read_whole_body(response, _BODY_BYTES_MAX)
 
-    async def resources(self) -> list[ApiResource]:
+    async def discover_resources(self) -> list[ApiResource]:
         """Return all resources that can be listed and watched, each in the preferred version of its group."""
         groups = (await self.get("/apis")).get("groups", [])
         versions = ["v1", *(each["preferredVersion"]["groupVersion"] for each in groups)]
@@ -97,7 +97,7 @@ class UserApi:
         """Yield the events of a watch, until the server ends it."""
         query = {"watch": "1", "resourceVersion": revision, "allowWatchBookmarks": "true"}
         async with self._session.get(self._access.url + path, params=query, timeout=_WATCH_TIMEOUT) as response:
-            await _check(response)
+            await _check_response(response)
             rest = b""
             async for chunk in response.content.iter_any():
                 *lines, rest = (rest + chunk).split(b"\n")
@@ -106,10 +106,10 @@ class UserApi:
                         yield msgspec.json.decode(line)
 
 
-async def _check(response: aiohttp.ClientResponse) -> None:
+async def _check_response(response: aiohttp.ClientResponse) -> None:
     if response.status < 400:
         return
-    body = await read_start(response, _MESSAGE_BYTES_MAX)
+    body = await read_body_prefix(response, _MESSAGE_BYTES_MAX)
     try:
         message = str(msgspec.json.decode(body)["message"])
     except (msgspec.DecodeError, LookupError, TypeError):

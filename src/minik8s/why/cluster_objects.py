@@ -1,7 +1,7 @@
 """The Kubernetes objects and container logs from which `minik8s why` finds the cause of a problem.
 
-The functions that find causes (`questions`) are pure. If one needs objects that have not been read, it raises NotRead,
-and `reading` repeats it with these objects. So only the necessary objects are read.
+The functions that find causes (`diagnosis_dispatch`) are pure. If one needs objects that have not been read, it raises
+ObjectsNotFetchedYet, and `diagnosis_runner` repeats it with these objects. So only the necessary objects are read.
 """
 
 import difflib
@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from minik8s.api.encoding.decoding import reader
+from minik8s.api.encoding.decoding import model_decoder
 from minik8s.api.kinds import ALL
 
 Document = dict[str, Any]
@@ -31,7 +31,7 @@ LOGS = "pods/log"
 """The resource of documents with the `lines` that a container printed. Their name is `POD/CONTAINER`."""
 
 
-class NotRead(Exception):
+class ObjectsNotFetchedYet(Exception):
     """A diagnosis needs objects that have not been read from the API server. `key` names them."""
 
     def __init__(self, key: Key) -> None:
@@ -39,7 +39,7 @@ class NotRead(Exception):
         self.key = key
 
 
-class NotReadable(Exception):
+class ListForbidden(Exception):
     """The user may not list objects without which there is no answer. The argument is their resource."""
 
 
@@ -53,37 +53,37 @@ class ClusterObjects:
         self._objects = objects
         self._is_complete = is_complete
 
-    def all(self, resource: str, namespace: str = "") -> Sequence[Document]:
+    def list_objects(self, resource: str, namespace: str = "") -> Sequence[Document]:
         """Returns the objects of a resource, in one or all namespaces; none if the user may not read them."""
-        return self._read(resource, namespace) or ()
+        return self._cached_list(resource, namespace) or ()
 
-    def required(self, resource: str, namespace: str = "") -> Sequence[Document]:
-        """Returns the objects of a resource, for conclusions from what is missing. Raises NotReadable."""
-        documents = self._read(resource, namespace)
+    def list_or_raise(self, resource: str, namespace: str = "") -> Sequence[Document]:
+        """Returns the objects of a resource, for conclusions from what is missing. Raises ListForbidden."""
+        documents = self._cached_list(resource, namespace)
         if documents is None:
-            raise NotReadable(resource)
+            raise ListForbidden(resource)
         return documents
 
     def is_readable(self, resource: str, namespace: str = "") -> bool:
         """Whether the user may list the objects."""
-        return self._read(resource, namespace) is not None
+        return self._cached_list(resource, namespace) is not None
 
     def get(self, resource: str, name: str, namespace: str = "") -> Document | None:
         """Returns an object; None if there is none, or if the user may not read it."""
-        return next(iter(self._find(resource, name, namespace) or ()), None)
+        return next(iter(self._cached_object(resource, name, namespace) or ()), None)
 
-    def lacks(self, resource: str, name: str, namespace: str = "") -> bool:
+    def is_missing(self, resource: str, name: str, namespace: str = "") -> bool:
         """Whether an object does not exist. False if the user may not read it."""
-        documents = self._find(resource, name, namespace)
+        documents = self._cached_object(resource, name, namespace)
         return documents is not None and not documents
 
-    def log(self, pod: Document, container: str) -> list[str]:
+    def container_log(self, pod: Document, container: str) -> list[str]:
         """Returns the last lines that a container printed before it last ended; none if they cannot be read."""
         name, namespace = pod["metadata"]["name"], pod["metadata"]["namespace"]
         log = self.get(LOGS, f"{name}/{container}", namespace) or {}
         return list(log.get("lines") or ())
 
-    def _read(self, resource: str, namespace: str) -> Sequence[Document] | None:
+    def _cached_list(self, resource: str, namespace: str) -> Sequence[Document] | None:
         for key in ((resource, "", ""), (resource, namespace, "")):
             if key in self._objects:
                 documents = self._objects[key]
@@ -92,16 +92,16 @@ class ClusterObjects:
                 return [document for document in documents if document["metadata"].get("namespace", "") == namespace]
         if self._is_complete:
             return ()
-        raise NotRead((resource, namespace, ""))
+        raise ObjectsNotFetchedYet((resource, namespace, ""))
 
-    def _find(self, resource: str, name: str, namespace: str) -> Sequence[Document] | None:
+    def _cached_object(self, resource: str, name: str, namespace: str) -> Sequence[Document] | None:
         key = (resource, namespace, name)
         if key in self._objects:
             return self._objects[key]
         if self._is_complete or (resource, "", "") in self._objects or (resource, namespace, "") in self._objects:
-            documents = self._read(resource, namespace)
+            documents = self._cached_list(resource, namespace)
             return documents and [document for document in documents if document["metadata"]["name"] == name]
-        raise NotRead(key)
+        raise ObjectsNotFetchedYet(key)
 
 
 def resource_of(document: Document) -> str:
@@ -112,7 +112,7 @@ def resource_of(document: Document) -> str:
     return f"{plural}.{group}" if slash else plural
 
 
-def complete(documents: Iterable[Document]) -> ClusterObjects:
+def from_documents(documents: Iterable[Document]) -> ClusterObjects:
     """Returns the objects of a cluster that has no others."""
     objects: dict[Key, list[Document]] = {}
     for document in documents:
@@ -120,7 +120,7 @@ def complete(documents: Iterable[Document]) -> ClusterObjects:
     return ClusterObjects(objects, is_complete=True)
 
 
-def label(document: Document) -> str:
+def display_name(document: Document) -> str:
     """Returns how answers call an object: `Deployment shop/web`."""
     metadata = document["metadata"]
     place = f"{metadata['namespace']}/" if metadata.get("namespace") else ""
@@ -139,13 +139,13 @@ def owned_by(owner: Document, candidates: Iterable[Document]) -> list[Document]:
     return [document for document in candidates if (controller := controller_of(document)) and controller["uid"] == uid]
 
 
-def condition(document: Document, type_: str) -> Document:
+def find_condition(document: Document, type_: str) -> Document:
     """Returns a condition of an object's status; {} if there is none."""
     conditions = (document.get("status") or {}).get("conditions") or ()
     return next((state for state in conditions if state["type"] == type_), {})
 
 
-def similar(name: str, others: Iterable[str]) -> str:
+def similar_name(name: str, others: Iterable[str]) -> str:
     """Returns the only other name that differs from `name` by a typing error; "" if there is none, or several."""
     candidates = {other for other in others if other != name and _is_typing_error(name.lower(), other.lower())}
     return candidates.pop() if len(candidates) == 1 else ""
@@ -163,28 +163,28 @@ def _is_typing_error(name: str, other: str) -> bool:
     )
 
 
-def is_observed(document: Document) -> bool:
+def is_spec_observed(document: Document) -> bool:
     """Whether the controller has seen the current spec of an object, so that the status describes it."""
     return (document.get("status") or {}).get("observedGeneration") == document["metadata"].get("generation")
 
 
-def is_active(pod: Document) -> bool:
+def is_pod_active(pod: Document) -> bool:
     """Whether a pod has neither ended nor been deleted."""
     has_ended = (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
     return not has_ended and not pod["metadata"].get("deletionTimestamp")
 
 
-def is_true(document: Document, type_: str) -> bool:
+def is_condition_true(document: Document, type_: str) -> bool:
     """Whether a condition of an object has the status True."""
-    return condition(document, type_).get("status") == "True"
+    return find_condition(document, type_).get("status") == "True"
 
 
-def names(documents: Iterable[Document]) -> list[str]:
+def object_names(documents: Iterable[Document]) -> list[str]:
     """Returns the names of objects."""
     return [document["metadata"]["name"] for document in documents]
 
 
-def typed(document: Document, model: type[T]) -> T:
+def to_model(document: Document, model: type[T]) -> T:
     """Returns an object as a typed model, for functions that components share."""
-    read: Callable[[bytes], T] = reader(model)  # type: ignore[arg-type]  # mypy finds no hash in type[T]
+    read: Callable[[bytes], T] = model_decoder(model)  # type: ignore[arg-type]  # mypy finds no hash in type[T]
     return read(msgspec.json.encode(document))

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from minik8s.why.cluster_objects import label
-from minik8s.why.diagnosis import Section
+from minik8s.why.cluster_objects import display_name
+from minik8s.why.diagnosis import DetailsTable
 
 Document = dict[str, Any]
 GOOD = (
@@ -20,7 +20,7 @@ def conditions_of(status: Any) -> list[Document]:
     return [each for each in conditions if isinstance(each, dict)] if isinstance(conditions, list) else []
 
 
-def failure(status: Any) -> str:
+def first_failure_text(status: Any) -> str:
     """Returns the first condition that reports a problem, as a text; "" if there is none."""
     for each in conditions_of(status):
         type_, value = each.get("type"), str(each.get("status"))
@@ -37,10 +37,12 @@ def is_outdated(status: Any, document: Document) -> bool:
     return any(str(holder.get("observedGeneration") or generation) != str(generation) for holder in holders)
 
 
-def condition_table(document: Document, status: Any = None, title: str = "") -> Section:
+def condition_table(document: Document, status: Any = None, title: str = "") -> DetailsTable:
     """Returns the conditions of an object, or of a part of its status, for the details of an answer."""
     rows = tuple(
         tuple(str(each.get(field) or "-") for field in ("type", "status", "reason", "message"))
         for each in conditions_of(document.get("status") if status is None else status)
     )
-    return Section(f"Conditions of {title or label(document)}", ("CONDITION", "STATUS", "REASON", "MESSAGE"), rows)
+    return DetailsTable(
+        f"Conditions of {title or display_name(document)}", ("CONDITION", "STATUS", "REASON", "MESSAGE"), rows
+    )

@@ -8,16 +8,16 @@ from minik8s.api.syntax.quantity import parse
 from minik8s.control.scheduler.pod_info import MEMORY
 from minik8s.why import images
 from minik8s.why.cluster_objects import ClusterObjects
-from minik8s.why.diagnosis import Diagnosis, kubectl, unknown
-from minik8s.why.event_log import messages
+from minik8s.why.diagnosis import Diagnosis, kubectl_command, unknown_diagnosis
+from minik8s.why.event_log import event_messages
 from minik8s.why.images import container_of
-from minik8s.why.node_remedies import amount
+from minik8s.why.missing_references import diagnose_references, references_of
+from minik8s.why.node_remedies import format_amount
+from minik8s.why.output_redaction import without_secrets
 from minik8s.why.pod_template import template_of
-from minik8s.why.previous_revision import undo
+from minik8s.why.previous_revision import rollout_undo_command
 from minik8s.why.probes import FIELDS, probe_edits
-from minik8s.why.program_output import without_secrets
-from minik8s.why.references import diagnose_references, references_of
-from minik8s.why.spec_edits import REMOVE, Edit
+from minik8s.why.spec_edits import REMOVE, FieldEdit
 
 Document = dict[str, Any]
 _NOT_STARTED = ("CreateContainerError", "RunContainerError", "StartError", "ContainerCannotRun")
@@ -32,19 +32,19 @@ def diagnose_containers(pod: Document, objects: ClusterObjects) -> Diagnosis | N
     status = pod.get("status") or {}
     statuses = [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]
     for container in sorted(statuses, key=lambda container: not container["state"].get("waiting")):
-        if diagnosis := _diagnose(pod, container, objects):
+        if diagnosis := _diagnose_container(pod, container, objects):
             return diagnosis
     return None
 
 
-def _diagnose(pod: Document, status: Document, objects: ClusterObjects) -> Diagnosis | None:
+def _diagnose_container(pod: Document, status: Document, objects: ClusterObjects) -> Diagnosis | None:
     name, state = status["name"], status["state"]
     waiting = state.get("waiting") or {}
     reason, message = waiting.get("reason") or "", waiting.get("message") or ""
-    if reason in images.ERRORS and "is not a program of this machine" in message and _words(pod, name):
+    if reason in images.ERRORS and "is not a program of this machine" in message and _split_command(pod, name):
         return _diagnose_command(pod, name, objects)
     if reason in images.ERRORS:
-        events = messages(pod, objects, "Failed", container=name)
+        events = event_messages(pod, objects, "Failed", container=name)
         shown = next((event for event in events if "pull" in event and ":" in event), message)
         return images.diagnose_image(pod, status, reason, message if "Back-off" not in message else shown, objects)
     if reason == "CreateContainerConfigError":
@@ -55,16 +55,16 @@ def _diagnose(pod: Document, status: Document, objects: ClusterObjects) -> Diagn
         return _diagnose_hook(pod, name, without_secrets(message, pod, objects), objects)
     if state.get("running") and not status.get("ready"):
         since = state["running"].get("startedAt") or ""
-        if failures := messages(pod, objects, "FailedPostStartHook", container=name, since=since):
+        if failures := event_messages(pod, objects, "FailedPostStartHook", container=name, since=since):
             return _diagnose_hook(pod, name, failures[0], objects)
         if diagnosis := _diagnose_probe(pod, name, objects, "Startup", "Readiness", since=since):
             return diagnosis
-    if ended := _last_end(pod, status):
-        return _diagnose_end(pod, status, ended, objects)
+    if ended := _last_termination(pod, status):
+        return _diagnose_termination(pod, status, ended, objects)
     return None
 
 
-def _last_end(pod: Document, status: Document) -> Document:
+def _last_termination(pod: Document, status: Document) -> Document:
     """Returns how a container ended that has failed, or that should have kept running; {} for others."""
     ended = status["state"].get("terminated") or (status.get("lastState") or {}).get("terminated") or {}
     field, container = container_of(pod, status["name"])
@@ -77,15 +77,17 @@ def _diagnose_configuration(pod: Document, name: str, message: str, objects: Clu
         return diagnosis
     field, _ = container_of(pod, name)
     if _ROOT in message:
-        edit = Edit((field, name, "securityContext", "runAsUser"), 1000)
+        edit = FieldEdit((field, name, "securityContext", "runAsUser"), 1000)
         why = f"container {name} must not run as root: {message}"
-        return Diagnosis(why, template_of(pod, objects).change([edit], pod), assumption="it works as the user 1000")
-    if re.search("not found|couldn't find key", message) and _are_readable(pod, objects):
-        return unknown(f"what container {name} lacked exists now", "The kubelet tries it again.")
+        return Diagnosis(
+            why, template_of(pod, objects).change_command([edit], pod), assumption="it works as the user 1000"
+        )
+    if re.search("not found|couldn't find key", message) and _are_references_readable(pod, objects):
+        return unknown_diagnosis(f"what container {name} lacked exists now", "The kubelet tries it again.")
     return Diagnosis(f"container {name} cannot be created: {message}", advice="Change the container's configuration.")
 
 
-def _are_readable(pod: Document, objects: ClusterObjects) -> bool:
+def _are_references_readable(pod: Document, objects: ClusterObjects) -> bool:
     """Whether the user may read all ConfigMaps and Secrets that a pod needs."""
     namespace = pod["metadata"]["namespace"]
     return all(objects.get(each.resource, each.name, namespace) for each in references_of(pod["spec"]))
@@ -105,48 +107,50 @@ def _diagnose_command(pod: Document, name: str, objects: ClusterObjects) -> Diag
     field, container = container_of(pod, name)
     template = template_of(pod, objects)
     why = f"container {name} cannot be started: there is no program {container['command'][0]!r} in its image"
-    if words := _words(pod, name):
-        edit = Edit((field, name, "command"), words)
-        return Diagnosis(f"{why}: the command is not split into words", template.change([edit], pod))
-    if fix := undo(template, objects, pod=pod):
+    if words := _split_command(pod, name):
+        edit = FieldEdit((field, name, "command"), words)
+        return Diagnosis(f"{why}: the command is not split into words", template.change_command([edit], pod))
+    if fix := rollout_undo_command(template, objects, pod=pod):
         return Diagnosis(why, fix, _UNDONE)
-    fix = template.change([Edit((field, name, "command"), action=REMOVE)], pod)
+    fix = template.change_command([FieldEdit((field, name, "command"), action=REMOVE)], pod)
     return Diagnosis(why, fix, assumption="the image's own command is right")
 
 
 def _diagnose_hook(pod: Document, name: str, message: str, objects: ClusterObjects) -> Diagnosis:
     field, _ = container_of(pod, name)
     why = f"the postStart hook of container {name} fails, so the kubelet stops the container: {_first_line(message)}"
-    fix = template_of(pod, objects).change([Edit((field, name, "lifecycle", "postStart"), action=REMOVE)], pod)
+    fix = template_of(pod, objects).change_command(
+        [FieldEdit((field, name, "lifecycle", "postStart"), action=REMOVE)], pod
+    )
     return Diagnosis(why.removesuffix(": "), fix, assumption="the container works without the hook")
 
 
-def _words(pod: Document, name: str) -> list[str]:
+def _split_command(pod: Document, name: str) -> list[str]:
     """Returns the command of a container in words if its first word contains several; [] otherwise."""
     command = container_of(pod, name)[1].get("command") or [""]
     is_plain = " " in command[0] and "'" not in command[0] and '"' not in command[0]
     return [*shlex.split(command[0]), *command[1:]] if is_plain else []
 
 
-def _diagnose_end(pod: Document, status: Document, ended: Document, objects: ClusterObjects) -> Diagnosis:
+def _diagnose_termination(pod: Document, status: Document, ended: Document, objects: ClusterObjects) -> Diagnosis:
     name, code, restarts = status["name"], ended.get("exitCode"), status.get("restartCount") or 0
     template = template_of(pod, objects)
     again = f" ({restarts} restarts)" if restarts else ""
     if ended.get("reason") == "OOMKilled":
-        return _diagnose_memory(pod, name, again, objects)
+        return _diagnose_oom_kill(pod, name, again, objects)
     if ended.get("reason") in _NOT_STARTED:
         return _diagnose_start(pod, name, ended.get("message") or "", objects)
-    if stopped := _diagnose_stop(pod, name, ended, objects):
+    if stopped := _diagnose_kubelet_kill(pod, name, ended, objects):
         return stopped
-    lines = [line.strip() for line in objects.log(pod, name) if line.strip()]
+    lines = [line.strip() for line in objects.container_log(pod, name) if line.strip()]
     output = f": {without_secrets(lines[-1], pod, objects)}" if lines else ""
     why = f"container {name} ended with exit code {code}{output}{again}"
     log = _log_advice(pod, name, *(("--previous",) if restarts and not status["state"].get("terminated") else ()))
     if status.get("ready"):
         return Diagnosis(why, advice=f"This was at {ended.get('finishedAt')}. {log}")
-    if fix := undo(template, objects, pod=pod):
+    if fix := rollout_undo_command(template, objects, pod=pod):
         return Diagnosis(why, fix, _UNDONE)
-    if fix := undo(template, objects, is_ready=False, pod=pod):
+    if fix := rollout_undo_command(template, objects, is_ready=False, pod=pod):
         return Diagnosis(why, fix, log, assumption="the previous revision worked")
     if not code:
         why = f"container {name} is started again and again: its program ends with exit code 0{again}"
@@ -154,23 +158,23 @@ def _diagnose_end(pod: Document, status: Document, ended: Document, objects: Clu
     return Diagnosis(why, advice=log)
 
 
-def _diagnose_memory(pod: Document, name: str, again: str, objects: ClusterObjects) -> Diagnosis:
+def _diagnose_oom_kill(pod: Document, name: str, again: str, objects: ClusterObjects) -> Diagnosis:
     field, container = container_of(pod, name)
     why = f"container {name} was killed for lack of memory"
     if not (limit := ((container.get("resources") or {}).get("limits") or {}).get(MEMORY)):
         return Diagnosis(f"{why}{again}", advice="It has no limit of its own. Check the memory of its pod and node.")
-    more = amount(MEMORY, 2 * int(parse(limit)))
-    fix = template_of(pod, objects).change([Edit((field, name, "resources", "limits", MEMORY), more)], pod)
+    more = format_amount(MEMORY, 2 * int(parse(limit)))
+    fix = template_of(pod, objects).change_command([FieldEdit((field, name, "resources", "limits", MEMORY), more)], pod)
     return Diagnosis(f"{why}, with a limit of {limit}{again}", fix, assumption=f"{more} are enough")
 
 
-def _diagnose_stop(pod: Document, name: str, ended: Document, objects: ClusterObjects) -> Diagnosis | None:
+def _diagnose_kubelet_kill(pod: Document, name: str, ended: Document, objects: ClusterObjects) -> Diagnosis | None:
     """Returns why the kubelet has stopped a container; None if it ended by itself."""
     # Kubelets drop events that repeat often, so older ones count if a signal has ended the container.
     since = "" if ended.get("exitCode") in _KILLED else ended.get("startedAt") or ""
-    if failures := messages(pod, objects, "FailedPostStartHook", container=name, since=since):
+    if failures := event_messages(pod, objects, "FailedPostStartHook", container=name, since=since):
         return _diagnose_hook(pod, name, failures[0], objects)
-    for message in messages(pod, objects, "Killing", since=since):
+    for message in event_messages(pod, objects, "Killing", since=since):
         if match := re.search(rf"ontainer {re.escape(name)} failed (liveness|startup) probe", message):
             return _diagnose_probe(pod, name, objects, match[1].capitalize())
     return None
@@ -181,21 +185,21 @@ def _diagnose_probe(
 ) -> Diagnosis | None:
     """Returns why a probe of a container fails, by the last event about it; None if none of these probes failed."""
     field, container = container_of(pod, name)
-    for message in messages(pod, objects, "Unhealthy", container=name, since=since):
+    for message in event_messages(pod, objects, "Unhealthy", container=name, since=since):
         kind = message.partition(" ")[0]
         if kind not in kinds or not container.get(FIELDS[kind]):
             continue
         detail = message.partition(": ")[2]
         assumption, edits = probe_edits(container, FIELDS[kind], detail)
         why = f"the {kind.lower()} probe of container {name} fails: {_first_line(detail)}".removesuffix(": ")
-        fix = template_of(pod, objects).change([edit.below((field, name)) for edit in edits], pod)
+        fix = template_of(pod, objects).change_command([edit.with_prefix((field, name)) for edit in edits], pod)
         return Diagnosis(why, fix, _log_advice(pod, name), assumption=assumption)
     return None
 
 
 def _log_advice(pod: Document, name: str, *flags: str) -> str:
     words = ("logs", pod["metadata"]["name"], "-c", name, *flags)
-    return f"Read its log: {kubectl(*words, namespace=pod['metadata']['namespace']).text()}"
+    return f"Read its log: {kubectl_command(*words, namespace=pod['metadata']['namespace']).command_line()}"
 
 
 def _first_line(text: str) -> str:

@@ -4,9 +4,9 @@ import json
 import re
 from typing import Any
 
-from minik8s.why.claims import pods_using
-from minik8s.why.cluster_objects import ClusterObjects, condition, label, names
-from minik8s.why.diagnosis import Diagnosis, ShellCommand, kubectl, unknown
+from minik8s.why.cluster_objects import ClusterObjects, display_name, find_condition, object_names
+from minik8s.why.diagnosis import Diagnosis, ShellCommand, kubectl_command, unknown_diagnosis
+from minik8s.why.volume_claims import pods_using
 
 Document = dict[str, Any]
 APISERVICES = "apiservices.apiregistration.k8s.io"
@@ -21,92 +21,102 @@ def diagnose_deletion(document: Document, objects: ClusterObjects, resource: str
     kind, resource = document["kind"], resource or document["kind"].lower()
     if kind == "Namespace":
         return _diagnose_namespace(document, objects)
-    subject, metadata = f"{label(document)} is not deleted", document["metadata"]
+    subject, metadata = f"{display_name(document)} is not deleted", document["metadata"]
     finalizers = metadata.get("finalizers") or []
     if "kubernetes.io/pvc-protection" in finalizers and kind == "PersistentVolumeClaim":
         return _diagnose_claim(subject, document, objects)
     if "kubernetes.io/pv-protection" in finalizers and (claim := (document["spec"].get("claimRef") or {}).get("name")):
-        fix = kubectl("delete", "persistentvolumeclaim", claim, namespace=document["spec"]["claimRef"]["namespace"])
+        fix = kubectl_command(
+            "delete", "persistentvolumeclaim", claim, namespace=document["spec"]["claimRef"]["namespace"]
+        )
         return Diagnosis(f"{subject}: the PersistentVolumeClaim {claim} uses it", fix, assumption=_DATA_MAY_GO)
     if "customresourcecleanup.apiextensions.k8s.io" in finalizers:
-        return _diagnose_definition(subject, document, objects)
+        return _diagnose_crd(subject, document, objects)
     if others := [finalizer for finalizer in finalizers if finalizer != _FOREGROUND]:
-        return _diagnose_finalizer(resource, document, others[0]).about(subject)
+        return _diagnose_finalizer(resource, document, others[0]).with_subject(subject)
     if _FOREGROUND in finalizers:
-        fix = without_finalizer(resource, document, _FOREGROUND)
+        fix = remove_finalizer_command(resource, document, _FOREGROUND)
         return Diagnosis(f"{subject}: it waits for the objects that it owns", fix, assumption="they may end after it")
     if kind == "Pod":
         return _diagnose_pod(subject, document, objects)
-    return unknown(f"{label(document)} is being deleted")
+    return unknown_diagnosis(f"{display_name(document)} is being deleted")
 
 
 def _diagnose_finalizer(resource: str, document: Document, finalizer: str) -> Diagnosis:
     why = f"it has the finalizer {finalizer}, and the controller for it has not removed it"
     assumption = "that controller is gone for good, and nothing needs to be cleaned up"
-    return Diagnosis(why, without_finalizer(resource, document, finalizer), assumption=assumption)
+    return Diagnosis(why, remove_finalizer_command(resource, document, finalizer), assumption=assumption)
 
 
-def without_finalizer(resource: str, document: Document, finalizer: str) -> ShellCommand:
+def remove_finalizer_command(resource: str, document: Document, finalizer: str) -> ShellCommand:
     """Returns the command that removes one finalizer, and fails if the finalizers have changed."""
     path = f"/metadata/finalizers/{document['metadata']['finalizers'].index(finalizer)}"
     patch = [{"op": "test", "path": path, "value": finalizer}, {"op": "remove", "path": path}]
     metadata = document["metadata"]
     words = ("patch", resource, metadata["name"], "--type=json", "-p", json.dumps(patch, separators=(",", ":")))
-    return kubectl(*words, namespace=metadata.get("namespace") or "")
+    return kubectl_command(*words, namespace=metadata.get("namespace") or "")
 
 
 def _diagnose_pod(subject: str, pod: Document, objects: ClusterObjects) -> Diagnosis:
     metadata = pod["metadata"]
     name = pod["spec"].get("nodeName") or ""
     node = objects.get("nodes", name) if name else None
-    force = kubectl("delete", "pod", metadata["name"], "--force", "--grace-period=0", namespace=metadata["namespace"])
-    if name and objects.lacks("nodes", name):
+    force = kubectl_command(
+        "delete", "pod", metadata["name"], "--force", "--grace-period=0", namespace=metadata["namespace"]
+    )
+    if name and objects.is_missing("nodes", name):
         return Diagnosis(f"{subject}: its node {name} no longer exists", force, assumption=_MACHINE_IS_OFF)
-    if node and condition(node, "Ready").get("status") != "True":
+    if node and find_condition(node, "Ready").get("status") != "True":
         why = f"{subject}: its node {name} is not ready, so its kubelet does not report the end of the containers"
         return Diagnosis(why, force, assumption=_MACHINE_IS_OFF)
     seconds = metadata.get("deletionGracePeriodSeconds") or 0
-    return unknown(f"{label(pod)} is being deleted: its containers have {seconds} s to end")
+    return unknown_diagnosis(f"{display_name(pod)} is being deleted: its containers have {seconds} s to end")
 
 
 def _diagnose_claim(subject: str, claim: Document, objects: ClusterObjects) -> Diagnosis:
     users = [pod for pod in pods_using(claim, objects) if pod["spec"].get("nodeName")]
     if not users:
-        return unknown(f"{label(claim)} is being deleted, and no pod uses it")
-    fix = kubectl("delete", "pod", *names(users), namespace=claim["metadata"]["namespace"])
-    return Diagnosis(f"{subject}: the pod {names(users)[0]} uses it", fix, assumption=f"{_DATA_MAY_GO} and the pod")
+        return unknown_diagnosis(f"{display_name(claim)} is being deleted, and no pod uses it")
+    fix = kubectl_command("delete", "pod", *object_names(users), namespace=claim["metadata"]["namespace"])
+    return Diagnosis(
+        f"{subject}: the pod {object_names(users)[0]} uses it", fix, assumption=f"{_DATA_MAY_GO} and the pod"
+    )
 
 
-def _diagnose_definition(subject: str, definition: Document, objects: ClusterObjects) -> Diagnosis:
+def _diagnose_crd(subject: str, definition: Document, objects: ClusterObjects) -> Diagnosis:
     """A CustomResourceDefinition is deleted after all of its objects."""
     resource = f"{definition['spec']['names']['plural']}.{definition['spec']['group']}"
-    for document in objects.all(resource):
+    for document in objects.list_objects(resource):
         if document["metadata"].get("finalizers"):
-            return diagnose_deletion(document, objects, resource).about(subject)
-    return unknown(f"{label(definition)} is being deleted with its objects")
+            return diagnose_deletion(document, objects, resource).with_subject(subject)
+    return unknown_diagnosis(f"{display_name(definition)} is being deleted with its objects")
 
 
 def _diagnose_namespace(namespace: Document, objects: ClusterObjects) -> Diagnosis:
     name = namespace["metadata"]["name"]
     subject = f"Namespace {name} is not deleted"
-    if condition(namespace, "NamespaceDeletionDiscoveryFailure").get("status") == "True":
-        for service in objects.all(APISERVICES):
-            if condition(service, "Available").get("status") == "False":
+    if find_condition(namespace, "NamespaceDeletionDiscoveryFailure").get("status") == "True":
+        for service in objects.list_objects(APISERVICES):
+            if find_condition(service, "Available").get("status") == "False":
                 api = service["metadata"]["name"]
                 why = f"{subject}: the server of the APIService {api} does not respond, so its objects are unknown"
-                return Diagnosis(why, kubectl("delete", "apiservice", api), assumption="that server is gone for good")
+                return Diagnosis(
+                    why, kubectl_command("delete", "apiservice", api), assumption="that server is gone for good"
+                )
     for type_ in ("NamespaceContentRemaining", "NamespaceFinalizersRemaining"):
-        for plural, group in _REMAINING.findall(condition(namespace, type_).get("message") or ""):
+        for plural, group in _REMAINING.findall(find_condition(namespace, type_).get("message") or ""):
             resource = f"{plural}.{group}" if group else plural
             stuck = [
-                document for document in objects.all(resource, name) if document["metadata"].get("deletionTimestamp")
+                document
+                for document in objects.list_objects(resource, name)
+                if document["metadata"].get("deletionTimestamp")
             ]
             for document in sorted(stuck, key=lambda document: not document["metadata"].get("finalizers")):
                 if (diagnosis := diagnose_deletion(document, objects, resource)).is_problem:
-                    return diagnosis.about(subject)
+                    return diagnosis.with_subject(subject)
     if finalizers := namespace["metadata"].get("finalizers"):
-        return _diagnose_finalizer("namespace", namespace, finalizers[0]).about(subject)
-    failure = condition(namespace, "NamespaceDeletionContentFailure")
+        return _diagnose_finalizer("namespace", namespace, finalizers[0]).with_subject(subject)
+    failure = find_condition(namespace, "NamespaceDeletionContentFailure")
     if failure.get("status") == "True":
         return Diagnosis(f"{subject}: {failure.get('message')}", advice="Remove what refuses the deletion.")
-    return unknown(f"Namespace {name} is being deleted")
+    return unknown_diagnosis(f"Namespace {name} is being deleted")

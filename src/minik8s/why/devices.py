@@ -7,15 +7,15 @@ from minik8s.api.compute_resources import resource_claims
 from minik8s.api.core_v1 import Pod
 from minik8s.api.resource_v1 import DeviceClass, ResourceClaim, ResourceSlice
 from minik8s.control.apiserver.cel.device_selectors import compile_selector
-from minik8s.control.scheduler.cycle import Filter, SchedulingError
-from minik8s.control.scheduler.devices.allocated import AllocatedDevices
+from minik8s.control.scheduler.devices.allocated_devices import AllocatedDevices
 from minik8s.control.scheduler.devices.inventory import DeviceInventory
 from minik8s.control.scheduler.plugins import dynamicresources
 from minik8s.control.scheduler.pod_info import PodInfo
+from minik8s.control.scheduler.scheduling_cycle import Filter, SchedulingError
 from minik8s.control.scheduler.snapshot import NodeInfo
 
 
-class DeviceChecks(NamedTuple):
+class DevicePlacementResults(NamedTuple):
     """What the plugin DynamicResources contributes to the results for a pod."""
 
     filters: Mapping[str, Filter]
@@ -27,15 +27,15 @@ def device_checks(
     claims: Mapping[str, ResourceClaim],
     slices: Mapping[str, ResourceSlice],
     classes: Mapping[str, DeviceClass],
-) -> DeviceChecks:
+) -> DevicePlacementResults:
     """Returns the checks for a pod with claims or extended resources."""
     allocated = AllocatedDevices()
     for key, claim in claims.items():
         if resource_claims.is_allocated(claim):
             devices = claim.status and claim.status.allocation and claim.status.allocation.devices
-            allocated.set(key, (devices and devices.results) or ())
+            allocated.set_claim(key, (devices and devices.results) or ())
     try:
-        devices_of_pod = dynamicresources.prepare(
+        devices_of_pod = dynamicresources.prepare_pod_devices(
             pod,
             dynamicresources.find_claims(pod, claims),
             pending=(),
@@ -48,7 +48,7 @@ def device_checks(
         )
     except dynamicresources.ClaimsUnavailable as error:
         refusal = (str(error),)
-        return DeviceChecks({dynamicresources.NAME: lambda info, node: refusal})
+        return DevicePlacementResults({dynamicresources.NAME: lambda info, node: refusal})
 
     def filter_node(info: PodInfo, node: NodeInfo) -> Sequence[str]:
         try:
@@ -56,4 +56,4 @@ def device_checks(
         except SchedulingError as error:
             return (str(error),)
 
-    return DeviceChecks({dynamicresources.NAME: filter_node}, devices_of_pod.with_classes)
+    return DevicePlacementResults({dynamicresources.NAME: filter_node}, devices_of_pod.with_class_resources)

@@ -16,17 +16,17 @@ class ShellCommand(msgspec.Struct, frozen=True):
     runs: tuple[tuple[str, ...], ...]
     stdin: str = ""
 
-    def text(self, flags: Sequence[str] = ()) -> str:
+    def command_line(self, flags: Sequence[str] = ()) -> str:
         """Returns the line. `flags` select the cluster, such as `--context=test`."""
         line = " && ".join(shlex.join(("kubectl", *flags, *words)) for words in self.runs)
         return f"printf %s {shlex.quote(self.stdin)} | {line}" if self.stdin else line
 
-    def then(self, other: "ShellCommand") -> "ShellCommand":
+    def followed_by(self, other: "ShellCommand") -> "ShellCommand":
         """Returns the command that also runs `other`, which has no input."""
         return ShellCommand((*self.runs, *other.runs), self.stdin)
 
 
-class Section(msgspec.Struct, frozen=True):
+class DetailsTable(msgspec.Struct, frozen=True):
     """A table of details below the result of `minik8s why`. All rows have as many cells as the header."""
 
     title: str
@@ -45,7 +45,7 @@ class Diagnosis(msgspec.Struct, frozen=True):
     fix: ShellCommand | None = None
     advice: str = ""
     is_healthy: bool = False
-    details: tuple[Section, ...] = ()
+    details: tuple[DetailsTable, ...] = ()
     assumption: str = ""  # continues «If …»
     checked: tuple[str, ...] = ()  # not empty if `is_healthy`
     is_unknown: bool = False
@@ -54,44 +54,44 @@ class Diagnosis(msgspec.Struct, frozen=True):
     def is_problem(self) -> bool:
         return not (self.is_healthy or self.is_unknown)
 
-    def about(self, subject: str) -> "Diagnosis":
+    def with_subject(self, subject: str) -> "Diagnosis":
         """Returns the same answer for an object that has the problem because of another one."""
         return msgspec.structs.replace(self, cause=f"{subject}: {self.cause}")
 
-    def with_details(self, *sections: Section | None) -> "Diagnosis":
+    def with_details(self, *sections: DetailsTable | None) -> "Diagnosis":
         """Returns the answer with further details. Empty sections and repeated ones are left out."""
         more = tuple(section for section in sections if section and section.rows and section not in self.details)
         return msgspec.structs.replace(self, details=(*self.details, *more))
 
 
-def healthy(state: str, *checked: str) -> Diagnosis:
+def healthy_diagnosis(state: str, *checked: str) -> Diagnosis:
     """Returns the answer for an object that has passed these checks, such as «its conditions»."""
     return Diagnosis(state, is_healthy=True, checked=checked)
 
 
-def unknown(state: str, advice: str = "") -> Diagnosis:
+def unknown_diagnosis(state: str, advice: str = "") -> Diagnosis:
     """Returns the answer for an object that is not known to work, although no cause was found. It may need time."""
     return Diagnosis(state, advice=advice, is_unknown=True)
 
 
-def kubectl(*words: str, namespace: str = "") -> ShellCommand:
+def kubectl_command(*words: str, namespace: str = "") -> ShellCommand:
     """Returns a command with a single run of kubectl."""
     return ShellCommand(((*(("-n", namespace) if namespace else ()), *words),))
 
 
-def json_patch(resource: str, document: Document, operations: Sequence[Document]) -> ShellCommand:
+def json_patch_command(resource: str, document: Document, operations: Sequence[Document]) -> ShellCommand:
     """Returns the command that applies a JSON patch to an object."""
     metadata = document["metadata"]
     patch = json.dumps(operations, separators=(",", ":"))
     words = ("patch", resource, metadata["name"], "--type=json", "-p", patch)
-    return kubectl(*words, namespace=metadata.get("namespace", ""))
+    return kubectl_command(*words, namespace=metadata.get("namespace", ""))
 
 
-def applied(document: Document) -> ShellCommand:
+def apply_command(document: Document) -> ShellCommand:
     """Returns the command that creates an object, or changes it."""
     return ShellCommand((("apply", "-f", "-"),), json.dumps(document, separators=(",", ":")))
 
 
-def replace_field(resource: str, document: Document, pointer: str, value: Any) -> ShellCommand:
+def replace_field_command(resource: str, document: Document, pointer: str, value: Any) -> ShellCommand:
     """Returns the command that replaces the field at a JSON pointer."""
-    return json_patch(resource, document, [{"op": "replace", "path": pointer, "value": value}])
+    return json_patch_command(resource, document, [{"op": "replace", "path": pointer, "value": value}])

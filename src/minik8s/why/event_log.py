@@ -3,9 +3,9 @@
 import re
 from typing import Any
 
-from minik8s.why.cluster_objects import ClusterObjects, label
-from minik8s.why.diagnosis import Section
-from minik8s.why.program_output import OUTPUT_EVENTS, without_secrets
+from minik8s.why.cluster_objects import ClusterObjects, display_name
+from minik8s.why.diagnosis import DetailsTable
+from minik8s.why.output_redaction import OUTPUT_EVENTS, without_secrets
 
 Document = dict[str, Any]
 _SHOWN_MAX = 5
@@ -18,7 +18,7 @@ def events_of(document: Document, objects: ClusterObjects) -> list[Document]:
     uids = {metadata.get("uid"), metadata["name"] if document["kind"] == "Node" else None}  # kubelets write the name
     events = [
         event
-        for event in objects.all("events", metadata.get("namespace") or "default")
+        for event in objects.list_objects("events", metadata.get("namespace") or "default")
         if (about := event.get("involvedObject") or {}).get("name") == metadata["name"]
         and about.get("kind") == document["kind"]
         and (not about.get("uid") or about["uid"] in uids)
@@ -32,7 +32,7 @@ def last_seen(event: Document) -> str:
     return series.get("lastObservedTime") or event.get("lastTimestamp") or event.get("eventTime") or ""
 
 
-def messages(
+def event_messages(
     document: Document, objects: ClusterObjects, *reasons: str, container: str = "", since: str = ""
 ) -> list[str]:
     """Returns the messages of an object's events with these reasons, the last one first.
@@ -40,7 +40,7 @@ def messages(
     `container` leaves out the events of other containers, and `since` those that were last seen before this time.
     """
     return [
-        _message(event, document, objects)
+        _event_message(event, document, objects)
         for event in events_of(document, objects)
         if event.get("reason") in reasons
         and last_seen(event)[:_SECONDS_END] >= since[:_SECONDS_END]
@@ -51,16 +51,18 @@ def messages(
     ]
 
 
-def last_events(document: Document, objects: ClusterObjects) -> Section:
+def last_events_table(document: Document, objects: ClusterObjects) -> DetailsTable:
     """Returns the last events of an object for the details of an answer."""
     rows = []
     for event in events_of(document, objects)[:_SHOWN_MAX]:
         count = (event.get("series") or {}).get("count") or event.get("count") or 1
-        rows.append((last_seen(event), str(count), event.get("reason") or "", _message(event, document, objects)))
-    return Section(f"Last events of {label(document)}", ("LAST SEEN", "COUNT", "REASON", "MESSAGE"), tuple(rows))
+        rows.append((last_seen(event), str(count), event.get("reason") or "", _event_message(event, document, objects)))
+    return DetailsTable(
+        f"Last events of {display_name(document)}", ("LAST SEEN", "COUNT", "REASON", "MESSAGE"), tuple(rows)
+    )
 
 
-def _message(event: Document, document: Document, objects: ClusterObjects) -> str:
+def _event_message(event: Document, document: Document, objects: ClusterObjects) -> str:
     message = event.get("message") or ""
     if document["kind"] != "Pod" or event.get("reason") not in OUTPUT_EVENTS:
         return message

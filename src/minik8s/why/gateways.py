@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from minik8s.why.cluster_objects import ClusterObjects, is_true, label, names, similar
-from minik8s.why.conditions import condition_table, conditions_of, failure, is_outdated
-from minik8s.why.diagnosis import Diagnosis, healthy, replace_field, unknown
+from minik8s.why.cluster_objects import ClusterObjects, display_name, is_condition_true, object_names, similar_name
+from minik8s.why.conditions import condition_table, conditions_of, first_failure_text, is_outdated
+from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, replace_field_command, unknown_diagnosis
 from minik8s.why.services import diagnose_service
 
 Document = dict[str, Any]
@@ -22,36 +22,45 @@ def diagnose_gateway(gateway: Document, objects: ClusterObjects) -> Diagnosis:
 
 
 def _diagnose_gateway(gateway: Document, objects: ClusterObjects) -> Diagnosis:
-    subject, status, name = label(gateway), gateway.get("status") or {}, gateway["spec"]["gatewayClassName"]
-    if objects.lacks(_CLASSES, name):
-        why, classes = f"{subject} has no controller: there is no GatewayClass {name}", names(objects.all(_CLASSES))
-        if meant := similar(name, classes):
-            return Diagnosis(f"{why}, but {meant}", replace_field(GATEWAYS, gateway, "/spec/gatewayClassName", meant))
+    subject, status, name = display_name(gateway), gateway.get("status") or {}, gateway["spec"]["gatewayClassName"]
+    if objects.is_missing(_CLASSES, name):
+        why, classes = (
+            f"{subject} has no controller: there is no GatewayClass {name}",
+            object_names(objects.list_objects(_CLASSES)),
+        )
+        if meant := similar_name(name, classes):
+            return Diagnosis(
+                f"{why}, but {meant}", replace_field_command(GATEWAYS, gateway, "/spec/gatewayClassName", meant)
+            )
         if len(classes) == 1:
-            fix = replace_field(GATEWAYS, gateway, "/spec/gatewayClassName", classes[0])
+            fix = replace_field_command(GATEWAYS, gateway, "/spec/gatewayClassName", classes[0])
             return Diagnosis(why, fix, assumption=f"the class {classes[0]} should serve it")
         return Diagnosis(why, advice="Install its controller, or name a class that exists.")
     for listener in status.get("listeners") or ():
-        if failed := failure(listener):
+        if failed := first_failure_text(listener):
             return Diagnosis(f"{subject}: its listener {listener['name']}: {failed}", advice=_CONDITION_ADVICE)
-    if failed := failure(status):
+    if failed := first_failure_text(status):
         return Diagnosis(f"{subject}: {failed}", advice=_CONDITION_ADVICE)
-    if is_outdated(status, gateway) or not is_true(gateway, "Programmed"):
-        return unknown(f"{subject} has not been programmed", f"Check whether the controller of {name} is running.")
-    return healthy(f"{subject} is programmed", "its conditions", "those of its listeners")
+    if is_outdated(status, gateway) or not is_condition_true(gateway, "Programmed"):
+        return unknown_diagnosis(
+            f"{subject} has not been programmed", f"Check whether the controller of {name} is running."
+        )
+    return healthy_diagnosis(f"{subject} is programmed", "its conditions", "those of its listeners")
 
 
 def diagnose_route(route: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why an HTTPRoute, or a route of another protocol, does not lead to its backends."""
     parents = (route.get("status") or {}).get("parents") or []
-    diagnosis = _diagnose_parents(route, objects) or _diagnose_names(route, objects) or _diagnose_status(route, parents)
+    diagnosis = (
+        _diagnose_parents(route, objects) or _diagnose_backend_names(route, objects) or _diagnose_status(route, parents)
+    )
     diagnosis = diagnosis or _diagnose_services(route, objects)
     tables = (condition_table(route, parent, f"the parent {parent['parentRef']['name']}") for parent in parents)
     return diagnosis.with_details(*tables)
 
 
 def _diagnose_parents(route: Document, objects: ClusterObjects) -> Diagnosis | None:
-    subject, references = label(route), route["spec"].get("parentRefs") or ()
+    subject, references = display_name(route), route["spec"].get("parentRefs") or ()
     if not references:
         return Diagnosis(f"{subject} gets no traffic: it has no parentRefs", advice="Name a Gateway in parentRefs.")
     for at, reference in enumerate(references):
@@ -59,23 +68,27 @@ def _diagnose_parents(route: Document, objects: ClusterObjects) -> Diagnosis | N
             continue
         if missing := _diagnose_reference(route, reference, "Gateway", f"/spec/parentRefs/{at}", objects):
             return missing
-        gateway = objects.get(GATEWAYS, reference["name"], _namespace(reference, route))
+        gateway = objects.get(GATEWAYS, reference["name"], _reference_namespace(reference, route))
         # A broken listener may be another one than the route's. The route's own conditions decide that.
-        if gateway and not is_true(gateway, "Programmed"):
-            return diagnose_gateway(gateway, objects).about(subject)
+        if gateway and not is_condition_true(gateway, "Programmed"):
+            return diagnose_gateway(gateway, objects).with_subject(subject)
     return None
 
 
-def _diagnose_names(route: Document, objects: ClusterObjects) -> Diagnosis | None:
+def _diagnose_backend_names(route: Document, objects: ClusterObjects) -> Diagnosis | None:
     """Returns the answer if a backend, or its port, does not exist."""
-    for pointer, backend in _backends(route):
+    for pointer, backend in _service_backends(route):
         if missing := _diagnose_reference(route, backend, "Service", pointer, objects):
             return missing
-        service = objects.get("services", backend["name"], _namespace(backend, route))
+        service = objects.get("services", backend["name"], _reference_namespace(backend, route))
         ports = [port["port"] for port in (service["spec"].get("ports") or () if service else ())]
         if ports and backend.get("port") not in ports:
-            why = f"{label(route)}: the Service {backend['name']} has no port {backend.get('port')}"
-            fix = replace_field(_resource(route), route, f"{pointer}/port", ports[0]) if len(ports) == 1 else None
+            why = f"{display_name(route)}: the Service {backend['name']} has no port {backend.get('port')}"
+            fix = (
+                replace_field_command(_route_resource(route), route, f"{pointer}/port", ports[0])
+                if len(ports) == 1
+                else None
+            )
             return Diagnosis(f"{why}, but {', '.join(map(str, ports))}", fix, "" if fix else "Name one of its ports.")
     return None
 
@@ -83,43 +96,49 @@ def _diagnose_names(route: Document, objects: ClusterObjects) -> Diagnosis | Non
 def _diagnose_reference(
     route: Document, reference: Document, kind: str, pointer: str, objects: ClusterObjects
 ) -> Diagnosis | None:
-    resource, namespace = GATEWAYS if kind == "Gateway" else "services", _namespace(reference, route)
-    if not objects.lacks(resource, reference["name"], namespace):
+    resource, namespace = GATEWAYS if kind == "Gateway" else "services", _reference_namespace(reference, route)
+    if not objects.is_missing(resource, reference["name"], namespace):
         return None
-    why = f"{label(route)}: there is no {kind} {namespace}/{reference['name']}"
-    if meant := similar(reference["name"], names(objects.all(resource, namespace))):
-        return Diagnosis(f"{why}, but {meant}", replace_field(_resource(route), route, f"{pointer}/name", meant))
+    why = f"{display_name(route)}: there is no {kind} {namespace}/{reference['name']}"
+    if meant := similar_name(reference["name"], object_names(objects.list_objects(resource, namespace))):
+        return Diagnosis(
+            f"{why}, but {meant}", replace_field_command(_route_resource(route), route, f"{pointer}/name", meant)
+        )
     return Diagnosis(why, advice=f"Create the {kind}, or correct its name and namespace in the route.")
 
 
 def _diagnose_status(route: Document, parents: list[Document]) -> Diagnosis | None:
     for reference in route["spec"]["parentRefs"]:
-        reports = [parent for parent in parents if _key(parent["parentRef"], route) == _key(reference, route)]
+        reports = [
+            parent
+            for parent in parents
+            if _reference_key(parent["parentRef"], route) == _reference_key(reference, route)
+        ]
         reports = [report for report in reports if conditions_of(report) and not is_outdated(report, route)]
         if not reports:
-            state = f"{label(route)} has no current status from its parent {reference['name']}"
-            return unknown(state, "Check whether the controller of the parent is running.")
-        if failed := next(filter(None, map(failure, reports)), ""):
+            state = f"{display_name(route)} has no current status from its parent {reference['name']}"
+            return unknown_diagnosis(state, "Check whether the controller of the parent is running.")
+        if failed := next(filter(None, map(first_failure_text, reports)), ""):
             advice = _CONDITION_ADVICE
             if "(RefNotPermitted)" in failed:
                 advice = "The owner of the backend's namespace can permit it with a ReferenceGrant."
             elif "(NotAllowedByListeners)" in failed:
                 advice = "The owner of the Gateway can allow it in allowedRoutes of a listener."
-            return Diagnosis(f"{label(route)}, at its parent {reference['name']}: {failed}", advice=advice)
+            return Diagnosis(f"{display_name(route)}, at its parent {reference['name']}: {failed}", advice=advice)
     return None
 
 
 def _diagnose_services(route: Document, objects: ClusterObjects) -> Diagnosis:
     checked = ["the conditions from its parents"]
-    for _, backend in _backends(route):
-        if service := objects.get("services", backend["name"], _namespace(backend, route)):
+    for _, backend in _service_backends(route):
+        if service := objects.get("services", backend["name"], _reference_namespace(backend, route)):
             if not (diagnosis := diagnose_service(service, objects)).is_healthy:
-                return diagnosis.about(label(route))
+                return diagnosis.with_subject(display_name(route))
             checked.append(f"the Service {backend['name']}")
-    return healthy(f"{label(route)} is accepted by its parents", *dict.fromkeys(checked))
+    return healthy_diagnosis(f"{display_name(route)} is accepted by its parents", *dict.fromkeys(checked))
 
 
-def _backends(route: Document) -> list[tuple[str, Document]]:
+def _service_backends(route: Document) -> list[tuple[str, Document]]:
     """Returns the JSON pointer and the content of each backend that is a Service and gets traffic."""
     return [
         (f"/spec/rules/{at}/backendRefs/{backend_at}", backend)
@@ -129,13 +148,13 @@ def _backends(route: Document) -> list[tuple[str, Document]]:
     ]
 
 
-def _key(reference: Document, route: Document) -> tuple[str, str, str]:
-    return _namespace(reference, route), reference["name"], reference.get("sectionName") or ""
+def _reference_key(reference: Document, route: Document) -> tuple[str, str, str]:
+    return _reference_namespace(reference, route), reference["name"], reference.get("sectionName") or ""
 
 
-def _namespace(reference: Document, route: Document) -> str:
+def _reference_namespace(reference: Document, route: Document) -> str:
     return str(reference.get("namespace") or route["metadata"]["namespace"])
 
 
-def _resource(route: Document) -> str:
+def _route_resource(route: Document) -> str:
     return f"{route['kind'].lower()}s.{_GROUP}"

@@ -3,11 +3,11 @@
 import re
 from typing import Any
 
-from minik8s.why.cluster_objects import ClusterObjects, similar
+from minik8s.why.cluster_objects import ClusterObjects, similar_name
 from minik8s.why.diagnosis import Diagnosis
 from minik8s.why.pod_template import template_of
-from minik8s.why.previous_revision import undo
-from minik8s.why.spec_edits import APPEND, Edit
+from minik8s.why.previous_revision import rollout_undo_command
+from minik8s.why.spec_edits import APPEND, FieldEdit
 
 Document = dict[str, Any]
 ERRORS = ("ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull", "ImageInspectError")
@@ -21,24 +21,26 @@ def diagnose_image(pod: Document, status: Document, reason: str, message: str, o
     image, template = container["image"], template_of(pod, objects)
     path = (field, status["name"], "image")
     if reason == "ErrImageNeverPull":
-        edit = Edit((field, status["name"], "imagePullPolicy"), "IfNotPresent")
+        edit = FieldEdit((field, status["name"], "imagePullPolicy"), "IfNotPresent")
         why = f"the image {image} is not on the node, and imagePullPolicy Never forbids pulling it"
-        return Diagnosis(why, template.change([edit], pod), assumption="a registry has the image")
+        return Diagnosis(why, template.change_command([edit], pod), assumption="a registry has the image")
     if reason == "InvalidImageName":
         name = re.sub(r"\s+|:$", "", image).lower()
-        fix = template.change([Edit(path, name)], pod) if name != image else None
+        fix = template.change_command([FieldEdit(path, name)], pod) if name != image else None
         return Diagnosis(f"{image!r} is not a valid image name", fix, assumption=f"you mean {name}")
     why = f"the image {image} cannot be pulled"
-    if detail := _short(message):
+    if detail := _root_cause(message):
         why += f": {detail}"
-    if _DENIED.search(message) and (secret := _unused_secret(pod, objects)):
-        edit = Edit(("imagePullSecrets",), {"name": secret}, APPEND)
+    if _DENIED.search(message) and (secret := _unused_pull_secret(pod, objects)):
+        edit = FieldEdit(("imagePullSecrets",), {"name": secret}, APPEND)
         why += f". The pod does not use the Secret {secret}"
-        return Diagnosis(why, template.change([edit], pod), assumption="this Secret is for the image's registry")
+        return Diagnosis(
+            why, template.change_command([edit], pod), assumption="this Secret is for the image's registry"
+        )
     known = _known_images(objects)
-    if meant := similar(image, known):
-        return Diagnosis(why, template.change([Edit(path, meant)], pod), assumption=f"you mean {meant}")
-    if image not in known and (command := undo(template, objects, pod=pod)):
+    if meant := similar_name(image, known):
+        return Diagnosis(why, template.change_command([FieldEdit(path, meant)], pod), assumption=f"you mean {meant}")
+    if image not in known and (command := rollout_undo_command(template, objects, pod=pod)):
         return Diagnosis(why, command, "This returns to the previous revision, whose pods are ready.")
     return Diagnosis(why, advice=f"Check that the image {image} exists, and that nodes can reach its registry.")
 
@@ -52,17 +54,17 @@ def container_of(pod: Document, name: str) -> tuple[str, Document]:
     return "containers", {"name": name, "image": ""}
 
 
-def _short(message: str) -> str:
+def _root_cause(message: str) -> str:
     """Returns the part of a runtime's error that names the cause: the last of its many prefixes."""
     text = message.strip().rstrip(".")
     parts = re.split(r": (?=[a-zA-Z])", text)
     return ": ".join(parts[-2:]) if len(parts) > 2 else text
 
 
-def _unused_secret(pod: Document, objects: ClusterObjects) -> str:
+def _unused_pull_secret(pod: Document, objects: ClusterObjects) -> str:
     """Returns a Secret with credentials of registries that the pod does not use; "" if there is none."""
     used = {reference.get("name") for reference in pod["spec"].get("imagePullSecrets") or ()}
-    secrets = objects.all("secrets", pod["metadata"]["namespace"])
+    secrets = objects.list_objects("secrets", pod["metadata"]["namespace"])
     unused = [secret["metadata"]["name"] for secret in secrets if secret.get("type") in _DOCKER_SECRETS]
     return next((name for name in unused if name not in used), "")
 
@@ -71,12 +73,12 @@ def _known_images(objects: ClusterObjects) -> set[str]:
     """Returns the images that nodes have, or that containers run."""
     images = {
         name.removeprefix("docker.io/").removeprefix("library/")
-        for node in objects.all("nodes")
+        for node in objects.list_objects("nodes")
         for image in (node.get("status") or {}).get("images") or ()
         for name in image.get("names") or ()
         if "@" not in name
     }
-    for pod in objects.all("pods"):
+    for pod in objects.list_objects("pods"):
         running = {
             status["name"]
             for status in (pod.get("status") or {}).get("containerStatuses") or ()

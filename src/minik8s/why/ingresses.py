@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from typing import Any
 
-from minik8s.why.cluster_objects import ClusterObjects, label, names, similar
-from minik8s.why.diagnosis import Diagnosis, healthy, json_patch, unknown
+from minik8s.why.cluster_objects import ClusterObjects, display_name, object_names, similar_name
+from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, json_patch_command, unknown_diagnosis
 from minik8s.why.services import diagnose_service
 
 Document = dict[str, Any]
@@ -16,43 +16,43 @@ _IS_DEFAULT = "ingressclass.kubernetes.io/is-default-class"
 
 def diagnose_ingress(ingress: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why requests to an Ingress fail."""
-    subject = label(ingress)
+    subject = display_name(ingress)
     for check in (_diagnose_class, _diagnose_backends, _diagnose_tls, _diagnose_duplicate):
         if diagnosis := check(ingress, objects):
             return diagnosis
     checked = ["its address"]
-    for name in dict.fromkeys(backend["name"] for _, backend in _backends(ingress)):
+    for name in dict.fromkeys(backend["name"] for _, backend in _service_backends(ingress)):
         if service := objects.get("services", name, ingress["metadata"]["namespace"]):
             if not (diagnosis := diagnose_service(service, objects)).is_healthy:
-                return diagnosis.about(subject)
+                return diagnosis.with_subject(subject)
             checked.append(f"the Service {name}")
     if not _has_address(ingress):
-        return unknown(f"{subject} has no address", "Check whether the controller of its class is running.")
-    return healthy(f"{subject} has an address", *checked)
+        return unknown_diagnosis(f"{subject} has no address", "Check whether the controller of its class is running.")
+    return healthy_diagnosis(f"{subject} has an address", *checked)
 
 
 def _has_address(ingress: Document) -> bool:
     return bool(((ingress.get("status") or {}).get("loadBalancer") or {}).get("ingress"))
 
 
-def _class_of(ingress: Document) -> str:
+def _ingress_class_name(ingress: Document) -> str:
     return ingress["spec"].get("ingressClassName") or (ingress["metadata"].get("annotations") or {}).get(_CLASS) or ""
 
 
 def _diagnose_duplicate(ingress: Document, objects: ClusterObjects) -> Diagnosis | None:
     """Returns the answer if another Ingress of the class sends the same requests to another backend."""
-    namespace, own = ingress["metadata"]["namespace"], _paths(ingress)
-    for other in objects.all(_INGRESSES, "" if objects.is_readable(_INGRESSES) else namespace):
-        if _class_of(other) != _class_of(ingress):
+    namespace, own = ingress["metadata"]["namespace"], _backends_by_path(ingress)
+    for other in objects.list_objects(_INGRESSES, "" if objects.is_readable(_INGRESSES) else namespace):
+        if _ingress_class_name(other) != _ingress_class_name(ingress):
             continue
-        for (host, path, path_type), backend in _paths(other).items():
+        for (host, path, path_type), backend in _backends_by_path(other).items():
             if own.get((host, path, path_type), backend) != backend:
-                why = f"{label(ingress)}: the {label(other)} has the same host and path, {host}{path}"
+                why = f"{display_name(ingress)}: the {display_name(other)} has the same host and path, {host}{path}"
                 return Diagnosis(why, advice="Most controllers serve only the older one. Change or delete one of them.")
     return None
 
 
-def _paths(ingress: Document) -> dict[tuple[str, str, str], tuple[str, Document]]:
+def _backends_by_path(ingress: Document) -> dict[tuple[str, str, str], tuple[str, Document]]:
     """Returns namespace and backend by host, path and type of path. Canaries share their paths on purpose."""
     metadata = ingress["metadata"]
     if any(key.endswith("/canary") for key in metadata.get("annotations") or ()):
@@ -66,43 +66,43 @@ def _paths(ingress: Document) -> dict[tuple[str, str, str], tuple[str, Document]
 
 def _diagnose_class(ingress: Document, objects: ClusterObjects) -> Diagnosis | None:
     """Returns the answer if no controller serves the Ingress."""
-    subject, classes = label(ingress), objects.all(CLASSES)
+    subject, classes = display_name(ingress), objects.list_objects(CLASSES)
     if _has_address(ingress):
         return None
-    name = _class_of(ingress)
-    if not objects.is_readable(CLASSES) or (name and name in names(classes)):
+    name = _ingress_class_name(ingress)
+    if not objects.is_readable(CLASSES) or (name and name in object_names(classes)):
         return None
     if not name and any(
         (ingressclass["metadata"].get("annotations") or {}).get(_IS_DEFAULT) == "true" for ingressclass in classes
     ):
         return None
     why = f"there is no IngressClass {name}" if name else "it names no class, and there is no default IngressClass"
-    why, meant = f"{subject} has no address: {why}", similar(name, names(classes))
+    why, meant = f"{subject} has no address: {why}", similar_name(name, object_names(classes))
     if not meant and len(classes) != 1:
         return Diagnosis(why, advice="Install an ingress controller, or name a class that exists.")
-    chosen = meant or names(classes)[0]
+    chosen = meant or object_names(classes)[0]
     patch: list[Document] = [{"op": "add", "path": "/spec/ingressClassName", "value": chosen}]
     if _CLASS in (ingress["metadata"].get("annotations") or {}):
         patch.append({"op": "remove", "path": f"/metadata/annotations/{_CLASS.replace('/', '~1')}"})
-    fix = json_patch("ingress", ingress, patch)
+    fix = json_patch_command("ingress", ingress, patch)
     return (
         Diagnosis(f"{why}, but {meant}", fix) if meant else Diagnosis(why, fix, assumption=f"{chosen} should serve it")
     )
 
 
 def _diagnose_backends(ingress: Document, objects: ClusterObjects) -> Diagnosis | None:
-    subject, namespace = label(ingress), ingress["metadata"]["namespace"]
-    for place, backend in _backends(ingress):
+    subject, namespace = display_name(ingress), ingress["metadata"]["namespace"]
+    for place, backend in _service_backends(ingress):
         service_name = backend["name"]
         if (backend.get("port") or {}).get("name") == "use-annotation":
             continue  # It names an action of the controller, and no Service.
-        if objects.lacks("services", service_name, namespace):
+        if objects.is_missing("services", service_name, namespace):
             why = f"{subject} answers with an error: there is no Service {namespace}/{service_name}"
-            meant = similar(service_name, names(objects.all("services", namespace)))
+            meant = similar_name(service_name, object_names(objects.list_objects("services", namespace)))
             if not meant:
                 return Diagnosis(why, advice=f"Create the Service {service_name}, or change the backend.")
             patch = [{"op": "replace", "path": f"{place}/name", "value": meant}]
-            return Diagnosis(f"{why}, but {meant}", json_patch("ingress", ingress, patch))
+            return Diagnosis(f"{why}, but {meant}", json_patch_command("ingress", ingress, patch))
         service = objects.get("services", service_name, namespace)
         if service is None:
             continue
@@ -112,13 +112,13 @@ def _diagnose_backends(ingress: Document, objects: ClusterObjects) -> Diagnosis 
         if ports and given not in known:
             why = f"{subject} answers with an error: the Service {service_name} has no port {given}"
             right = {"op": "replace", "path": f"{place}/port", "value": {"number": ports[0]["port"]}}
-            fix = json_patch("ingress", ingress, [right]) if len(ports) == 1 else None
+            fix = json_patch_command("ingress", ingress, [right]) if len(ports) == 1 else None
             why += f", but {', '.join(str(each['port']) for each in ports)}"
             return Diagnosis(why, fix, "" if fix else "Name one of its ports.")
     return None
 
 
-def _backends(ingress: Document) -> Iterator[tuple[str, Document]]:
+def _service_backends(ingress: Document) -> Iterator[tuple[str, Document]]:
     """Yields the JSON pointer and the content of each backend that is a Service."""
     if service := (ingress["spec"].get("defaultBackend") or {}).get("service"):
         yield "/spec/defaultBackend/service", service
@@ -129,17 +129,19 @@ def _backends(ingress: Document) -> Iterator[tuple[str, Document]]:
 
 
 def _diagnose_tls(ingress: Document, objects: ClusterObjects) -> Diagnosis | None:
-    subject, namespace = label(ingress), ingress["metadata"]["namespace"]
+    subject, namespace = display_name(ingress), ingress["metadata"]["namespace"]
     for at, tls in enumerate(ingress["spec"].get("tls") or ()):
         name = tls.get("secretName")
-        if not name or not objects.lacks("secrets", name, namespace):
+        if not name or not objects.is_missing("secrets", name, namespace):
             continue
         hosts = ", ".join(tls.get("hosts") or ["all hosts"])
         why = f"{subject} has no certificate for {hosts}: there is no Secret {name}"
-        secrets = [secret for secret in objects.all("secrets", namespace) if secret.get("type") == "kubernetes.io/tls"]
-        if meant := similar(name, names(secrets)):
+        secrets = [
+            secret for secret in objects.list_objects("secrets", namespace) if secret.get("type") == "kubernetes.io/tls"
+        ]
+        if meant := similar_name(name, object_names(secrets)):
             patch = [{"op": "replace", "path": f"/spec/tls/{at}/secretName", "value": meant}]
-            return Diagnosis(f"{why}, but {meant}", json_patch("ingress", ingress, patch))
+            return Diagnosis(f"{why}, but {meant}", json_patch_command("ingress", ingress, patch))
         command = f"kubectl -n {namespace} create secret tls {name} --cert=FILE --key=FILE"
         return Diagnosis(why, advice=f"Create it from your certificate: {command}")
     return None

@@ -17,9 +17,9 @@ from minik8s.control.scheduler.plugins import (
 )
 from minik8s.control.scheduler.pod_info import CPU, MEMORY, PodInfo
 from minik8s.control.scheduler.snapshot import NodeInfo
-from minik8s.why.cluster_objects import similar
-from minik8s.why.diagnosis import ShellCommand, kubectl
-from minik8s.why.spec_edits import APPEND, REMOVE, Edit
+from minik8s.why.cluster_objects import similar_name
+from minik8s.why.diagnosis import ShellCommand, kubectl_command
+from minik8s.why.spec_edits import APPEND, REMOVE, FieldEdit
 
 Document = dict[str, Any]
 _MEBIBYTE = 1024 * 1024
@@ -28,18 +28,18 @@ _ANY_NODE = "the pod may run on other nodes"
 _RESERVED = ("kubernetes.io", "k8s.io")
 
 
-class Remedy(msgspec.Struct, frozen=True):
+class SchedulingRemedy(msgspec.Struct, frozen=True):
     """A change that removes one reason against a node. It concerns the pod's spec, the node, or the number of pods."""
 
     reason: str  # what is wrong, as the end of «node n1 …»
-    edits: tuple[Edit, ...] = ()  # of the pod's spec
+    edits: tuple[FieldEdit, ...] = ()  # of the pod's spec
     node: Document | None = None  # the Node after `command`
     command: ShellCommand | None = None
     is_fewer_pods: bool = False  # the workload has more pods than fit
     assumption: str = ""  # of the Diagnosis
 
 
-class Obstacle(msgspec.Struct, frozen=True):
+class NodeRejection(msgspec.Struct, frozen=True):
     """A pod that a node does not accept, and the reasons of the scheduler plugin that excludes the node."""
 
     pod: Document
@@ -50,13 +50,13 @@ class Obstacle(msgspec.Struct, frozen=True):
     reasons: Sequence[str]
 
 
-def remedy(plugin: str, obstacle: Obstacle) -> Remedy | None:
+def find_remedy(plugin: str, obstacle: NodeRejection) -> SchedulingRemedy | None:
     """Returns the change that removes the reason against the node; None if no change is known."""
     find = _REMEDIES.get(plugin)
     return find(obstacle) if find else None
 
 
-def _tolerate(obstacle: Obstacle) -> Remedy | None:
+def _taint_remedy(obstacle: NodeRejection) -> SchedulingRemedy | None:
     taints = (obstacle.node.get("spec") or {}).get("taints") or ()
     typed = (obstacle.node_info.node and obstacle.node_info.node.spec and obstacle.node_info.node.spec.taints) or ()
     unwelcome = [
@@ -68,17 +68,17 @@ def _tolerate(obstacle: Obstacle) -> Remedy | None:
         return None  # The node has a problem, which no change of the pod solves.
     edits = map(toleration_for, unwelcome)
     shown = ", ".join(map(taint_text, unwelcome))
-    return Remedy(
+    return SchedulingRemedy(
         f"has the taint {shown}, which the pod does not tolerate",
         tuple(edits),
         assumption="the pod may run on such nodes",
     )
 
 
-def toleration_for(taint: Document) -> Edit:
+def toleration_for(taint: Document) -> FieldEdit:
     """Returns the change of a pod's spec that tolerates a taint."""
     match = {"operator": "Equal", "value": taint["value"]} if taint.get("value") else {"operator": "Exists"}
-    return Edit(("tolerations",), {"key": taint["key"], "effect": taint["effect"]} | match, APPEND)
+    return FieldEdit(("tolerations",), {"key": taint["key"], "effect": taint["effect"]} | match, APPEND)
 
 
 def taint_text(taint: Document) -> str:
@@ -87,16 +87,16 @@ def taint_text(taint: Document) -> str:
     return f"{taint['key']}{value}:{taint['effect']}"
 
 
-def _uncordon(obstacle: Obstacle) -> Remedy:
+def _cordon_remedy(obstacle: NodeRejection) -> SchedulingRemedy:
     node = copy.deepcopy(obstacle.node)
     node["spec"].pop("unschedulable", None)
     node["spec"]["taints"] = [
         taint for taint in node["spec"].get("taints") or () if taint["key"] != "node.kubernetes.io/unschedulable"
     ]
-    return Remedy("is cordoned", node=node, command=kubectl("uncordon", node["metadata"]["name"]))
+    return SchedulingRemedy("is cordoned", node=node, command=kubectl_command("uncordon", node["metadata"]["name"]))
 
 
-def _match_labels(obstacle: Obstacle) -> Remedy:
+def _node_label_remedy(obstacle: NodeRejection) -> SchedulingRemedy:
     """The node lacks a label that the pod selects: label the node, or change what the pod selects."""
     labels = obstacle.node["metadata"].get("labels") or {}
     selector = obstacle.pod["spec"].get("nodeSelector") or {}
@@ -105,27 +105,29 @@ def _match_labels(obstacle: Obstacle) -> Remedy:
             continue
         reason = f"does not have the label {key}={value}, which the pod's nodeSelector requires"
         values = {(other["metadata"].get("labels") or {}).get(key) for other in obstacle.nodes} - {None}
-        if not values and not _is_reserved(key):
+        if not values and not _is_reserved_label(key):
             node = copy.deepcopy(obstacle.node)
             node["metadata"]["labels"] = labels | {key: value}
-            command = kubectl("label", "node", node["metadata"]["name"], f"{key}={value}")
-            return Remedy(reason, node=node, command=command, assumption="the label is true for this node")
-        if value not in values and (meant := similar(value, filter(None, values))):
-            return Remedy(f"{reason}, but nodes have {meant}", (Edit(("nodeSelector", key), meant),))
-        return Remedy(reason, (Edit(("nodeSelector", key), action=REMOVE),), assumption=_ANY_NODE)
+            command = kubectl_command("label", "node", node["metadata"]["name"], f"{key}={value}")
+            return SchedulingRemedy(reason, node=node, command=command, assumption="the label is true for this node")
+        if value not in values and (meant := similar_name(value, filter(None, values))):
+            return SchedulingRemedy(f"{reason}, but nodes have {meant}", (FieldEdit(("nodeSelector", key), meant),))
+        return SchedulingRemedy(reason, (FieldEdit(("nodeSelector", key), action=REMOVE),), assumption=_ANY_NODE)
     path = ("affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
-    return Remedy("does not match the pod's required node affinity", (Edit(path, action=REMOVE),), assumption=_ANY_NODE)
+    return SchedulingRemedy(
+        "does not match the pod's required node affinity", (FieldEdit(path, action=REMOVE),), assumption=_ANY_NODE
+    )
 
 
-def _is_reserved(key: str) -> bool:
+def _is_reserved_label(key: str) -> bool:
     return key.partition("/")[0].endswith(_RESERVED)
 
 
-def _release_ports(obstacle: Obstacle) -> Remedy | None:
+def _host_port_remedy(obstacle: NodeRejection) -> SchedulingRemedy | None:
     taken = {number for other in obstacle.node_info.pods.values() for _, _, number in other.host_ports}
     ports = sorted(number for _, _, number in obstacle.info.host_ports if number in taken)
     edits = [
-        Edit(("containers", container["name"], "ports", at, "hostPort"), action=REMOVE)
+        FieldEdit(("containers", container["name"], "ports", at, "hostPort"), action=REMOVE)
         for container in obstacle.pod["spec"]["containers"]
         for at, port in enumerate(container.get("ports") or ())
         if port.get("hostPort") in ports
@@ -133,54 +135,56 @@ def _release_ports(obstacle: Obstacle) -> Remedy | None:
     if obstacle.pod["spec"].get("hostNetwork"):
         return None
     shown = ", ".join(map(str, ports))
-    return Remedy(
+    return SchedulingRemedy(
         f"has another pod that uses the host port {shown}", tuple(edits), assumption="no client needs the host port"
     )
 
 
-def _request_less(obstacle: Obstacle) -> Remedy | None:
+def _resource_request_remedy(obstacle: NodeRejection) -> SchedulingRemedy | None:
     """Lowers the largest request for each scarce resource to what the node has left."""
     info, node = obstacle.info, obstacle.node_info
     if "Too many pods" in obstacle.reasons:
-        return Remedy(f"has room for no more than {node.allocatable.get('pods', 0)} pods", is_fewer_pods=True)
+        return SchedulingRemedy(f"has room for no more than {node.allocatable.get('pods', 0)} pods", is_fewer_pods=True)
     edits, scarce = [], []
     for reason in obstacle.reasons:
         name = reason.removeprefix("Insufficient ")
         wanted, capacity = info.requests[name], node.allocatable.get(name, 0)
         room = capacity - node.requested.get(name, 0)
-        scarce.append(f"{amount(name, room)} {name} left for the pod's request of {amount(name, wanted)}")
+        scarce.append(f"{format_amount(name, room)} {name} left for the pod's request of {format_amount(name, wanted)}")
         if name not in (CPU, MEMORY, "ephemeral-storage"):
-            edits += _without(name, obstacle.pod) if not capacity else []
+            edits += _remove_resource_edits(name, obstacle.pod) if not capacity else []
             continue
         if room <= 0 or (wanted <= capacity and 2 * room < wanted):
-            return Remedy(f"has {' and '.join(scarce)}", is_fewer_pods=True)
-        container = max(obstacle.pod["spec"]["containers"], key=lambda each: _requested(each, name))
-        least = _requested(container, name) - (wanted - room)
+            return SchedulingRemedy(f"has {' and '.join(scarce)}", is_fewer_pods=True)
+        container = max(obstacle.pod["spec"]["containers"], key=lambda each: _requested_amount(each, name))
+        least = _requested_amount(container, name) - (wanted - room)
         if least <= 0:
-            return Remedy(f"has {' and '.join(scarce)}", is_fewer_pods=True)
-        edits.append(Edit(("containers", container["name"], "resources", "requests", name), amount(name, least)))
+            return SchedulingRemedy(f"has {' and '.join(scarce)}", is_fewer_pods=True)
+        edits.append(
+            FieldEdit(("containers", container["name"], "resources", "requests", name), format_amount(name, least))
+        )
     reason = f"has {' and '.join(scarce)}"
     if not edits:
-        return Remedy(reason, is_fewer_pods=True)
-    return Remedy(reason, tuple(edits), assumption="what is left is enough, and other pods do not need it")
+        return SchedulingRemedy(reason, is_fewer_pods=True)
+    return SchedulingRemedy(reason, tuple(edits), assumption="what is left is enough, and other pods do not need it")
 
 
-def _without(name: str, pod: Document) -> list[Edit]:
+def _remove_resource_edits(name: str, pod: Document) -> list[FieldEdit]:
     return [
-        Edit(("containers", container["name"], "resources", field, name), action=REMOVE)
+        FieldEdit(("containers", container["name"], "resources", field, name), action=REMOVE)
         for container in pod["spec"]["containers"]
         for field in ("requests", "limits")
         if name in ((container.get("resources") or {}).get(field) or {})
     ]
 
 
-def _requested(container: Document, name: str) -> int:
-    from minik8s.control.scheduler.pod_info import amounts
+def _requested_amount(container: Document, name: str) -> int:
+    from minik8s.control.scheduler.pod_info import parse_amounts
 
-    return amounts((container.get("resources") or {}).get("requests") or {}).get(name, 0)
+    return parse_amounts((container.get("resources") or {}).get("requests") or {}).get(name, 0)
 
 
-def amount(name: str, number: int) -> str:
+def format_amount(name: str, number: int) -> str:
     """Formats an amount of the scheduler as a quantity, rounded down: `1500m`, `512Mi`."""
     if name == CPU:
         return str(number // 1000) if number % 1000 == 0 else f"{number}m"
@@ -189,35 +193,37 @@ def amount(name: str, number: int) -> str:
     return str(number)
 
 
-def _avoid_less(obstacle: Obstacle) -> Remedy:
+def _pod_affinity_remedy(obstacle: NodeRejection) -> SchedulingRemedy:
     affinity = obstacle.pod["spec"].get("affinity") or {}
     required = "requiredDuringSchedulingIgnoredDuringExecution"
     if "pod affinity rules" in obstacle.reasons[0]:
-        edit = Edit(("affinity", "podAffinity", required), action=REMOVE)
-        return Remedy("has no pod that the pod's required pod affinity selects", (edit,), assumption=_ANY_NODE)
+        edit = FieldEdit(("affinity", "podAffinity", required), action=REMOVE)
+        return SchedulingRemedy(
+            "has no pod that the pod's required pod affinity selects", (edit,), assumption=_ANY_NODE
+        )
     own = (affinity.get("podAntiAffinity") or {}).get(required)
     reason = "has a pod that the anti-affinity excludes" if own else "has a pod whose anti-affinity excludes this pod"
-    return Remedy(reason, is_fewer_pods=True)
+    return SchedulingRemedy(reason, is_fewer_pods=True)
 
 
-def _spread_less(obstacle: Obstacle) -> Remedy:
+def _topology_spread_remedy(obstacle: NodeRejection) -> SchedulingRemedy:
     constraints = obstacle.pod["spec"].get("topologySpreadConstraints") or ()
     edits = tuple(
-        Edit(("topologySpreadConstraints", at, "whenUnsatisfiable"), "ScheduleAnyway")
+        FieldEdit(("topologySpreadConstraints", at, "whenUnsatisfiable"), "ScheduleAnyway")
         for at, constraint in enumerate(constraints)
         if constraint.get("whenUnsatisfiable") == "DoNotSchedule"
     )
-    return Remedy(
+    return SchedulingRemedy(
         "would break the pod's topologySpreadConstraints", edits, assumption="the pods may be spread unevenly"
     )
 
 
-_REMEDIES: Mapping[str, Callable[[Obstacle], Remedy | None]] = {
-    tainttoleration.NAME: _tolerate,
-    nodeunschedulable.NAME: _uncordon,
-    nodeaffinity.NAME: _match_labels,
-    nodeports.NAME: _release_ports,
-    noderesources.FIT: _request_less,
-    interpodaffinity.NAME: _avoid_less,
-    podtopologyspread.NAME: _spread_less,
+_REMEDIES: Mapping[str, Callable[[NodeRejection], SchedulingRemedy | None]] = {
+    tainttoleration.NAME: _taint_remedy,
+    nodeunschedulable.NAME: _cordon_remedy,
+    nodeaffinity.NAME: _node_label_remedy,
+    nodeports.NAME: _host_port_remedy,
+    noderesources.FIT: _resource_request_remedy,
+    interpodaffinity.NAME: _pod_affinity_remedy,
+    podtopologyspread.NAME: _topology_spread_remedy,
 }

@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from minik8s.why.cluster_objects import ClusterObjects, condition
-from minik8s.why.diagnosis import Diagnosis, healthy, kubectl
-from minik8s.why.event_log import last_events
+from minik8s.why.cluster_objects import ClusterObjects, find_condition
+from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, kubectl_command
+from minik8s.why.event_log import last_events_table
 
 Document = dict[str, Any]
 _PRESSURES = {
@@ -16,24 +16,24 @@ _PRESSURES = {
 
 def diagnose_node(node: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why a node is not ready, or accepts no pods."""
-    name, ready = node["metadata"]["name"], condition(node, "Ready")
+    name, ready = node["metadata"]["name"], find_condition(node, "Ready")
     if ready.get("status") == "Unknown":
         why = f"node {name} is not ready: its kubelet has stopped reporting"
         return Diagnosis(why, advice=f"Check the machine {name} and its kubelet.").with_details(
-            last_events(node, objects)
+            last_events_table(node, objects)
         )
     if ready.get("status") != "True":
         why = f"node {name} is not ready: {ready.get('message') or 'its kubelet has not reported yet'}"
-        return Diagnosis(why, advice=f"Check the kubelet of {name}.").with_details(last_events(node, objects))
+        return Diagnosis(why, advice=f"Check the kubelet of {name}.").with_details(last_events_table(node, objects))
     for type_, resource in _PRESSURES.items():
-        if condition(node, type_).get("status") == "True":
+        if find_condition(node, type_).get("status") == "True":
             why = f"node {name} has too little {resource}, and accepts no further pods"
             return Diagnosis(why, advice=f"Free {resource} on the machine {name}.")
-    if (network := condition(node, "NetworkUnavailable")).get("status") == "True":
+    if (network := find_condition(node, "NetworkUnavailable")).get("status") == "True":
         why = f"node {name} has no pod network: {network.get('message')}"
         return Diagnosis(why, advice="Check the network plugin.")
     if (node.get("spec") or {}).get("unschedulable"):
-        return Diagnosis(f"node {name} is cordoned, and accepts no further pods", kubectl("uncordon", name))
+        return Diagnosis(f"node {name} is cordoned, and accepts no further pods", kubectl_command("uncordon", name))
     taints = [taint["key"] for taint in node["spec"].get("taints") or () if taint["effect"] != "PreferNoSchedule"]
     only = f", but only for pods that tolerate the taint {', '.join(taints)}" if taints else ""
-    return healthy(f"node {name} is ready{only}", "its conditions", "that it is not cordoned")
+    return healthy_diagnosis(f"node {name} is ready{only}", "its conditions", "that it is not cordoned")

@@ -10,8 +10,15 @@ from typing import Any
 import msgspec
 
 from minik8s.api import rbac_rules
-from minik8s.why.cluster_objects import ClusterObjects, names
-from minik8s.why.diagnosis import Diagnosis, Section, ShellCommand, healthy, json_patch, kubectl
+from minik8s.why.cluster_objects import ClusterObjects, object_names
+from minik8s.why.diagnosis import (
+    DetailsTable,
+    Diagnosis,
+    ShellCommand,
+    healthy_diagnosis,
+    json_patch_command,
+    kubectl_command,
+)
 
 Document = dict[str, Any]
 RBAC = "rbac.authorization.k8s.io"
@@ -40,7 +47,7 @@ class UserAction(msgspec.Struct, frozen=True):
     def full_resource(self) -> str:
         return f"{self.resource}/{self.subresource}" if self.subresource else self.resource
 
-    def text(self) -> str:
+    def describe(self) -> str:
         """Returns the action as the end of «alice may not …»."""
         name = f" {self.name}" if self.name else ""
         place = f" in the namespace {self.namespace}" if self.namespace else " in the whole cluster"
@@ -59,43 +66,47 @@ class _Binding(msgspec.Struct, frozen=True):
 def diagnose_permission(action: UserAction, review: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why an action is not allowed. `review` is the status of the server's SubjectAccessReview."""
     if review.get("allowed"):
-        state = f"{action.user} may {action.text()}: {review.get('reason') or 'it is allowed'}"
-        return healthy(state, "the authorization by the API server")
-    why = f"{action.user} may not {action.text()}"
+        state = f"{action.user} may {action.describe()}: {review.get('reason') or 'it is allowed'}"
+        return healthy_diagnosis(state, "the authorization by the API server")
+    why = f"{action.user} may not {action.describe()}"
     if review.get("denied"):
         return Diagnosis(
             f"{why}: {review.get('reason') or 'an authorizer denies it'}", advice="Ask who runs the cluster."
         )
-    bindings = list(_bindings(action, objects))
+    bindings = list(_role_bindings(action, objects))
     own = [
         binding
         for binding in bindings
-        if any(_is_subject(each, action) for each in binding.document.get("subjects") or ())
+        if any(_subject_matches_user(each, action) for each in binding.document.get("subjects") or ())
     ]
     rows = tuple((binding.document["metadata"]["name"], binding.document["roleRef"]["name"]) for binding in own)
-    diagnosis = _missing_role(why, action, own) or _nearly(why, action, own) or _wrong_subject(why, action, bindings)
-    diagnosis = diagnosis or _unbound(why, action, objects)
+    diagnosis = (
+        _diagnose_missing_role(why, action, own)
+        or _diagnose_near_miss(why, action, own)
+        or _diagnose_wrong_subject(why, action, bindings)
+    )
+    diagnosis = diagnosis or _diagnose_no_binding(why, action, objects)
     if not objects.is_readable(f"clusterrolebindings.{RBAC}"):
         diagnosis = msgspec.structs.replace(
             diagnosis, advice="You may not read all roles. Ask an administrator to run it."
         )
-    return diagnosis.with_details(Section(f"Bindings of {action.user}", ("BINDING", "ROLE"), rows))
+    return diagnosis.with_details(DetailsTable(f"Bindings of {action.user}", ("BINDING", "ROLE"), rows))
 
 
-def _bindings(action: UserAction, objects: ClusterObjects) -> Iterator[_Binding]:
-    documents = [*objects.all(f"clusterrolebindings.{RBAC}")]
+def _role_bindings(action: UserAction, objects: ClusterObjects) -> Iterator[_Binding]:
+    documents = [*objects.list_objects(f"clusterrolebindings.{RBAC}")]
     if action.namespace:
-        documents += objects.all(f"rolebindings.{RBAC}", action.namespace)
+        documents += objects.list_objects(f"rolebindings.{RBAC}", action.namespace)
     for document in documents:
         reference = document["roleRef"]
         namespace = action.namespace if reference["kind"] == "Role" else ""
         resource = _KINDS[reference["kind"]]
-        objects.all(resource, namespace)  # one request for all roles
+        objects.list_objects(resource, namespace)  # one request for all roles
         role = objects.get(resource, reference["name"], namespace)
-        yield _Binding(document, role, objects.lacks(resource, reference["name"], namespace))
+        yield _Binding(document, role, objects.is_missing(resource, reference["name"], namespace))
 
 
-def _is_subject(subject: Document, action: UserAction) -> bool:
+def _subject_matches_user(subject: Document, action: UserAction) -> bool:
     if subject["kind"] == "Group":
         return subject["name"] in action.groups
     if subject["kind"] == "ServiceAccount":
@@ -103,33 +114,33 @@ def _is_subject(subject: Document, action: UserAction) -> bool:
     return bool(subject["name"] == action.user)
 
 
-def _missing_role(why: str, action: UserAction, own: Sequence[_Binding]) -> Diagnosis | None:
+def _diagnose_missing_role(why: str, action: UserAction, own: Sequence[_Binding]) -> Diagnosis | None:
     for binding in own:
         if binding.is_role_missing:
             reference = binding.document["roleRef"]
             text = f"{why}: the {binding.document['kind']} {binding.document['metadata']['name']} refers to the "
             text += f"{reference['kind']} {reference['name']}, which does not exist"
-            return Diagnosis(text, _new_role(action, reference["kind"], reference["name"]))
+            return Diagnosis(text, _create_role_command(action, reference["kind"], reference["name"]))
     return None
 
 
-def _nearly(why: str, action: UserAction, own: Sequence[_Binding]) -> Diagnosis | None:
+def _diagnose_near_miss(why: str, action: UserAction, own: Sequence[_Binding]) -> Diagnosis | None:
     """A rule of the user's roles differs from the action in one field: adds the missing value."""
     for binding in own:
         role = binding.role
         if role is None or _OF_KUBERNETES in (role["metadata"].get("labels") or {}) or role.get("aggregationRule"):
             continue
         for at, rule in enumerate(role.get("rules") or ()):
-            field, value = _difference(rule, action)
+            field, value = _only_missing_field(rule, action)
             if not field:
                 continue
             text = f"{why}: a rule of its {role['kind']} {role['metadata']['name']} lacks {value!r} in {field}"
             patch = [{"op": "add", "path": f"/rules/{at}/{field}/-", "value": value}]
-            return Diagnosis(text, json_patch(role["kind"].lower(), role, patch))
+            return Diagnosis(text, json_patch_command(role["kind"].lower(), role, patch))
     return None
 
 
-def _difference(rule: Document, action: UserAction) -> tuple[str, str]:
+def _only_missing_field(rule: Document, action: UserAction) -> tuple[str, str]:
     """Returns the only field in which a rule does not cover an action, and the value that it lacks."""
     resources = rule.get("resources") or []
     wanted = {
@@ -149,13 +160,13 @@ def _difference(rule: Document, action: UserAction) -> tuple[str, str]:
     return different[0], wanted.get(different[0], action.name)
 
 
-def _wrong_subject(why: str, action: UserAction, bindings: Sequence[_Binding]) -> Diagnosis | None:
+def _diagnose_wrong_subject(why: str, action: UserAction, bindings: Sequence[_Binding]) -> Diagnosis | None:
     """A binding names a service account of the same name in another namespace, or a user as service account."""
     if not action.user.startswith(_ACCOUNT):
         return None
     namespace, _, name = action.user.removeprefix(_ACCOUNT).partition(":")
     for binding in bindings:
-        if binding.role is None or not _allows(binding.role, action):
+        if binding.role is None or not _role_allows(binding.role, action):
             continue
         for subject in binding.document.get("subjects") or ():
             if subject["name"] != name or subject["kind"] == "Group":
@@ -164,44 +175,47 @@ def _wrong_subject(why: str, action: UserAction, bindings: Sequence[_Binding]) -
             shown = f"{subject['kind']} {subject.get('namespace', '')}/{name}".replace(" /", " ")
             text = f"{why}: the {kind} {metadata['name']} names the {shown} instead of {namespace}/{name}"
             words = ("set", "subject", kind.lower(), metadata["name"], f"--serviceaccount={namespace}:{name}")
-            return Diagnosis(text, kubectl(*words, namespace=metadata.get("namespace") or ""))
+            return Diagnosis(text, kubectl_command(*words, namespace=metadata.get("namespace") or ""))
     return None
 
 
-def _allows(role: Document, action: UserAction) -> bool:
-    return any(rule.allows(action) for rule in rbac_rules.of_documents(role.get("rules")))
+def _role_allows(role: Document, action: UserAction) -> bool:
+    return any(rule.allows(action) for rule in rbac_rules.parse_rule_documents(role.get("rules")))
 
 
-def _unbound(why: str, action: UserAction, objects: ClusterObjects) -> Diagnosis:
+def _diagnose_no_binding(why: str, action: UserAction, objects: ClusterObjects) -> Diagnosis:
     """No role of the user is nearly right: binds one that allows the action, or a new one."""
     kind = "Role" if action.namespace else "ClusterRole"
-    roles = [role for role in objects.all(_KINDS[kind], action.namespace) if _allows(role, action)]
+    roles = [role for role in objects.list_objects(_KINDS[kind], action.namespace) if _role_allows(role, action)]
     roles = [role for role in roles if _OF_KUBERNETES not in (role["metadata"].get("labels") or {})]
     if roles:
-        name = names(roles)[0]
-        return Diagnosis(f"{why}: it is not bound to the {kind} {name}", _bind(action, kind, name))
-    name = "-".join([_plain(action.user), action.verb, action.resource])
+        name = object_names(roles)[0]
+        return Diagnosis(f"{why}: it is not bound to the {kind} {name}", _create_binding_command(action, kind, name))
+    name = "-".join([_sanitize_user_name(action.user), action.verb, action.resource])
     return Diagnosis(
-        f"{why}: none of its roles allows it", _new_role(action, kind, name).then(_bind(action, kind, name))
+        f"{why}: none of its roles allows it",
+        _create_role_command(action, kind, name).followed_by(_create_binding_command(action, kind, name)),
     )
 
 
-def _plain(text: str) -> str:
+def _sanitize_user_name(text: str) -> str:
     """Returns a user's name as part of the name of an object."""
     return re.sub(r"[^a-z0-9.]+", "-", text.removeprefix(_ACCOUNT).lower()).strip("-.") or "user"
 
 
-def _new_role(action: UserAction, kind: str, name: str) -> ShellCommand:
+def _create_role_command(action: UserAction, kind: str, name: str) -> ShellCommand:
     resource = f"{action.resource}.{action.group}" if action.group else action.resource
     resource += f"/{action.subresource}" if action.subresource else ""
     words = ("create", kind.lower(), name, f"--verb={action.verb}", f"--resource={resource}")
-    return kubectl(*words, namespace=action.namespace if kind == "Role" else "")
+    return kubectl_command(*words, namespace=action.namespace if kind == "Role" else "")
 
 
-def _bind(action: UserAction, kind: str, role: str) -> ShellCommand:
+def _create_binding_command(action: UserAction, kind: str, role: str) -> ShellCommand:
     is_account = action.user.startswith(_ACCOUNT)
     account = action.user.removeprefix(_ACCOUNT)
     who = f"--serviceaccount={account}" if is_account else f"--user={action.user}"
     binding = "rolebinding" if action.namespace else "clusterrolebinding"
-    name = f"{_plain(action.user)}-{role}" if not role.startswith(_plain(action.user)) else role
-    return kubectl("create", binding, name, f"--{kind.lower()}={role}", who, namespace=action.namespace)
+    name = (
+        f"{_sanitize_user_name(action.user)}-{role}" if not role.startswith(_sanitize_user_name(action.user)) else role
+    )
+    return kubectl_command("create", binding, name, f"--{kind.lower()}={role}", who, namespace=action.namespace)

@@ -13,8 +13,8 @@ import msgspec
 
 from minik8s.api.patches.json_patch import apply_json_patch
 from minik8s.why.cluster_objects import RESOURCES, ClusterObjects, controller_of
-from minik8s.why.diagnosis import ShellCommand, json_patch, kubectl
-from minik8s.why.spec_edits import APPEND, Edit, Path, operations
+from minik8s.why.diagnosis import ShellCommand, json_patch_command, kubectl_command
+from minik8s.why.spec_edits import APPEND, FieldEdit, Path, patch_operations
 
 Document = dict[str, Any]
 
@@ -83,36 +83,42 @@ class PodTemplate(msgspec.Struct, frozen=True):
         spec: Document = node["spec"]
         return spec
 
-    def change(self, edits: Sequence[Edit], pod: Document | None = None) -> ShellCommand | None:
+    def change_command(self, edits: Sequence[FieldEdit], pod: Document | None = None) -> ShellCommand | None:
         """Returns the command that changes the pods' spec, and replaces `pod` if it would stay as it is.
 
         The paths of `edits` begin in the pods' spec. Returns None if this template lacks the fields.
         """
         if controller_of(self.owner):
             return None  # An operator owns it, and would undo the change.
-        patch = operations(self.owner, [edit.below((*self.path, "spec")) for edit in edits])
+        patch = patch_operations(self.owner, [edit.with_prefix((*self.path, "spec")) for edit in edits])
         if not patch:
             return None
-        if self.kind == "Job" or (self.kind == "Pod" and not all(map(_is_mutable, edits))):
-            return replacement(apply_json_patch(copy.deepcopy(self.owner), patch))
-        command = json_patch(self.resource, self.owner, patch)
+        if self.kind == "Job" or (self.kind == "Pod" and not all(map(_is_allowed_on_pod, edits))):
+            return replace_command(apply_json_patch(copy.deepcopy(self.owner), patch))
+        command = json_patch_command(self.resource, self.owner, patch)
         if pod is None or pod["metadata"].get("name") is None or self.kind not in (*_KEEPS_PODS, "CronJob"):
             return command
         if self.kind == "CronJob":
             job = controller_of(pod)
-            return command.then(kubectl("delete", "job", job["name"], namespace=_namespace(pod))) if job else command
-        return command.then(kubectl("delete", "pod", pod["metadata"]["name"], namespace=_namespace(pod)))
+            return (
+                command.followed_by(kubectl_command("delete", "job", job["name"], namespace=_namespace_of(pod)))
+                if job
+                else command
+            )
+        return command.followed_by(
+            kubectl_command("delete", "pod", pod["metadata"]["name"], namespace=_namespace_of(pod))
+        )
 
-    def has(self, field: str, container: str) -> bool:
+    def has_container(self, field: str, container: str) -> bool:
         """Whether a container is in the template, unlike those that a webhook adds to its pods."""
         return any(each["name"] == container for each in self.spec.get(field) or ())
 
-    def scale(self, replicas: int) -> ShellCommand | None:
+    def scale_command(self, replicas: int) -> ShellCommand | None:
         """Returns the command that changes the number of pods; None for workloads without one."""
         if "replicas" not in (self.owner.get("spec") or {}):
             return None
         words = ("scale", self.resource, self.owner["metadata"]["name"], f"--replicas={replicas}")
-        return kubectl(*words, namespace=_namespace(self.owner))
+        return kubectl_command(*words, namespace=_namespace_of(self.owner))
 
 
 def template_of(pod: Document, objects: ClusterObjects) -> PodTemplate:
@@ -120,20 +126,22 @@ def template_of(pod: Document, objects: ClusterObjects) -> PodTemplate:
     document = pod
     while controller := controller_of(document):
         resource = RESOURCES.get(controller["kind"], "")
-        above = objects.get(resource, controller["name"], _namespace(pod)) if controller["kind"] in _TEMPLATES else None
+        above = (
+            objects.get(resource, controller["name"], _namespace_of(pod)) if controller["kind"] in _TEMPLATES else None
+        )
         if above is None:
             break
         document = above
     return PodTemplate(document)
 
 
-def replacement(document: Document) -> ShellCommand:
+def replace_command(document: Document) -> ShellCommand:
     """Returns the command that deletes an object and creates it again from this document."""
-    text = json.dumps(_manifest(document), separators=(",", ":"))
+    text = json.dumps(_without_server_fields(document), separators=(",", ":"))
     return ShellCommand((("replace", "--force", "-f", "-"),), text)
 
 
-def _manifest(document: Document) -> Document:
+def _without_server_fields(document: Document) -> Document:
     """Returns the document without what the server has added."""
     manifest = {key: value for key, value in copy.deepcopy(document).items() if key != "status"}
     metadata = {key: value for key, value in manifest["metadata"].items() if key not in _OF_SERVER}
@@ -178,10 +186,10 @@ def _without_defaults(value: Any) -> Any:
     }
 
 
-def _is_mutable(edit: Edit) -> bool:
+def _is_allowed_on_pod(edit: FieldEdit) -> bool:
     """Whether a pod accepts this change of its spec."""
     return edit.path[-1] == "image" or (edit.path == ("tolerations",) and edit.action == APPEND)
 
 
-def _namespace(document: Document) -> str:
+def _namespace_of(document: Document) -> str:
     return str(document["metadata"].get("namespace") or "")

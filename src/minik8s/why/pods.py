@@ -5,18 +5,18 @@ from typing import Any
 
 import msgspec
 
-from minik8s.why.claims import diagnose_claims_of
-from minik8s.why.cluster_objects import ClusterObjects, condition, controller_of, is_true, label
+from minik8s.why.cluster_objects import ClusterObjects, controller_of, display_name, find_condition, is_condition_true
 from minik8s.why.conditions import condition_table
 from minik8s.why.containers import diagnose_containers
 from minik8s.why.deletion import diagnose_deletion
-from minik8s.why.diagnosis import Diagnosis, Section, healthy, kubectl, unknown
-from minik8s.why.event_log import last_events, messages
+from minik8s.why.diagnosis import DetailsTable, Diagnosis, healthy_diagnosis, kubectl_command, unknown_diagnosis
+from minik8s.why.event_log import event_messages, last_events_table
+from minik8s.why.missing_references import diagnose_references
 from minik8s.why.nodes import diagnose_node
-from minik8s.why.placement import diagnose_unscheduled
 from minik8s.why.pod_template import template_of
-from minik8s.why.references import diagnose_references
-from minik8s.why.spec_edits import APPEND, REMOVE, Edit
+from minik8s.why.spec_edits import APPEND, REMOVE, FieldEdit
+from minik8s.why.unscheduled_pods import diagnose_unscheduled
+from minik8s.why.volume_claims import diagnose_claims_of
 
 Document = dict[str, Any]
 _USED = re.compile(r"Container (\S+) was using (\w+), request is")
@@ -24,44 +24,44 @@ _USED = re.compile(r"Container (\S+) was using (\w+), request is")
 
 def diagnose_pod(pod: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why a pod does not run as it should."""
-    diagnosis = _diagnose(pod, objects)
-    if diagnosis.is_problem and (outdated := _diagnose_revision(pod, diagnosis, objects)):
+    diagnosis = _find_pod_problem(pod, objects)
+    if diagnosis.is_problem and (outdated := _diagnose_stale_revision(pod, diagnosis, objects)):
         diagnosis = outdated
     if diagnosis.is_problem and not (diagnosis.fix or diagnosis.advice):
         operator = controller_of(template_of(pod, objects).owner)
         advice = f"Change the {operator['kind']} {operator['name']}, which controls it." if operator else ""
         diagnosis = msgspec.structs.replace(diagnosis, advice=advice)
-    return diagnosis.with_details(_containers(pod), condition_table(pod), last_events(pod, objects))
+    return diagnosis.with_details(_container_table(pod), condition_table(pod), last_events_table(pod, objects))
 
 
-def _diagnose(pod: Document, objects: ClusterObjects) -> Diagnosis:
-    subject, status = label(pod), pod.get("status") or {}
+def _find_pod_problem(pod: Document, objects: ClusterObjects) -> Diagnosis:
+    subject, status = display_name(pod), pod.get("status") or {}
     phase = status.get("phase")
     if pod["metadata"].get("deletionTimestamp"):
         return diagnose_deletion(pod, objects)
     if phase == "Succeeded":
-        return healthy(f"{subject} has completed", "its phase")
+        return healthy_diagnosis(f"{subject} has completed", "its phase")
     if phase == "Failed" and status.get("reason"):
         return _diagnose_eviction(pod, objects)
     if not pod["spec"].get("nodeName"):
         return diagnose_unscheduled(pod, objects)
     if troubled := diagnose_containers(pod, objects):
-        return troubled.about(f"{subject} {_state(pod)}")
-    if not is_true(pod, "Ready"):
-        return _diagnose_remaining(pod, objects) or _diagnose_start(pod, objects)
-    for resize in (condition(pod, "PodResizePending"), condition(pod, "PodResizeInProgress")):
+        return troubled.with_subject(f"{subject} {_describe_state(pod)}")
+    if not is_condition_true(pod, "Ready"):
+        return _diagnose_running_sidecar(pod, objects) or _diagnose_start(pod, objects)
+    for resize in (find_condition(pod, "PodResizePending"), find_condition(pod, "PodResizeInProgress")):
         if resize.get("status") == "True" and resize.get("reason"):
             why = f"{subject} is not resized ({resize['reason']}): {resize.get('message')}"
             return Diagnosis(why, advice="Request less, or make room on its node.")
-    return healthy(f"{subject} is running and ready", "its conditions", "the states of its containers")
+    return healthy_diagnosis(f"{subject} is running and ready", "its conditions", "the states of its containers")
 
 
-def _diagnose_revision(pod: Document, problem: Diagnosis, objects: ClusterObjects) -> Diagnosis | None:
+def _diagnose_stale_revision(pod: Document, problem: Diagnosis, objects: ClusterObjects) -> Diagnosis | None:
     """A StatefulSet does not replace a pod that is not ready, even if its template has been corrected."""
     metadata = pod["metadata"]
     if (
         (controller_of(pod) or {}).get("kind") != "StatefulSet"
-        or is_true(pod, "Ready")
+        or is_condition_true(pod, "Ready")
         or "deletionTimestamp" in metadata
     ):
         return None
@@ -70,36 +70,45 @@ def _diagnose_revision(pod: Document, problem: Diagnosis, objects: ClusterObject
     partition = ((owner["spec"].get("updateStrategy") or {}).get("rollingUpdate") or {}).get("partition")
     if partition or revision in (None, metadata["labels"].get("controller-revision-hash")):
         return None
-    why = f"{label(pod)} has an earlier revision, and its StatefulSet replaces no pod that is not ready"
-    return Diagnosis(why, kubectl("delete", "pod", metadata["name"], namespace=metadata["namespace"]), problem.cause)
+    why = f"{display_name(pod)} has an earlier revision, and its StatefulSet replaces no pod that is not ready"
+    return Diagnosis(
+        why, kubectl_command("delete", "pod", metadata["name"], namespace=metadata["namespace"]), problem.cause
+    )
 
 
-def _diagnose_remaining(pod: Document, objects: ClusterObjects) -> Diagnosis | None:
+def _diagnose_running_sidecar(pod: Document, objects: ClusterObjects) -> Diagnosis | None:
     """A pod completes when all its containers have, so a proxy beside the program keeps it running."""
     statuses = (pod.get("status") or {}).get("containerStatuses") or ()
     completed = [each["name"] for each in statuses if each["state"].get("terminated")]
     running = [each["name"] for each in statuses if each["state"].get("running")]
     if not (completed and running):
         return None
-    why = f"{label(pod)} does not complete: container {completed[0]} has completed, but {running[0]} is still running"
+    why = (
+        f"{display_name(pod)} does not complete: container {completed[0]} has completed, "
+        f"but {running[0]} is still running"
+    )
     template, edits = template_of(pod, objects), []
     for container in template.spec["containers"]:
         if container["name"] in running:
             sidecar = container | {"restartPolicy": "Always"}
             edits += [
-                Edit(("initContainers",), sidecar, APPEND),
-                Edit(("containers", container["name"]), action=REMOVE),
+                FieldEdit(("initContainers",), sidecar, APPEND),
+                FieldEdit(("containers", container["name"]), action=REMOVE),
             ]
-    fix = template.change(edits, pod) if all(template.has("containers", name) for name in running) else None
+    fix = (
+        template.change_command(edits, pod)
+        if all(template.has_container("containers", name) for name in running)
+        else None
+    )
     advice = "A sidecar, which is an init container with the restartPolicy Always, ends with the other containers."
     return Diagnosis(why, fix, advice, assumption=f"{' and '.join(running)} is a sidecar, and the pod may run again")
 
 
-def _state(pod: Document) -> str:
+def _describe_state(pod: Document) -> str:
     status = pod.get("status") or {}
     if status.get("phase") == "Failed":
         return "has failed"
-    if is_true(pod, "Ready"):
+    if is_condition_true(pod, "Ready"):
         return "is ready, but has restarted"
     if status.get("phase") == "Pending":
         return "does not start"
@@ -109,47 +118,47 @@ def _state(pod: Document) -> str:
 
 def _diagnose_start(pod: Document, objects: ClusterObjects) -> Diagnosis:
     """The pod has a node, and no container has a problem: something that the pod needs is missing."""
-    subject, name = label(pod), pod["spec"]["nodeName"]
+    subject, name = display_name(pod), pod["spec"]["nodeName"]
     node = objects.get("nodes", name)
-    if node and not is_true(node, "Ready"):
-        return diagnose_node(node, objects).about(f"{subject} is not ready")
-    if objects.is_readable("nodes") and objects.lacks("nodes", name):
+    if node and not is_condition_true(node, "Ready"):
+        return diagnose_node(node, objects).with_subject(f"{subject} is not ready")
+    if objects.is_readable("nodes") and objects.is_missing("nodes", name):
         words = ("delete", "pod", pod["metadata"]["name"], "--force")
-        fix = kubectl(*words, namespace=pod["metadata"]["namespace"])
+        fix = kubectl_command(*words, namespace=pod["metadata"]["namespace"])
         why = f"{subject} does not start: there is no node {name}"
         return Diagnosis(why, fix, assumption="the node will not return, and the pod's template does not name it")
     is_pending = (pod.get("status") or {}).get("phase") == "Pending"
     if is_pending and (missing := diagnose_references(pod, objects) or diagnose_claims_of(pod, objects)):
-        return missing.about(f"{subject} does not start")
-    failures = messages(pod, objects, "FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
-    if failures and is_pending and not is_true(pod, "PodReadyToStartContainers"):
+        return missing.with_subject(f"{subject} does not start")
+    failures = event_messages(pod, objects, "FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
+    if failures and is_pending and not is_condition_true(pod, "PodReadyToStartContainers"):
         why = f"{subject} does not start: {failures[0]}"
         return Diagnosis(why, advice="Remove the cause that the message names; the kubelet tries again.")
     for gate in pod["spec"].get("readinessGates") or ():
-        if not is_true(pod, gate["conditionType"]):
+        if not is_condition_true(pod, gate["conditionType"]):
             why = f"{subject} is not ready: the condition {gate['conditionType']} of its readinessGates is not True"
             return Diagnosis(why, advice="Check the controller that sets this condition.")
-    return unknown(f"{subject} is not ready")
+    return unknown_diagnosis(f"{subject} is not ready")
 
 
 def _diagnose_eviction(pod: Document, objects: ClusterObjects) -> Diagnosis:
     """The kubelet or the scheduler has ended the pod: a request for what it used keeps its successor from that."""
-    subject, status = label(pod), pod["status"]
+    subject, status = display_name(pod), pod["status"]
     message = (status.get("message") or "").strip().rstrip(".")
     action = "was evicted" if status["reason"] == "Evicted" else f"has failed ({status['reason']})"
     why = f"{subject} {action}: {message}" if message else f"{subject} {action}"
     resource = re.search(r"low on resource: ([\w-]+)", message)
     if (used := _USED.search(message)) and resource and resource[1] in ("memory", "ephemeral-storage"):
-        edit = Edit(("containers", used[1], "resources", "requests", resource[1]), used[2])
+        edit = FieldEdit(("containers", used[1], "resources", "requests", resource[1]), used[2])
         template = template_of(pod, objects)
-        if template.kind != "Pod" and (fix := template.change([edit])):
+        if template.kind != "Pod" and (fix := template.change_command([edit])):
             return Diagnosis(why, fix, assumption="its program needs that much")
     words = ("delete", "pod", pod["metadata"]["name"])
-    fix = kubectl(*words, namespace=pod["metadata"]["namespace"])
+    fix = kubectl_command(*words, namespace=pod["metadata"]["namespace"])
     return Diagnosis(why, fix, "A pod that has failed does not start again.", assumption="you no longer need its log")
 
 
-def _containers(pod: Document) -> Section:
+def _container_table(pod: Document) -> DetailsTable:
     status, rows = pod.get("status") or {}, []
     for container in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
         state, details = next(iter(container["state"].items()), ("unknown", dict[str, Any]()))
@@ -165,4 +174,4 @@ def _containers(pod: Document) -> Section:
                 ended,
             )
         )
-    return Section("Containers", ("CONTAINER", "READY", "RESTARTS", "STATE", "LAST END"), tuple(rows))
+    return DetailsTable("Containers", ("CONTAINER", "READY", "RESTARTS", "STATE", "LAST END"), tuple(rows))

@@ -3,7 +3,7 @@
 from typing import Any
 
 from minik8s.why.cluster_objects import ClusterObjects, owned_by
-from minik8s.why.diagnosis import ShellCommand, kubectl
+from minik8s.why.diagnosis import ShellCommand, kubectl_command
 from minik8s.why.pod_template import PodTemplate
 
 Document = dict[str, Any]
@@ -12,15 +12,15 @@ _REVISION = "deployment.kubernetes.io/revision"
 
 def replicasets_of(deployment: Document, objects: ClusterObjects) -> list[Document]:
     """Returns the ReplicaSets of a Deployment, the newest revision first."""
-    replicasets = owned_by(deployment, objects.all("replicasets.apps", deployment["metadata"]["namespace"]))
-    return sorted(replicasets, key=_revision, reverse=True)
+    replicasets = owned_by(deployment, objects.list_objects("replicasets.apps", deployment["metadata"]["namespace"]))
+    return sorted(replicasets, key=_revision_number, reverse=True)
 
 
-def _revision(replicaset: Document) -> int:
+def _revision_number(replicaset: Document) -> int:
     return int((replicaset["metadata"].get("annotations") or {}).get(_REVISION) or 0)
 
 
-def undo(
+def rollout_undo_command(
     template: PodTemplate, objects: ClusterObjects, *, is_ready: bool = True, pod: Document | None = None
 ) -> ShellCommand | None:
     """Returns the command that undoes the last change of a Deployment; None if there is no earlier revision.
@@ -35,4 +35,4 @@ def undo(
     if is_ready and not (replicasets[1].get("status") or {}).get("readyReplicas"):
         return None
     metadata = template.owner["metadata"]
-    return kubectl("rollout", "undo", f"deployment/{metadata['name']}", namespace=metadata["namespace"])
+    return kubectl_command("rollout", "undo", f"deployment/{metadata['name']}", namespace=metadata["namespace"])

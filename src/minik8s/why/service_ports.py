@@ -6,8 +6,8 @@ Only a named targetPort needs a port in the pod's spec. A program can listen on 
 from collections.abc import Sequence
 from typing import Any
 
-from minik8s.why.cluster_objects import ClusterObjects, label, similar
-from minik8s.why.diagnosis import Diagnosis, replace_field
+from minik8s.why.cluster_objects import ClusterObjects, display_name, similar_name
+from minik8s.why.diagnosis import Diagnosis, replace_field_command
 from minik8s.why.pod_template import template_of
 
 Document = dict[str, Any]
@@ -20,12 +20,12 @@ def diagnose_ports(service: Document, pods: Sequence[Document], objects: Cluster
         target, protocol = port.get("targetPort") or port["port"], port.get("protocol") or "TCP"
         serving = [pod for pod in pods if _has_port(pod, target, protocol)]
         if isinstance(target, str):
-            diagnosis = None if serving else _diagnose_name(service, at, declared)
+            diagnosis = None if serving else _diagnose_port_name(service, at, declared)
         elif serving:
             others = [pod for pod in pods if not _has_port(pod, target, protocol)]
-            diagnosis = _diagnose_others(service, target, serving, others, objects)
+            diagnosis = _diagnose_other_workload(service, target, serving, others, objects)
         else:
-            diagnosis = _diagnose_number(service, at, declared)
+            diagnosis = _diagnose_port_number(service, at, declared)
         if diagnosis:
             return diagnosis
     return None
@@ -49,46 +49,55 @@ def _has_port(pod: Document, target: str | int, protocol: str) -> bool:
     )
 
 
-def _diagnose_name(service: Document, at: int, declared: Sequence[Document]) -> Diagnosis:
+def _diagnose_port_name(service: Document, at: int, declared: Sequence[Document]) -> Diagnosis:
     port, pointer = service["spec"]["ports"][at], f"/spec/ports/{at}/targetPort"
     name, protocol = port["targetPort"], port.get("protocol") or "TCP"
-    subject = f"{label(service)} has no endpoints for port {port['port']}"
+    subject = f"{display_name(service)} has no endpoints for port {port['port']}"
     if other := next((each for each in declared if each.get("name") == name), None):
         why = f"{subject}: the port {name} of its pods has the protocol {other['protocol']}, not {protocol}"
-        fix = replace_field("service", service, pointer, other["containerPort"])
+        fix = replace_field_command("service", service, pointer, other["containerPort"])
         return Diagnosis(why, fix, assumption=f"the program listens on {other['containerPort']}/{protocol}")
     why, known = f"{subject}: its pods have no port {name}", [each for each in declared if each["protocol"] == protocol]
-    if meant := similar(name, (each["name"] for each in known if "name" in each)):
-        return Diagnosis(f"{why}, but {meant}", replace_field("service", service, pointer, meant))
+    if meant := similar_name(name, (each["name"] for each in known if "name" in each)):
+        return Diagnosis(f"{why}, but {meant}", replace_field_command("service", service, pointer, meant))
     numbers = {each["containerPort"] for each in known}
     if len(numbers) != 1:
         return Diagnosis(why, advice="Give a port of the pods this name, or use its number as targetPort.")
     (number,) = numbers
-    return Diagnosis(why, replace_field("service", service, pointer, number), assumption=f"you mean the port {number}")
+    return Diagnosis(
+        why, replace_field_command("service", service, pointer, number), assumption=f"you mean the port {number}"
+    )
 
 
-def _diagnose_number(service: Document, at: int, declared: Sequence[Document]) -> Diagnosis | None:
+def _diagnose_port_number(service: Document, at: int, declared: Sequence[Document]) -> Diagnosis | None:
     port = service["spec"]["ports"][at]
     target, protocol = port.get("targetPort") or port["port"], port.get("protocol") or "TCP"
     if not declared:
         return None
     shown = ", ".join(sorted({f"{each['containerPort']}/{each['protocol']}" for each in declared}))
     state = (
-        f"{label(service)} sends to the {protocol} port {target}, which its pods do not declare; they declare {shown}"
+        f"{display_name(service)} sends to the {protocol} port {target}, which its pods do not declare; "
+        f"they declare {shown}"
     )
     numbers = {each["containerPort"] for each in declared if each["protocol"] == protocol}
-    fix = replace_field("service", service, f"/spec/ports/{at}/targetPort", min(numbers)) if len(numbers) == 1 else None
+    fix = (
+        replace_field_command("service", service, f"/spec/ports/{at}/targetPort", min(numbers))
+        if len(numbers) == 1
+        else None
+    )
     advice = "It works if the program listens on that port."
     return Diagnosis(state, fix, advice, assumption=f"the program does not listen on {target}", is_unknown=True)
 
 
-def _diagnose_others(
+def _diagnose_other_workload(
     service: Document, target: int, serving: Sequence[Document], others: Sequence[Document], objects: ClusterObjects
 ) -> Diagnosis | None:
     """Returns the answer if the Service also selects the pods of another workload, which do not have the port."""
-    owners = {label(template_of(pod, objects).owner) for pod in serving} if others else set()
+    owners = {display_name(template_of(pod, objects).owner) for pod in serving} if others else set()
     for pod in others:
-        if (other := label(template_of(pod, objects).owner)) not in owners:
-            why = f"{label(service)} selects pods of {min(owners)} and of {other}, which declares no port {target}"
+        if (other := display_name(template_of(pod, objects).owner)) not in owners:
+            why = (
+                f"{display_name(service)} selects pods of {min(owners)} and of {other}, which declares no port {target}"
+            )
             return Diagnosis(why, advice="All of them get connections. Add a label to the selector that only one has.")
     return None

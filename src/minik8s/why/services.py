@@ -5,8 +5,22 @@ from collections.abc import Sequence
 from typing import Any
 
 from minik8s.api.syntax.selectors import label_selector_matches
-from minik8s.why.cluster_objects import ClusterObjects, is_active, is_true, label, names, similar
-from minik8s.why.diagnosis import Diagnosis, Section, healthy, json_patch, replace_field, unknown
+from minik8s.why.cluster_objects import (
+    ClusterObjects,
+    display_name,
+    is_condition_true,
+    is_pod_active,
+    object_names,
+    similar_name,
+)
+from minik8s.why.diagnosis import (
+    DetailsTable,
+    Diagnosis,
+    healthy_diagnosis,
+    json_patch_command,
+    replace_field_command,
+    unknown_diagnosis,
+)
 from minik8s.why.pods import diagnose_pod
 from minik8s.why.service_ports import diagnose_ports
 from minik8s.why.workloads import diagnose_workload
@@ -21,50 +35,58 @@ def diagnose_service(service: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why connections to a Service fail."""
     spec = service["spec"]
     if spec.get("type") == "ExternalName":
-        return _diagnose_alias(service)
+        return _diagnose_external_name(service)
     if not spec.get("selector"):
         return _diagnose_without_selector(service, objects)
-    pods = list(filter(is_active, objects.required("pods", service["metadata"]["namespace"])))
-    selected = [pod for pod in pods if _matches(spec["selector"], pod)]
+    pods = list(filter(is_pod_active, objects.list_or_raise("pods", service["metadata"]["namespace"])))
+    selected = [pod for pod in pods if _selector_matches(spec["selector"], pod)]
     if not selected:
         return _diagnose_selector(service, pods, objects)
-    rows = tuple((pod["metadata"]["name"], str(is_true(pod, "Ready"))) for pod in selected[:_SHOWN_MAX])
-    return _diagnose_pods(service, selected, objects).with_details(Section("Selected pods", ("POD", "READY"), rows))
+    rows = tuple((pod["metadata"]["name"], str(is_condition_true(pod, "Ready"))) for pod in selected[:_SHOWN_MAX])
+    return _diagnose_pods(service, selected, objects).with_details(
+        DetailsTable("Selected pods", ("POD", "READY"), rows)
+    )
 
 
 def _diagnose_pods(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis:
-    subject, spec = label(service), service["spec"]
-    ready = [pod for pod in pods if is_true(pod, "Ready") or spec.get("publishNotReadyAddresses")]
-    waiting = [] if len(ready) == len(pods) else [pod for pod in pods if not is_true(pod, "Ready")]
+    subject, spec = display_name(service), service["spec"]
+    ready = [pod for pod in pods if is_condition_true(pod, "Ready") or spec.get("publishNotReadyAddresses")]
+    waiting = [] if len(ready) == len(pods) else [pod for pod in pods if not is_condition_true(pod, "Ready")]
     others = [diagnose_pod(pod, objects) for pod in waiting[:_SHOWN_MAX]]
     other = min(others, key=lambda diagnosis: not diagnosis.is_problem, default=None)
     if other and not ready:
-        return (unknown(other.cause) if other.is_healthy else other).about(f"{subject} has no ready endpoints")
-    checks = (diagnose_ports, _diagnose_policies, _diagnose_local, _diagnose_address)
+        return (unknown_diagnosis(other.cause) if other.is_healthy else other).with_subject(
+            f"{subject} has no ready endpoints"
+        )
+    checks = (diagnose_ports, _diagnose_network_policies, _diagnose_local_traffic, _diagnose_load_balancer)
     found = [diagnosis for check in checks if (diagnosis := check(service, ready, objects))]
     if other and other.is_problem:
-        found.append(other.about(f"{subject} has {len(ready)} of {len(pods)} endpoints"))
+        found.append(other.with_subject(f"{subject} has {len(ready)} of {len(pods)} endpoints"))
     if found:
         return min(found, key=lambda diagnosis: not diagnosis.is_problem)
     if not _ready_slices(service, objects):
-        return unknown(f"{subject} has {len(ready)} ready pods, but no EndpointSlice with a ready endpoint")
+        return unknown_diagnosis(f"{subject} has {len(ready)} ready pods, but no EndpointSlice with a ready endpoint")
     checked = ["its pods", "its EndpointSlices", "the ports that the pods declare"]
-    checked += ["NetworkPolicies for its pods"] if objects.is_readable(_POLICIES, _namespace(service)) else []
-    return healthy(f"{subject} has {len(ready)} ready endpoints", *checked)
+    checked += ["NetworkPolicies for its pods"] if objects.is_readable(_POLICIES, _namespace_of(service)) else []
+    return healthy_diagnosis(f"{subject} has {len(ready)} ready endpoints", *checked)
 
 
-def _diagnose_alias(service: Document) -> Diagnosis:
-    subject, name = label(service), service["spec"].get("externalName") or ""
+def _diagnose_external_name(service: Document) -> Diagnosis:
+    subject, name = display_name(service), service["spec"].get("externalName") or ""
     if re.fullmatch(r"[\d.]+", name):
         why = f"{subject} is not resolved: its externalName {name} is an IP address, but DNS takes it for a name"
         return Diagnosis(why, advice="Use a Service without a selector, and an EndpointSlice with this address.")
-    return unknown(f"{subject} is an alias of {name}", f"Check that pods can resolve and reach {name}.")
+    return unknown_diagnosis(f"{subject} is an alias of {name}", f"Check that pods can resolve and reach {name}.")
 
 
-def _diagnose_policies(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis | None:
+def _diagnose_network_policies(
+    service: Document, pods: Sequence[Document], objects: ClusterObjects
+) -> Diagnosis | None:
     """Returns the answer if NetworkPolicies restrict the connections to a pod. The client is not known."""
     policies = [
-        each for each in objects.all(_POLICIES, _namespace(service)) if "Ingress" in each["spec"]["policyTypes"]
+        each
+        for each in objects.list_objects(_POLICIES, _namespace_of(service))
+        if "Ingress" in each["spec"]["policyTypes"]
     ]
     for pod in pods:
         labels = pod["metadata"].get("labels")
@@ -72,84 +94,89 @@ def _diagnose_policies(service: Document, pods: Sequence[Document], objects: Clu
         rules = [rule for each in own for rule in each["spec"].get("ingress") or ()]
         if not own or not all(any(rule.values()) for rule in rules):
             continue  # An empty rule admits everything.
-        state = f"{label(service)}: the NetworkPolicy {', '.join(names(own))} admits"
+        state = f"{display_name(service)}: the NetworkPolicy {', '.join(object_names(own))} admits"
         if rules:
-            return unknown(f"{state} only some connections to its pods", "Compare the rules with your client.")
+            return unknown_diagnosis(
+                f"{state} only some connections to its pods", "Compare the rules with your client."
+            )
         why = f"{state} no connection to its pod {pod['metadata']['name']}"
         return Diagnosis(why, advice="Add a NetworkPolicy that admits the clients.")
     return None
 
 
-def _diagnose_local(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis | None:
+def _diagnose_local_traffic(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis | None:
     """With the traffic policy Local, a node without an endpoint drops connections. Load balancers avoid such nodes."""
     spec = service["spec"]
     for field in ("internalTrafficPolicy", *(["externalTrafficPolicy"] if spec.get("type") == "NodePort" else [])):
         if spec.get(field) != "Local":
             continue
-        if nodes := set(names(objects.required("nodes"))) - {pod["spec"].get("nodeName") for pod in pods}:
+        if nodes := set(object_names(objects.list_or_raise("nodes"))) - {pod["spec"].get("nodeName") for pod in pods}:
             why = (
-                f"{label(service)} drops connections: its {field} is Local, and node {min(nodes)} has no ready endpoint"
+                f"{display_name(service)} drops connections: its {field} is Local, "
+                f"and node {min(nodes)} has no ready endpoint"
             )
-            fix = replace_field("service", service, f"/spec/{field}", "Cluster")
+            fix = replace_field_command("service", service, f"/spec/{field}", "Cluster")
             return Diagnosis(why, fix, assumption="clients use such nodes")
     return None
 
 
-def _diagnose_address(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis | None:
+def _diagnose_load_balancer(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis | None:
     addresses = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress")
     if service["spec"].get("type") != "LoadBalancer" or addresses:
         return None
-    why = f"{label(service)} has {len(pods)} endpoints, but no controller has given it an external address"
-    fix = replace_field("service", service, "/spec/type", "NodePort")
+    why = f"{display_name(service)} has {len(pods)} endpoints, but no controller has given it an external address"
+    fix = replace_field_command("service", service, "/spec/type", "NodePort")
     return Diagnosis(why, fix, assumption="the cluster has no load balancers")
 
 
 def _diagnose_without_selector(service: Document, objects: ClusterObjects) -> Diagnosis:
-    subject, name = label(service), service["metadata"]["name"]
+    subject, name = display_name(service), service["metadata"]["name"]
     if slices := _ready_slices(service, objects):
         offered = {port.get("name") or "" for each in slices for port in each.get("ports") or ()}
         for port in service["spec"].get("ports") or ():
             if (port.get("name") or "") not in offered:
                 why = f"{subject} has no endpoints for port {port['port']}: no EndpointSlice has a port of its name"
                 return Diagnosis(why, advice="Give the ports the same names in the Service and its EndpointSlices.")
-        return healthy(f"{subject} has the endpoints of the EndpointSlice {names(slices)[0]}", "its EndpointSlices")
+        return healthy_diagnosis(
+            f"{subject} has the endpoints of the EndpointSlice {object_names(slices)[0]}", "its EndpointSlices"
+        )
     why = f"{subject} has no endpoints: it has no selector, and no EndpointSlice with a ready endpoint"
-    for workload in _workloads(service, objects):
+    for workload in _workloads_in_namespace(service, objects):
         if workload["metadata"]["name"] == name and (labels := workload["spec"]["selector"].get("matchLabels")):
-            fix = json_patch("service", service, [{"op": "add", "path": "/spec/selector", "value": labels}])
-            return Diagnosis(why, fix, assumption=f"it is meant for {label(workload)}")
+            fix = json_patch_command("service", service, [{"op": "add", "path": "/spec/selector", "value": labels}])
+            return Diagnosis(why, fix, assumption=f"it is meant for {display_name(workload)}")
     return Diagnosis(why, advice="Give it a selector, or create an EndpointSlice.")
 
 
 def _diagnose_selector(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis:
     """No pod matches the selector: finds a workload without pods, or a typing error."""
-    subject, selector = f"{label(service)} has no endpoints", service["spec"]["selector"]
-    workloads = _workloads(service, objects)
+    subject, selector = f"{display_name(service)} has no endpoints", service["spec"]["selector"]
+    workloads = _workloads_in_namespace(service, objects)
     for workload in workloads:
-        if _matches(selector, workload["spec"]["template"]):
+        if _selector_matches(selector, workload["spec"]["template"]):
             diagnosis = diagnose_workload(workload, objects)
-            return (unknown(diagnosis.cause) if diagnosis.is_healthy else diagnosis).about(subject)
+            return (unknown_diagnosis(diagnosis.cause) if diagnosis.is_healthy else diagnosis).with_subject(subject)
     shown = ",".join(f"{key}={value}" for key, value in sorted(selector.items()))
     why = f"{subject}: no pod has the labels {shown} of its selector"
-    corrected = _corrected(selector, pods)
-    if len(corrected) == len(selector) and any(_matches(corrected, pod) for pod in pods):
-        return Diagnosis(why, replace_field("service", service, "/spec/selector", corrected))
+    corrected = _corrected_selector(selector, pods)
+    if len(corrected) == len(selector) and any(_selector_matches(corrected, pod) for pod in pods):
+        return Diagnosis(why, replace_field_command("service", service, "/spec/selector", corrected))
     for workload in workloads:
         own = workload["spec"]["selector"].get("matchLabels")
         if own and workload["metadata"]["name"] == service["metadata"]["name"]:
-            fix = replace_field("service", service, "/spec/selector", own)
-            return Diagnosis(why, fix, assumption=f"it is meant for {label(workload)}")
-    return Diagnosis(why, advice=f"Compare: kubectl get pods -n {_namespace(service)} --show-labels")
+            fix = replace_field_command("service", service, "/spec/selector", own)
+            return Diagnosis(why, fix, assumption=f"it is meant for {display_name(workload)}")
+    return Diagnosis(why, advice=f"Compare: kubectl get pods -n {_namespace_of(service)} --show-labels")
 
 
-def _corrected(selector: Document, pods: Sequence[Document]) -> Document:
+def _corrected_selector(selector: Document, pods: Sequence[Document]) -> Document:
     """Returns a selector with the spelling of the pods' labels; "" stands for a key or value without a similar one."""
     labels = {pair for pod in pods for pair in (pod["metadata"].get("labels") or {}).items()}
     keys, corrected = {key for key, _ in labels}, {}
     for given, value in selector.items():
-        key = given if given in keys else similar(given, keys)
+        key = given if given in keys else similar_name(given, keys)
         values = {each for other, each in labels if other == key}
-        corrected[key] = value if value in values else similar(value, values)
+        corrected[key] = value if value in values else similar_name(value, values)
     return corrected
 
 
@@ -157,19 +184,19 @@ def _ready_slices(service: Document, objects: ClusterObjects) -> list[Document]:
     """Returns the EndpointSlices of a Service that have a ready endpoint."""
     return [
         each
-        for each in objects.required("endpointslices.discovery.k8s.io", _namespace(service))
+        for each in objects.list_or_raise("endpointslices.discovery.k8s.io", _namespace_of(service))
         if (each["metadata"].get("labels") or {}).get("kubernetes.io/service-name") == service["metadata"]["name"]
         and any((end.get("conditions") or {}).get("ready") is not False for end in each.get("endpoints") or ())
     ]
 
 
-def _workloads(service: Document, objects: ClusterObjects) -> list[Document]:
-    return [workload for resource in _WORKLOADS for workload in objects.all(resource, _namespace(service))]
+def _workloads_in_namespace(service: Document, objects: ClusterObjects) -> list[Document]:
+    return [workload for resource in _WORKLOADS for workload in objects.list_objects(resource, _namespace_of(service))]
 
 
-def _matches(selector: Document, pod: Document) -> bool:
+def _selector_matches(selector: Document, pod: Document) -> bool:
     return selector.items() <= (pod["metadata"].get("labels") or {}).items()
 
 
-def _namespace(service: Document) -> str:
+def _namespace_of(service: Document) -> str:
     return str(service["metadata"]["namespace"])

@@ -15,23 +15,23 @@ Path = tuple[str | int, ...]
 SET, APPEND, REMOVE = "set", "append", "remove"
 
 
-class Edit(msgspec.Struct, frozen=True):
+class FieldEdit(msgspec.Struct, frozen=True):
     """A change of one field: set it, append to it, or remove it."""
 
     path: Path
     value: Any = None
     action: str = SET
 
-    def below(self, prefix: Path) -> "Edit":
+    def with_prefix(self, prefix: Path) -> "FieldEdit":
         """Returns the edit for a document that has this one below `prefix`."""
         return msgspec.structs.replace(self, path=(*prefix, *self.path))
 
 
-def operations(document: Document, edits: Iterable[Edit]) -> list[Document] | None:
+def patch_operations(document: Document, edits: Iterable[FieldEdit]) -> list[Document] | None:
     """Returns the edits as a JSON patch; None if the document lacks what an edit refers to."""
     document, patch = copy.deepcopy(document), []
     for edit in edits:
-        operation = _operation(document, edit)
+        operation = _patch_operation(document, edit)
         if operation is None:
             return None
         document = apply_json_patch(document, [operation])  # The next edit may need what this one has created.
@@ -39,7 +39,7 @@ def operations(document: Document, edits: Iterable[Edit]) -> list[Document] | No
     return patch
 
 
-def _operation(document: Document, edit: Edit) -> Document | None:
+def _patch_operation(document: Document, edit: FieldEdit) -> Document | None:
     node: Any = document
     way: list[str] = []
     value = [edit.value] if edit.action == APPEND else edit.value
@@ -56,14 +56,14 @@ def _operation(document: Document, edit: Edit) -> Document | None:
                 return None
             for name in reversed(edit.path[depth + 1 :]):
                 value = {name: value}
-            return {"op": "add", "path": _pointer(way), "value": value}
+            return {"op": "add", "path": _json_pointer(way), "value": value}
         node = child
     if edit.action == REMOVE:
-        return {"op": "remove", "path": _pointer(way)}
+        return {"op": "remove", "path": _json_pointer(way)}
     if edit.action == APPEND:
-        return {"op": "add", "path": _pointer([*way, "-"]), "value": edit.value}
-    return {"op": "replace", "path": _pointer(way), "value": edit.value}
+        return {"op": "add", "path": _json_pointer([*way, "-"]), "value": edit.value}
+    return {"op": "replace", "path": _json_pointer(way), "value": edit.value}
 
 
-def _pointer(way: Sequence[str]) -> str:
+def _json_pointer(way: Sequence[str]) -> str:
     return "".join(f"/{step}" for step in way)

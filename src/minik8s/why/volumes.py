@@ -2,23 +2,29 @@
 
 from typing import Any
 
-from minik8s.why.cluster_objects import ClusterObjects, label
-from minik8s.why.diagnosis import Diagnosis, healthy, json_patch, replace_field, unknown
+from minik8s.why.cluster_objects import ClusterObjects, display_name
+from minik8s.why.diagnosis import (
+    Diagnosis,
+    healthy_diagnosis,
+    json_patch_command,
+    replace_field_command,
+    unknown_diagnosis,
+)
 
 Document = dict[str, Any]
 
 
 def diagnose_volume(volume: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why a volume is neither available nor bound."""
-    subject, status = label(volume), volume.get("status") or {}
+    subject, status = display_name(volume), volume.get("status") or {}
     phase = status.get("phase")
     if phase in ("Available", "Bound"):
-        return healthy(f"{subject} is {phase.lower()}", "its phase")
+        return healthy_diagnosis(f"{subject} is {phase.lower()}", "its phase")
     if phase == "Failed":
         return Diagnosis(f"{subject} has failed: {status.get('message')}", advice="Check its storage driver.")
     if is_retained(volume):
         return diagnose_released(volume)
-    return unknown(f"{subject} has the phase {phase}")
+    return unknown_diagnosis(f"{subject} has the phase {phase}")
 
 
 def is_retained(volume: Document) -> bool:
@@ -35,8 +41,8 @@ def diagnose_released(volume: Document, claim: Document | None = None) -> Diagno
         f"its claimRef still names the deleted claim {held.get('namespace')}/{held.get('name')}"
     )
     if claim is None:
-        fix = json_patch("persistentvolume", volume, [{"op": "remove", "path": "/spec/claimRef"}])
+        fix = json_patch_command("persistentvolume", volume, [{"op": "remove", "path": "/spec/claimRef"}])
         return Diagnosis(why, fix, assumption="any claim may get the data on it")
     reference = {key: claim["metadata"][key] for key in ("namespace", "name")}
-    fix = replace_field("persistentvolume", volume, "/spec/claimRef", reference)
+    fix = replace_field_command("persistentvolume", volume, "/spec/claimRef", reference)
     return Diagnosis(why, fix, assumption="this claim may get the data on it")

@@ -9,7 +9,7 @@ POD = {"metadata": {}, "spec": {"containers": [CONTAINER]}}
 
 
 def test_pod_usage_equals_its_requests_until_it_terminates():
-    assert quota_usage.usage("pods", "", POD, now_s=0) == {
+    assert quota_usage.object_usage("pods", "", POD, now_s=0) == {
         "count/pods": "1",
         "pods": "1",
         "cpu": "1",
@@ -17,7 +17,7 @@ def test_pod_usage_equals_its_requests_until_it_terminates():
         "requests.x.io/gpu": "2",
         "limits.memory": "1Gi",
     }
-    assert quota_usage.usage("pods", "", POD | {"status": {"phase": "Failed"}}, now_s=0) == {"count/pods": "1"}
+    assert quota_usage.object_usage("pods", "", POD | {"status": {"phase": "Failed"}}, now_s=0) == {"count/pods": "1"}
 
 
 @pytest.mark.parametrize(
@@ -30,14 +30,14 @@ def test_pod_usage_equals_its_requests_until_it_terminates():
     ],
 )
 def test_service_usage_counts_node_ports_and_load_balancers(spec, node_ports, balancers):
-    used = quota_usage.usage("services", "", {"metadata": {}, "spec": spec}, now_s=0)
+    used = quota_usage.object_usage("services", "", {"metadata": {}, "spec": spec}, now_s=0)
     assert (used["services.nodeports"], used["services.loadbalancers"]) == (node_ports, balancers)
 
 
 def test_a_claim_counts_for_its_class_too():
     spec = {"storageClassName": "fast", "resources": {"requests": {"storage": "1Gi"}}}
     claim = {"metadata": {}, "spec": spec, "status": {"allocatedResources": {"storage": "2Gi"}}}
-    used = quota_usage.usage("persistentvolumeclaims", "", claim, now_s=0)
+    used = quota_usage.object_usage("persistentvolumeclaims", "", claim, now_s=0)
     assert used["requests.storage"] == used["fast.storageclass.storage.k8s.io/requests.storage"] == "2Gi"
     assert used["fast.storageclass.storage.k8s.io/persistentvolumeclaims"] == "1"
 
@@ -54,7 +54,7 @@ def test_a_claim_counts_for_its_class_too():
     ],
 )
 def test_quota_resource_applies_to_its_kinds_only(plural, group, name, expected):
-    assert quota_usage.is_about(plural, group, name) is expected
+    assert quota_usage.limit_applies_to_kind(plural, group, name) is expected
 
 
 def test_scopes_narrow_a_quota():
@@ -65,9 +65,9 @@ def test_scopes_narrow_a_quota():
         ("Terminating", bare, True),
         ("NotTerminating", bare, False),
     ):
-        assert quota_usage.in_scope({"spec": {"scopes": [scope]}}, "pods", "", pod) is expected, scope
-    assert quota_usage.in_scope({"spec": {}}, "secrets", "", {"metadata": {}})
-    assert not quota_usage.in_scope({"spec": {"scopes": ["BestEffort"]}}, "secrets", "", {"metadata": {}})
+        assert quota_usage.matches_all_scopes({"spec": {"scopes": [scope]}}, "pods", "", pod) is expected, scope
+    assert quota_usage.matches_all_scopes({"spec": {}}, "secrets", "", {"metadata": {}})
+    assert not quota_usage.matches_all_scopes({"spec": {"scopes": ["BestEffort"]}}, "secrets", "", {"metadata": {}})
 
 
 def test_pods_must_specify_the_resources_that_a_quota_limits():
@@ -86,15 +86,15 @@ def test_a_resource_claim_uses_devices_of_its_classes():
     requests = [{"exactly": wanted("gpu", 2)}, {"firstAvailable": [wanted("gpu", 3), wanted("gpu", 1), wanted("nic")]}]
     claim = {"metadata": {}, "spec": {"devices": {"requests": requests}}}
     kind, devices = ("resourceclaims", "resource.k8s.io"), "deviceclass.resource.k8s.io/devices"
-    assert quota_usage.usage(*kind, claim, now_s=0) == {
+    assert quota_usage.object_usage(*kind, claim, now_s=0) == {
         "requests.deviceclass.resource.kubernetes.io/gpu": "5",
         "requests.deviceclass.resource.kubernetes.io/nic": "32",
         "count/resourceclaims.resource.k8s.io": "1",
         f"gpu.{devices}": "5",
         f"nic.{devices}": "32",
     }
-    assert quota_usage.is_about(*kind, f"gpu.{devices}")
-    assert not quota_usage.is_about("pods", "", f"gpu.{devices}")
+    assert quota_usage.limit_applies_to_kind(*kind, f"gpu.{devices}")
+    assert not quota_usage.limit_applies_to_kind("pods", "", f"gpu.{devices}")
 
 
 def test_containers_need_no_resources_if_the_pod_has_some():
@@ -122,5 +122,5 @@ def test_a_resized_pod_counts_with_the_larger_amount(desired, actual, allocated,
         "conditions": [{"type": "PodResizePending", "reason": reason}] if reason else [],
     }
     pod = {"metadata": {}, "spec": {"containers": [container(desired)]}, "status": status}
-    used = quota_usage.usage("pods", "", pod, now_s=0)
+    used = quota_usage.object_usage("pods", "", pod, now_s=0)
     assert (used["requests.cpu"], used["limits.cpu"]) == (requests, limits)

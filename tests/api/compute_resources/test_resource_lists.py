@@ -10,7 +10,11 @@ def test_sums_keep_the_quantity_format():
     assert resource_lists.multiply({"cpu": "500m", "memory": "1Gi"}, 3) == {"cpu": "1500m", "memory": "3Gi"}
     assert resource_lists.subtract({"cpu": "2", "pods": "1"}, {"cpu": "500m"}) == {"cpu": "1500m", "pods": "1"}
     assert resource_lists.subtract({"cpu": "1"}, {"cpu": "3"}) == {"cpu": "0"}
-    assert resource_lists.largest({"cpu": "1", "a": "1"}, {"cpu": "900m", "b": "2"}) == {"cpu": "1", "a": "1", "b": "2"}
+    assert resource_lists.max_per_resource({"cpu": "1", "a": "1"}, {"cpu": "900m", "b": "2"}) == {
+        "cpu": "1",
+        "a": "1",
+        "b": "2",
+    }
 
 
 def asking(cpu, **more):
@@ -42,7 +46,7 @@ def asking(cpu, **more):
     ids=["together", "one after the other", "beside", "after a sidecar", "before a sidecar", "as a whole"],
 )
 def test_pod_requests_are_the_peak_over_init_and_app_containers(spec, cpu):
-    assert resource_lists.pod_amounts(spec, "requests") == {"cpu": cpu}
+    assert resource_lists.pod_requests_or_limits(spec, "requests") == {"cpu": cpu}
 
 
 @pytest.mark.parametrize(
@@ -50,4 +54,4 @@ def test_pod_requests_are_the_peak_over_init_and_app_containers(spec, cpu):
     [("x.io/gpu", True), ("cpu", False), ("kubernetes.io/a", False), ("requests.x.io/gpu", False), ("x.io/a b", False)],
 )
 def test_extended_resources_have_a_domain_of_their_own(name, is_extended):
-    assert resource_lists.is_extended(name) is is_extended
+    assert resource_lists.is_extended_resource(name) is is_extended

@@ -4,26 +4,33 @@ import json
 
 import pytest
 
-from minik8s.api.encoding.config_files import UnknownKind, Versioned, check_kind, check_names, convert, load
+from minik8s.api.encoding.config_files import (
+    UnknownKind,
+    VersionedConfig,
+    check_duplicate_fields,
+    check_kind,
+    convert_to_model,
+    load_first_document,
+)
 
 HEAD = "apiVersion: example.com/v1\nkind: Limits\n"
 SOUND = HEAD + "parts: [{name: a}]\n"
 TREE = {"apiVersion": "example.com/v1", "kind": "Limits", "parts": [{"name": "a"}]}
 
 
-class Part(Versioned, frozen=True):
+class Part(VersionedConfig, frozen=True):
     name: str = ""
 
 
-class Limits(Versioned, frozen=True):
+class Limits(VersionedConfig, frozen=True):
     parts: tuple[Part, ...] = ()
 
 
 def read(text):
-    tree = load(text if isinstance(text, bytes) else text.encode())
+    tree = load_first_document(text if isinstance(text, bytes) else text.encode())
     check_kind(tree, "example.com/v1 Limits", "example.com/v1beta1 Limits")
-    check_names(tree)
-    return convert(tree, Limits)
+    check_duplicate_fields(tree)
+    return convert_to_model(tree, Limits)
 
 
 @pytest.mark.parametrize(

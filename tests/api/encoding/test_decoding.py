@@ -6,12 +6,12 @@ import msgspec
 import pytest
 
 from minik8s.api.core_v1 import Event, Pod, Service
-from minik8s.api.encoding.decoding import reader
+from minik8s.api.encoding.decoding import model_decoder
 
 
 def test_missing_or_null_fields_decode_as_zero_values():
     conditions = [{"type": "A", "status": "True"}, {"type": "B", "lastTransitionTime": None, "reason": None}]
-    service = reader(Service)(msgspec.json.encode({"status": {"conditions": conditions}}))
+    service = model_decoder(Service)(msgspec.json.encode({"status": {"conditions": conditions}}))
     first, second = service.status.conditions
     assert (first.type, first.status, first.reason, first.message) == ("A", "True", "", "")
     assert (second.type, second.status, second.reason, second.message) == ("B", "", "", "")
@@ -19,15 +19,15 @@ def test_missing_or_null_fields_decode_as_zero_values():
 
 
 def test_fields_that_the_model_lacks_are_dropped():
-    pod = reader(Pod)(b'{"spec": {"containers": null, "nodeName": null}}')
+    pod = model_decoder(Pod)(b'{"spec": {"containers": null, "nodeName": null}}')
     assert (pod.spec.containers, pod.spec.nodeName, pod.status) == ([], None, None)
 
 
 def test_missing_struct_decodes_as_an_empty_one():
-    event = reader(Event)(b'{"metadata": {"name": "e"}, "reason": "Tried"}')
+    event = model_decoder(Event)(b'{"metadata": {"name": "e"}, "reason": "Tried"}')
     assert (event.metadata.name, event.involvedObject.kind, event.reason) == ("e", None, "Tried")
 
 
 def test_value_of_the_wrong_type_is_rejected():
     with pytest.raises(msgspec.ValidationError, match="Expected `str`"):
-        reader(Pod)(b'{"spec": {"containers": [{"name": 5}]}}')
+        model_decoder(Pod)(b'{"spec": {"containers": [{"name": 5}]}}')

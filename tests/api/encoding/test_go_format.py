@@ -19,8 +19,8 @@ from minik8s.api.encoding import go_format
     ],
 )
 def test_values_are_printed_as_by_go(value, text):
-    assert go_format.go_text(value) == text
+    assert go_format.format_go_value(value) == text
 
 
 def test_json_has_sorted_keys_and_escapes_html():
-    assert go_format.go_json({"b": "<a&b>", "a": "ä"}) == '{"a":"ä","b":"\\u003ca\\u0026b\\u003e"}'
+    assert go_format.encode_go_json({"b": "<a&b>", "a": "ä"}) == '{"a":"ä","b":"\\u003ca\\u0026b\\u003e"}'

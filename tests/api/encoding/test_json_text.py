@@ -20,7 +20,7 @@ from minik8s.api.encoding import json_text
     ],
 )
 def test_duplicate_keys_are_found(body, is_repeated):
-    tree, found = json_text.load(body.encode())
+    tree, found = json_text.decode_json(body.encode())
     assert found is is_repeated
     assert isinstance(tree, dict | list)
 
@@ -37,4 +37,4 @@ def test_duplicate_keys_are_found(body, is_repeated):
 )
 def test_syntax_errors_have_the_messages_of_go(body, words):
     with pytest.raises(ValueError, match=words):
-        json_text.load(body.encode())
+        json_text.decode_json(body.encode())

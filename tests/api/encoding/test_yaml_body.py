@@ -45,10 +45,12 @@ def test_aliases_cannot_fill_the_memory():
     ],
 )
 def test_yaml_scalars_are_parsed_as_in_go(text, value):
-    assert decoding.parse(f"a: {text}".encode(), YAML, "Pod") == {"a": value}
+    assert decoding.parse_body_unchecked(f"a: {text}".encode(), YAML, "Pod") == {"a": value}
 
 
 def test_yaml_aliases_and_merges_are_copies():
-    tree = decoding.parse(b"a: &x {k: 1, l: 2}\nb: {<<: *x, k: 3}\nc: *x\n1: one\ntrue: t\n", YAML, "Pod")
+    tree = decoding.parse_body_unchecked(
+        b"a: &x {k: 1, l: 2}\nb: {<<: *x, k: 3}\nc: *x\n1: one\ntrue: t\n", YAML, "Pod"
+    )
     assert tree == {"a": {"k": 1, "l": 2}, "b": {"l": 2, "k": 3}, "c": {"k": 1, "l": 2}, "1": "one", "true": "t"}
     assert tree["a"] is not tree["c"]

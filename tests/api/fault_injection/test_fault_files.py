@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.api.fault_injection.fault_files import FaultDirectory, active_fault
+from minik8s.api.fault_injection.fault_files import ActiveFaultsDirectory, active_fault
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter
 from minik8s.api.request import Request
@@ -16,14 +16,19 @@ UPDATE = Request("update", "", "v1", "pods", "ns", "web", "status", user_agent="
 
 
 def test_fault_hits_are_counted_across_api_servers(tmp_path: Path) -> None:
-    one, other = FaultDirectory(tmp_path / "f"), FaultDirectory(tmp_path / "f")
+    one, other = ActiveFaultsDirectory(tmp_path / "f"), ActiveFaultsDirectory(tmp_path / "f")
     fault = Fault("error", times=2)
-    assert one.strike(UPDATE, "bob") == []
+    assert one.match_and_record_faults(UPDATE, "bob") == []
     with active_fault(fault, tmp_path / "f", "a") as entry:
-        assert [folder.strike(UPDATE, "bob") for folder in (one, other, one, other)] == [[fault], [fault], [], []]
-        assert len(entry.look()) == 2
-    assert one.strike(UPDATE, "bob") == []
-    assert [str(hit) for hit in entry.look()] == 2 * ["update pods/status ns/web by bob (kopf)"]
+        assert [folder.match_and_record_faults(UPDATE, "bob") for folder in (one, other, one, other)] == [
+            [fault],
+            [fault],
+            [],
+            [],
+        ]
+        assert len(entry.read_hit_requests()) == 2
+    assert one.match_and_record_faults(UPDATE, "bob") == []
+    assert [str(hit) for hit in entry.read_hit_requests()] == 2 * ["update pods/status ns/web by bob (kopf)"]
     assert list((tmp_path / "f").iterdir()) == []
 
 
@@ -35,7 +40,7 @@ def test_a_fault_ends_with_the_process_that_asked_for_it(tmp_path: Path) -> None
     )
     subprocess.run([sys.executable, "-c", code, str(tmp_path)], check=False)
     assert "a.json" in [path.name for path in tmp_path.iterdir()]
-    assert FaultDirectory(tmp_path).strike(UPDATE, "bob") == []
+    assert ActiveFaultsDirectory(tmp_path).match_and_record_faults(UPDATE, "bob") == []
     with active_fault(Fault("error"), tmp_path, "b"):
         assert {path.stem for path in tmp_path.iterdir()} == {"b"}
 
@@ -50,5 +55,5 @@ def test_unreadable_fault_is_not_passed_to_servers(tmp_path: Path, wrong: dict) 
 def test_ended_fault_affects_no_request(tmp_path: Path) -> None:
     with active_fault(Fault("error"), tmp_path, "a") as entry:
         entry.close()
-        assert FaultDirectory(tmp_path).strike(UPDATE, "bob") == []
+        assert ActiveFaultsDirectory(tmp_path).match_and_record_faults(UPDATE, "bob") == []
     assert not list(tmp_path.iterdir())

@@ -44,12 +44,12 @@ def test_fault_filter_selects_requests(fault: Fault, asked: Request, is_meant: b
 
 
 def test_times_limits_the_hits_and_a_seed_repeats_them() -> None:
-    twice = [Fault("error", times=2).is_due(matched, min(matched, 2)) for matched in range(4)]
+    twice = [Fault("error", times=2).hits_next_request(matched, min(matched, 2)) for matched in range(4)]
     assert twice == [True, True, False, False]
-    chosen = [Fault("error", probability=0.5, seed=7).is_due(matched, 0) for matched in range(100)]
-    assert chosen == [Fault("error", probability=0.5, seed=7).is_due(matched, 0) for matched in range(100)]
+    chosen = [Fault("error", probability=0.5, seed=7).hits_next_request(matched, 0) for matched in range(100)]
+    assert chosen == [Fault("error", probability=0.5, seed=7).hits_next_request(matched, 0) for matched in range(100)]
     assert 30 < sum(chosen) < 70
-    assert chosen != [Fault("error", probability=0.5, seed=8).is_due(matched, 0) for matched in range(100)]
+    assert chosen != [Fault("error", probability=0.5, seed=8).hits_next_request(matched, 0) for matched in range(100)]
 
 
 @pytest.mark.parametrize(

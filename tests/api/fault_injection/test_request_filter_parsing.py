@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.api.fault_injection.request_filter_parsing import selection
+from minik8s.api.fault_injection.request_filter_parsing import build_request_filter
 
 
 @pytest.mark.parametrize(
@@ -16,9 +16,9 @@ from minik8s.api.fault_injection.request_filter_parsing import selection
 )
 def test_unknown_filter_values_are_rejected(verbs: list[str], resources: list[str], said: str) -> None:
     with pytest.raises(ValueError, match=said):
-        selection(verbs, resources)
+        build_request_filter(verbs, resources)
 
 
 def test_resources_may_be_custom_ones_or_patterns() -> None:
     named = ("pods/log", "endpoints", "widgets", "deploy*")
-    assert selection(["get"], named).resources == named
+    assert build_request_filter(["get"], named).resources == named

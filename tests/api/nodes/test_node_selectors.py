@@ -16,7 +16,7 @@ def term(key, operator, *values, part="matchExpressions"):
 def is_wanted(*terms, **spec):
     affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": list(terms)}}}
     spec = {"containers": [], **spec, **({"affinity": affinity} if terms else {})}
-    return node_selectors.wants(msgspec.convert(spec, PodSpec), NODE)
+    return node_selectors.pod_matches_node(msgspec.convert(spec, PodSpec), NODE)
 
 
 @pytest.mark.parametrize(

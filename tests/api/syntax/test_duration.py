@@ -2,7 +2,14 @@
 
 import pytest
 
-from minik8s.api.syntax.duration import duration_ns, duration_s, duration_text, human, since, worded_ns
+from minik8s.api.syntax.duration import (
+    format_duration,
+    format_time_since,
+    human_duration,
+    parse_duration_ns,
+    parse_duration_s,
+    parse_openapi_duration_ns,
+)
 
 MINUTE, HOUR, DAY = 60, 3600, 86400
 YEAR = 365 * DAY
@@ -31,12 +38,12 @@ YEAR = 365 * DAY
     ],
 )
 def test_a_duration_has_two_units_at_most(seconds, text):
-    assert human(seconds) == text
+    assert human_duration(seconds) == text
 
 
 def test_age_without_a_timestamp_is_unknown():
-    assert since(None, 0) == "<unknown>"
-    assert since("1970-01-01T00:01:00Z", 90) == "30s"
+    assert format_time_since(None, 0) == "<unknown>"
+    assert format_time_since("1970-01-01T00:01:00Z", 90) == "30s"
 
 
 @pytest.mark.parametrize(
@@ -56,9 +63,9 @@ def test_age_without_a_timestamp_is_unknown():
     ],
 )
 def test_durations_are_read_and_written_as_by_go(text, ns, shown):
-    assert duration_ns(text) == ns
-    assert duration_text(ns) == shown
-    assert duration_ns(shown) == ns
+    assert parse_duration_ns(text) == ns
+    assert format_duration(ns) == shown
+    assert parse_duration_ns(shown) == ns
 
 
 @pytest.mark.parametrize(
@@ -76,7 +83,7 @@ def test_durations_are_read_and_written_as_by_go(text, ns, shown):
 )
 def test_invalid_duration_is_rejected_with_the_message_of_go(text, why):
     with pytest.raises(ValueError) as refused:
-        duration_s(text)
+        parse_duration_s(text)
     assert str(refused.value) == f"time: {why}"
 
 
@@ -85,10 +92,10 @@ def test_invalid_duration_is_rejected_with_the_message_of_go(text, why):
     [("1h30m", 5400), ("2 weeks 1 day", 15 * DAY), ("1 hours", HOUR), ("3 MIN", 180)],
 )
 def test_schemas_accept_durations_with_unit_words(text, seconds):
-    assert worded_ns(text) == seconds * 10**9
+    assert parse_openapi_duration_ns(text) == seconds * 10**9
 
 
 @pytest.mark.parametrize("text", ["an hour", "1hrs", "1 month ago", "5", "9" * 5000 + "d", "999999999999 weeks"])
 def test_unknown_unit_words_are_rejected(text):
     with pytest.raises(ValueError):
-        worded_ns(text)
+        parse_openapi_duration_ns(text)

@@ -58,8 +58,8 @@ def test_a_quantity_is_an_exact_amount(text, amount):
     ],
 )
 def test_a_quantity_is_stored_in_its_canonical_form(text, canonical):
-    assert quantity.canonical(text) == canonical
-    assert quantity.canonical(canonical) == canonical
+    assert quantity.canonicalize_quantity(text) == canonical
+    assert quantity.canonicalize_quantity(canonical) == canonical
 
 
 @pytest.mark.parametrize("text", ["", "x", "1x", "1 Gi", "Gi", "--1", "1.2.3", "0x10", "1e", "١"])
@@ -72,9 +72,13 @@ def test_invalid_quantity_is_rejected_with_upstream_messages(text):
     ("text", "milli", "whole"), [("100m", 100, 1), ("1", 1000, 1), ("1.0001", 1001, 2), ("1Ki", 1024000, 1024)]
 )
 def test_amounts_are_rounded_up(text, milli, whole):
-    assert (quantity.milli(text), quantity.whole(text)) == (milli, whole)
+    assert (quantity.milli_value(text), quantity.integer_value(text)) == (milli, whole)
 
 
 @pytest.mark.parametrize("text", ["1", "10", "999", "1000", "1001", "2000000", "123456789012345", "1000000000000001"])
 def test_numbers_without_a_suffix_are_canonical_unless_one_shortens_them(text):
-    assert quantity.canonical(text) == quantity.canonical_of_resource(text) == quantity.render(int(text))
+    assert (
+        quantity.canonicalize_quantity(text)
+        == quantity.canonical_of_resource(text)
+        == quantity.format_quantity(int(text))
+    )

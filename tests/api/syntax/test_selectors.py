@@ -8,8 +8,8 @@ from minik8s.api.syntax.selectors import (
     format_label_selector,
     format_labels,
     label_selector_matches,
-    parse_fields,
-    parse_labels,
+    parse_field_selector,
+    parse_label_selector,
 )
 
 WEB = {"app": "web", "tier": "front", "weight": "5"}
@@ -43,7 +43,7 @@ WEB = {"app": "web", "tier": "front", "weight": "5"}
     ],
 )
 def test_a_label_selector_matches(text, matches):
-    assert parse_labels(text).matches(WEB) is matches
+    assert parse_label_selector(text).matches(WEB) is matches
 
 
 @pytest.mark.parametrize(
@@ -71,15 +71,15 @@ def test_a_label_selector_matches(text, matches):
 )
 def test_a_label_selector_that_cannot_be_parsed_is_a_bad_request(text, message):
     with pytest.raises(StatusError) as caught:
-        parse_labels(text)
+        parse_label_selector(text)
     assert (caught.value.code, caught.value.message) == (400, message)
 
 
 def test_keys_and_values_of_selectors_have_the_syntax_of_labels():
     with pytest.raises(StatusError, match='<nil>: Invalid value: "-app": name part must consist of'):
-        parse_labels("-app")
+        parse_label_selector("-app")
     with pytest.raises(StatusError, match=r'values\[0\]\[app\]: Invalid value: "-web": a valid label must be'):
-        parse_labels("app=-web")
+        parse_label_selector("app=-web")
 
 
 @pytest.mark.parametrize(
@@ -87,8 +87,8 @@ def test_keys_and_values_of_selectors_have_the_syntax_of_labels():
     [("b=1,a in (y,x)", "a in (x,y),b=1"), ("!z,e>3", "e>3,!z"), ("a,b!=c", "a,b!=c"), ("a==1", "a==1")],
 )
 def test_a_label_selector_is_formatted_back(text, formatted):
-    assert str(parse_labels(text)) == formatted
-    assert str(parse_labels(formatted)) == formatted
+    assert str(parse_label_selector(text)) == formatted
+    assert str(parse_label_selector(formatted)) == formatted
 
 
 NAMES = ("spec.nodeName", "status.phase")
@@ -109,20 +109,20 @@ NAMES = ("spec.nodeName", "status.phase")
 )
 def test_a_field_selector_matches(text, matches):
     fields = {"spec.nodeName": "n1", "status.phase": "Running", "metadata.name": "web"}
-    assert parse_fields(text, NAMES).matches(fields) is matches
+    assert parse_field_selector(text, NAMES).matches(fields) is matches
 
 
 def test_field_selector_exposes_its_required_values_for_indexes():
-    selector = parse_fields("spec.nodeName=n1,status.phase!=Failed", NAMES)
-    assert selector.required("spec.nodeName") == "n1"
-    assert selector.required("status.phase") is None
+    selector = parse_field_selector("spec.nodeName=n1,status.phase!=Failed", NAMES)
+    assert selector.required_value("spec.nodeName") == "n1"
+    assert selector.required_value("status.phase") is None
     assert str(selector) == "spec.nodeName=n1,status.phase!=Failed"
 
 
 def test_escaped_characters_belong_to_the_value():
-    selector = parse_fields(r"metadata.name=a\,b\=c\\d")
-    assert selector.required("metadata.name") == r"a,b=c\d"
-    assert parse_fields(str(selector)) == selector
+    selector = parse_field_selector(r"metadata.name=a\,b\=c\\d")
+    assert selector.required_value("metadata.name") == r"a,b=c\d"
+    assert parse_field_selector(str(selector)) == selector
 
 
 @pytest.mark.parametrize(
@@ -135,7 +135,7 @@ def test_escaped_characters_belong_to_the_value():
 )
 def test_a_field_selector_that_cannot_be_used_is_a_bad_request(text, allowed, message):
     with pytest.raises(StatusError) as caught:
-        parse_fields(text, allowed)
+        parse_field_selector(text, allowed)
     assert (caught.value.code, caught.value.message) == (400, message)
 
 

@@ -38,13 +38,13 @@ SELECTOR = {"matchLabels": {"tier": "a"}}
     ],
 )
 def test_claim_gets_the_best_matching_volume(wanted, volumes, found):
-    best = volume_matching.best(wanted, volumes)
+    best = volume_matching.find_best_volume(wanted, volumes)
     assert (best and best.metadata.name) == found
 
 
 def test_selected_node_limits_the_candidates_to_reachable_volumes():
     volumes = [volume("a", nodeAffinity=on_node("n1")), volume("b", "2Gi", nodeAffinity=on_node("n2"))]
-    assert volume_matching.best(claim(), volumes, node=named_node("n2")).metadata.name == "b"
+    assert volume_matching.find_best_volume(claim(), volumes, node=named_node("n2")).metadata.name == "b"
 
 
 @pytest.mark.parametrize(
@@ -59,5 +59,5 @@ def test_selected_node_limits_the_candidates_to_reachable_volumes():
     ],
 )
 def test_prebound_volume_must_also_match_the_claim(asked, why):
-    assert volume_matching.mismatch(asked, volume()) == why
-    assert volume_matching.mismatch(asked, volume(meta=GOING)) == 'the volume is marked for deletion "v"'
+    assert volume_matching.binding_mismatch_reason(asked, volume()) == why
+    assert volume_matching.binding_mismatch_reason(asked, volume(meta=GOING)) == 'the volume is marked for deletion "v"'

@@ -5,7 +5,7 @@ import json
 import click
 import pytest
 
-from minik8s.cli.options.admission import admission
+from minik8s.cli.options.admission import build_admission_config
 
 HEAD = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "AdmissionConfiguration"}
 LIMITS = {"apiVersion": "eventratelimit.admission.k8s.io/v1alpha1", "kind": "Configuration"}
@@ -21,7 +21,7 @@ def configured(tmp_path, enabled="", **plugins):
     file = tmp_path / "admission.yaml"
     given = [{"name": name, "configuration": each} for name, each in plugins.items()]
     file.write_text(json.dumps(HEAD | {"plugins": given}))
-    return admission(
+    return build_admission_config(
         {
             "enable_admission_plugins": enabled,
             "disable_admission_plugins": "",

@@ -6,9 +6,9 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from minik8s.cli.options.authentication import authentication, authentication_flags
+from minik8s.cli.options.authentication import authentication_flags, build_authentication_config
 from minik8s.kit.crypto import jws
-from minik8s.kit.crypto.tls import Authority
+from minik8s.kit.crypto.tls import CertificateAuthority
 
 SERVER = "http://127.0.0.1:1/"
 OWN_ISSUER = "https://kubernetes.default.svc.cluster.local"
@@ -19,7 +19,7 @@ def files(tmp_path):
     """Paths by name: keys, authorities, a token file, configuration files, and one that holds nothing of use."""
     paths = {name: tmp_path / name for name in ("key", "old", "tokens", "jwt", "hook", "bad", "anonymous")}
     for name in ("key", "old"):
-        paths[name].write_bytes(jws.generate())
+        paths[name].write_bytes(jws.generate_private_key())
     paths["tokens"].write_text("secret,bob,u1\n")
     paths["bad"].write_text("nothing: [of use")
     mappings = {"username": {"claim": "sub", "prefix": ""}}
@@ -31,7 +31,7 @@ def files(tmp_path):
     contexts = {"contexts": [{"name": "c", "context": {"cluster": "c"}}], "current-context": "c"}
     paths["hook"].write_text(json.dumps(contexts | {"clusters": [{"name": "c", "cluster": {"server": SERVER}}]}))
     for name in ("clients", "proxies"):
-        paths[name] = Authority(tmp_path / "pki", name).cert_file
+        paths[name] = CertificateAuthority(tmp_path / "pki", name).cert_file
     return paths
 
 
@@ -42,7 +42,7 @@ def configured(files, *args):
     @click.command()
     @authentication_flags
     def command(**flags):
-        found.append(authentication(flags, files["clients"]))
+        found.append(build_authentication_config(flags, files["clients"]))
         assert flags == {}  # Each was taken.
 
     given = [str(files.get(arg[1:])) if arg.startswith("@") else arg for arg in args]

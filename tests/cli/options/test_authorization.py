@@ -9,11 +9,11 @@ import pytest
 import yaml
 from aiohttp import web
 
-from minik8s.cli.options.authorization import authorization
+from minik8s.cli.options.authorization import build_authorization_config
 from minik8s.control.apiserver.authz.webhook import WebhookAuthorizer
 from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.request.users import User
-from minik8s.kit.crypto.tls import Authority, server_context
+from minik8s.kit.crypto.tls import CertificateAuthority, server_context
 from minik8s.kit.time.clock import SystemClock
 
 
@@ -47,7 +47,7 @@ def kubeconfig(path: Path, cluster, user=None):
 )
 def test_invalid_authorization_modes_are_rejected(mode, why):
     with pytest.raises(click.UsageError, match=why):
-        authorization(flags(mode))
+        build_authorization_config(flags(mode))
 
 
 @pytest.mark.parametrize(
@@ -64,7 +64,7 @@ def test_a_file_that_is_no_kubeconfig_is_refused(tmp_path, text, why):
     path = tmp_path / "webhook.yaml"
     path.write_text(text)
     with pytest.raises(click.UsageError, match=why):
-        authorization(flags("RBAC,Webhook", path))
+        build_authorization_config(flags("RBAC,Webhook", path))
 
 
 @pytest.mark.parametrize(
@@ -74,7 +74,7 @@ def test_a_file_that_is_no_kubeconfig_is_refused(tmp_path, text, why):
 def test_webhook_receives_the_credentials_of_its_kubeconfig(tmp_path, user, header):
     (tmp_path / "token").write_text("t\n")
     file = kubeconfig(tmp_path / "webhook.yaml", {"server": "http://127.0.0.1:1/"}, user)
-    assert authorization(flags("Webhook", file))[1].credential.header() == header
+    assert build_authorization_config(flags("Webhook", file))[1].credential.authorization_header() == header
 
 
 @pytest.mark.parametrize(
@@ -90,12 +90,12 @@ def test_a_webhook_is_reached_through_the_proxy_of_the_kubeconfig_or_the_environ
 ):
     monkeypatch.setenv("HTTP_PROXY", "127.0.0.1:2")
     monkeypatch.delenv("NO_PROXY", raising=False)
-    _, webhook = authorization(flags("Webhook", kubeconfig(tmp_path / "k", cluster)))
+    _, webhook = build_authorization_config(flags("Webhook", kubeconfig(tmp_path / "k", cluster)))
     assert (webhook.proxy and webhook.proxy.geturl()) == expected
 
 
 def test_webhook_is_called_over_tls_with_certificate_and_token(tmp_path):
-    authority = Authority(tmp_path)
+    authority = CertificateAuthority(tmp_path)
     serving = authority.issue("serving", user="webhook", hosts=["127.0.0.1"])
     client = authority.issue("client", user="apiserver")
     seen = []
@@ -112,7 +112,9 @@ def test_webhook_is_called_over_tls_with_certificate_and_token(tmp_path):
         await web.TCPSite(runner, "127.0.0.1", 0, ssl_context=server_context(serving)).start()
         cluster = {"server": f"https://127.0.0.1:{runner.addresses[0][1]}/", "certificate-authority": "ca.crt"}
         user = {"token": "t", "client-certificate": client.cert_file.name, "client-key": client.key_file.name}
-        modes, config = authorization(flags("Webhook", kubeconfig(tmp_path / "webhook.yaml", cluster, user)))
+        modes, config = build_authorization_config(
+            flags("Webhook", kubeconfig(tmp_path / "webhook.yaml", cluster, user))
+        )
         assert modes == ("Webhook",)
         authorizer = WebhookAuthorizer(config, clock=SystemClock(), rng=random.Random(1))
         try:

@@ -5,7 +5,7 @@ import pytest
 from click.testing import CliRunner
 from prometheus_client import CollectorRegistry
 
-from minik8s.cli.options.component import component, leader_flags
+from minik8s.cli.options.component import leader_election_flags, runs_component
 
 
 class Toy:
@@ -29,7 +29,7 @@ def test_component_returned_by_a_command_is_run() -> None:
 
     @click.command()
     @click.option("--colour")
-    @component
+    @runs_component
     def command(colour: str) -> Toy:
         assert colour == "red"
         return toy
@@ -42,7 +42,7 @@ def test_a_group_runs_its_component_only_when_it_is_called_by_itself() -> None:
     toy = Toy()
 
     @click.group(invoke_without_command=True)
-    @component
+    @runs_component
     def command() -> Toy:
         return toy
 
@@ -59,8 +59,8 @@ def test_a_group_runs_its_component_only_when_it_is_called_by_itself() -> None:
 @pytest.mark.parametrize(("duration", "exit_code"), [("5s", 2), ("15s", 0)])
 def test_invalid_leader_election_flags_are_rejected_before_the_start(duration: str, exit_code: int) -> None:
     @click.command()
-    @leader_flags
-    @component
+    @leader_election_flags
+    @runs_component
     def command(*, leader_elect: bool, timing: object, identity: str) -> Toy:
         assert leader_elect and identity
         return Toy()
@@ -70,8 +70,8 @@ def test_invalid_leader_election_flags_are_rejected_before_the_start(duration: s
 
 def test_durations_of_an_election_are_ignored_without_one(tmp_path) -> None:
     @click.command()
-    @leader_flags
-    @component
+    @leader_election_flags
+    @runs_component
     def command(*, leader_elect: bool, timing: object, identity: str) -> Toy:
         return Toy()
 
@@ -83,7 +83,7 @@ def test_durations_of_an_election_are_ignored_without_one(tmp_path) -> None:
 
 def test_an_unknown_log_level_is_refused() -> None:
     @click.command()
-    @component
+    @runs_component
     def command() -> Toy:
         return Toy()
 

@@ -7,10 +7,10 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from minik8s.cli.options.registry import limit_flags, registry_flags
+from minik8s.cli.options.registry import image_limit_flags, registry_flags
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.limits import LIMITS, ImageLimits
-from minik8s.node.runtime.images.registry_hosts import Registries
+from minik8s.node.runtime.images.registry_hosts import RegistriesConfig
 from minik8s.node.runtime.images.store import ImageStore
 from tests.node.runtime.images.serving import fake_registry
 from tests.node.runtime.images.tars import entry, image, tar
@@ -23,13 +23,13 @@ def given(monkeypatch):
     for name in ("DOCKER_CONFIG", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR", *proxies):
         monkeypatch.delenv(name, raising=False)
 
-    def call(line: str = "", **variables: str) -> tuple[Registries, ImageLimits] | str:
+    def call(line: str = "", **variables: str) -> tuple[RegistriesConfig, ImageLimits] | str:
         found = []
 
         @click.command
         @registry_flags
-        @limit_flags
-        def command(registries: Registries, limits: ImageLimits) -> None:
+        @image_limit_flags
+        def command(registries: RegistriesConfig, limits: ImageLimits) -> None:
             found.append((registries, limits))
 
         done = CliRunner().invoke(command, line.split(), env={"HOME": "/home/me", **variables})
@@ -62,7 +62,7 @@ def test_flags_override_the_registry_settings_of_the_machine(given):
         MINIK8S_IMAGE_LAYER_FILES_MAX="7",
         MINIK8S_MAX_CONCURRENT_DOWNLOADS="1",
     )
-    assert registries == Registries({"a": ["http://b"]}, (Path("/x"),), (Path("/y"),))
+    assert registries == RegistriesConfig({"a": ["http://b"]}, (Path("/x"),), (Path("/y"),))
     assert limits == ImageLimits(5 * 1024**2, 7, 1)
 
 

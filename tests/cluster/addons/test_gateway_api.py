@@ -9,7 +9,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
 from minik8s.client.client import Client
 from minik8s.client.unstructured import PartialObject
-from minik8s.cluster.addons.gateway_api.definitions import definitions
+from minik8s.cluster.addons.gateway_api.definitions import gateway_api_crds
 from minik8s.node.ingress.gateway.kinds import GROUP
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.waiting import until
@@ -82,7 +82,7 @@ SAMPLES: list[tuple[str, dict[str, Any], str]] = [
 async def test_objects_are_validated_as_in_the_specification():
     async with local_api() as api:
         admin = Client(api.as_user(ADMIN), field_manager="test")
-        for definition in definitions():
+        for definition in gateway_api_crds():
             await admin.create(CUSTOMRESOURCEDEFINITIONS, definition)
 
         async def are_served() -> bool:
@@ -105,9 +105,11 @@ async def test_objects_are_validated_as_in_the_specification():
 
 
 def _kind_of(plural: str) -> str:
-    return next(each["spec"]["names"]["kind"] for each in definitions() if each["spec"]["names"]["plural"] == plural)
+    return next(
+        each["spec"]["names"]["kind"] for each in gateway_api_crds() if each["spec"]["names"]["plural"] == plural
+    )
 
 
-@pytest.mark.parametrize("definition", definitions(), ids=lambda each: each["spec"]["names"]["kind"])
+@pytest.mark.parametrize("definition", gateway_api_crds(), ids=lambda each: each["spec"]["names"]["kind"])
 def test_one_version_of_each_kind_is_stored(definition: dict[str, Any]):
     assert [version["storage"] for version in definition["spec"]["versions"]].count(True) == 1

@@ -13,13 +13,13 @@ def written(passphrase: str = "", parts: dict[str, list[bytes]] | None = None) -
     file = io.BytesIO()
     writer = ArchiveWriter(file, passphrase)
     for name, pieces in (PARTS if parts is None else parts).items():
-        writer.add(name, pieces)
-    writer.end()
+        writer.add_part(name, pieces)
+    writer.write_end_marker()
     return file.getvalue()
 
 
 def read(data: bytes, passphrase: str = "") -> dict[str, bytes]:
-    return {name: part.read() for name, part in ArchiveReader(io.BytesIO(data), passphrase).parts()}
+    return {name: part.read() for name, part in ArchiveReader(io.BytesIO(data), passphrase).read_parts()}
 
 
 @pytest.mark.parametrize("passphrase", ["", "correct horse"])
@@ -28,7 +28,7 @@ def test_parts_are_read_as_they_were_written(passphrase):
 
 
 def test_a_part_is_read_in_pieces_or_passed_over():
-    for name, part in ArchiveReader(io.BytesIO(written())).parts():
+    for name, part in ArchiveReader(io.BytesIO(written())).read_parts():
         if name == "large":
             assert (part.read(2), len(part.read(2_999_997)), part.read(5), part.read(5)) == (
                 b"xx",

@@ -9,11 +9,11 @@ import msgspec
 import pytest
 
 from minik8s.cluster.backups import backup
-from minik8s.cluster.backups.restore import RestoreOptions, adapted, restore
-from minik8s.cluster.directory.certificates import AUTHORITIES, Certificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, RemoteStoreMember, load
+from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster, restored_cluster_record
+from minik8s.cluster.directory.certificates import AUTHORITIES, ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, RemoteStoreMember, load_cluster
 from minik8s.cluster.directory.requested_settings import resolve_settings
-from minik8s.store.backups import new_store
+from minik8s.store.backups import restore_member_data
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.cluster.factories import wanted
 from tests.store.serving import serving
@@ -22,19 +22,21 @@ from tests.store.serving import serving
 def saved(directory: Path, *files: Path, kept: int = 0) -> list[str]:
     """Save a cluster whose store has `kept` keys in each of the files; what was said."""
     cluster = resolve_settings(directory / "a", wanted(stores=1, engine="fake"))
-    certificates = Certificates(cluster, directory / "a/pki")
+    certificates = ClusterCertificates(cluster, directory / "a/pki")
     certificates.issue_all()
     reported = []
 
     async def main() -> None:
-        async with serving(certificates.store("store-0")) as (store, address):
+        async with serving(certificates.store_member_identity("store-0")) as (store, address):
             for number in range(kept):
                 await store.put(rpc.PutRequest(key=b"/registry/minions/%d" % number).SerializeToString())
             ports = cluster.ports | {"store-0/client": int(address.rpartition(":")[2])}
             here = msgspec.structs.replace(cluster, ports=ports)
             for file in files:
                 try:
-                    done = await asyncio.to_thread(backup.save, here, directory / "a", file, new_store.check)
+                    done = await asyncio.to_thread(
+                        backup.save_backup, here, directory / "a", file, restore_member_data.check_backup
+                    )
                     reported.append(str(done))
                 except ClusterError as error:
                     reported.append(str(error))
@@ -49,13 +51,15 @@ def test_restore_keeps_the_keys_and_drops_obsolete_state(tmp_path):
     assert "cluster a as of" in said
     assert "revision 4, 3 keys" in said
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
-    found = restore(file, tmp_path / "b", RestoreOptions(forget_nodes=True), new_store.from_backup)
-    assert load(tmp_path / "b") == found
+    found = restore_cluster(
+        file, tmp_path / "b", RestoreOptions(forget_nodes=True), restore_member_data.create_from_backup
+    )
+    assert load_cluster(tmp_path / "b") == found
     for name in AUTHORITIES:
         assert (tmp_path / "b/pki" / name).read_bytes() == (tmp_path / "a/pki" / name).read_bytes()
-    assert new_store.read_stopped_member(tmp_path / "b/store-0", "store-0").machine.space.mvcc.key_count == 0
+    assert restore_member_data.read_stopped_member(tmp_path / "b/store-0", "store-0").machine.space.mvcc.key_count == 0
     with pytest.raises(ClusterError, match="there is a cluster b already"):
-        restore(file, tmp_path / "b", RestoreOptions(), new_store.from_backup)
+        restore_cluster(file, tmp_path / "b", RestoreOptions(), restore_member_data.create_from_backup)
 
 
 def test_a_full_disk_leaves_the_last_backup_and_no_other_file(tmp_path):
@@ -80,7 +84,7 @@ def test_restore_on_a_full_disk_leaves_no_partial_cluster(tmp_path):
     resource.setrlimit(resource.RLIMIT_FSIZE, (2000, limits[1]))
     try:
         with pytest.raises(ClusterError, match="File too large; the incomplete cluster was deleted"):
-            restore(file, tmp_path / "b", RestoreOptions(), new_store.from_backup)
+            restore_cluster(file, tmp_path / "b", RestoreOptions(), restore_member_data.create_from_backup)
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, limits)
     assert not (tmp_path / "b").exists()
@@ -91,7 +95,7 @@ def test_a_damaged_backup_makes_no_cluster(tmp_path):
     saved(tmp_path, file)
     file.write_bytes(file.read_bytes()[:-40])
     with pytest.raises(backup.ArchiveError, match="incomplete"):
-        restore(file, tmp_path / "b", RestoreOptions(), new_store.from_backup)
+        restore_cluster(file, tmp_path / "b", RestoreOptions(), restore_member_data.create_from_backup)
     assert not (tmp_path / "b").exists()
 
 
@@ -102,15 +106,15 @@ def test_restore_leaves_unrelated_files_alone(tmp_path):
     kept.parent.mkdir(parents=True)
     kept.touch()
     with pytest.raises(ClusterError, match="b contains other files"):
-        restore(file, tmp_path / "b", RestoreOptions(), new_store.from_backup)
+        restore_cluster(file, tmp_path / "b", RestoreOptions(), restore_member_data.create_from_backup)
     assert kept.exists()
 
 
 def test_only_the_newest_backups_are_kept():
-    names = [backup.name_for("a", 86400.0 * day) for day in range(4)]
-    others = ["a.backup", backup.name_for("a-b", 0), backup.name_for("b", 0)]
+    names = [backup.backup_file_name("a", 86400.0 * day) for day in range(4)]
+    others = ["a.backup", backup.backup_file_name("a-b", 0), backup.backup_file_name("b", 0)]
     assert names[1] == "a-19700102T000000Z.backup"
-    assert backup.surplus([*reversed(names), *others], "a", 3) == names[:1]
+    assert backup.backups_to_delete([*reversed(names), *others], "a", 3) == names[:1]
 
 
 @pytest.mark.usefixtures("planned_as_root")
@@ -132,16 +136,16 @@ def test_multi_machine_cluster_is_restored_on_one_machine():
         gateway="192.0.2.1",
         token="of the old one",
     )
-    new = adapted(old, "c", RestoreOptions(advertise_address="192.0.2.7"))
+    new = restored_cluster_record(old, "c", RestoreOptions(advertise_address="192.0.2.7"))
     assert (new.initial_store_members, new.store_names, new.others) == (["store-0"], ["store-0"], {})
     assert (new.machine, new.gateway, new.host_ip, new.store_ip) == ("", "", old.edge_ip, "192.0.2.7")
     assert new.token != old.token
     with pytest.raises(ClusterError, match="must be an address at which other machines reach this one"):
-        adapted(old, "c", RestoreOptions(advertise_address="127.0.0.1"))
+        restored_cluster_record(old, "c", RestoreOptions(advertise_address="127.0.0.1"))
 
 
 @pytest.mark.usefixtures("planned_as_root")
 def test_a_cluster_with_ipv6_is_not_restored_for_other_machines():
     old = Cluster(name="a", stores=1, apiservers=1, nodes=1, network=44, ports={}, engine="oci", has_ipv6=True)
     with pytest.raises(ClusterError, match="cannot be used with --advertise-address"):
-        adapted(old, "b", RestoreOptions(advertise_address="192.0.2.7"))
+        restored_cluster_record(old, "b", RestoreOptions(advertise_address="192.0.2.7"))

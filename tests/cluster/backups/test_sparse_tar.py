@@ -37,24 +37,24 @@ def same(one, other):
     """Whether both have the same data at the same places, and holes elsewhere."""
     with one.open("rb") as a, other.open("rb") as b:
         size = one.stat().st_size
-        found = sparse_tar.extents(a, size)
+        found = sparse_tar.data_extents(a, size)
         return (
             size == other.stat().st_size
-            and found == sparse_tar.extents(b, size)
+            and found == sparse_tar.data_extents(b, size)
             and all(os.pread(a.fileno(), count, at) == os.pread(b.fileno(), count, at) for at, count in found)
         )
 
 
 def test_holes_take_no_space_and_are_restored_as_holes(root, tmp_path):
-    packed = b"".join(volumes.packed(root))
+    packed = b"".join(volumes.stream_volume_archive(root))
     assert len(packed) < 5 * MIB
-    volumes.unpack(io.BytesIO(packed), tmp_path / "restored")
+    volumes.restore_volumes(io.BytesIO(packed), tmp_path / "restored")
     assert [name for name in [*LAYOUTS, "full"] if not same(root / name, tmp_path / "restored" / name)] == []
 
 
 @pytest.mark.skipif(not shutil.which("tar"), reason="needs GNU tar")
 def test_other_tar_readers_can_read_the_archive(root, tmp_path):
-    subprocess.run(["tar", "-x", "-C", str(tmp_path)], input=b"".join(volumes.packed(root)), check=True)
+    subprocess.run(["tar", "-x", "-C", str(tmp_path)], input=b"".join(volumes.stream_volume_archive(root)), check=True)
     assert [name for name in [*LAYOUTS, "full"] if not same(root / name, tmp_path / name)] == []
 
 

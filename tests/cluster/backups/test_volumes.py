@@ -19,7 +19,9 @@ def test_files_come_back_with_their_modes_links_and_times(tmp_path):
     os.utime(one / "data", (5, 5))
     (one / "link").symlink_to("/etc/passwd")
     (one / "same").hardlink_to(one / "data")
-    volumes.unpack(io.BytesIO(b"".join(volumes.packed(tmp_path / "volumes"))), tmp_path / "restored")
+    volumes.restore_volumes(
+        io.BytesIO(b"".join(volumes.stream_volume_archive(tmp_path / "volumes"))), tmp_path / "restored"
+    )
     two = tmp_path / "restored/pvc-1"
     assert sorted(path.name for path in two.iterdir()) == ["data", "empty", "link", "same"]
     assert (two.stat().st_mode & 0o7777, (two / "data").stat().st_mode & 0o7777) == (0o777, 0o640)
@@ -55,7 +57,7 @@ def entry(name: str, type_: bytes = tarfile.REGTYPE, link: str = "") -> tarfile.
 )
 def test_restore_writes_nothing_outside_the_volume(tmp_path, entries, why):
     with pytest.raises(VolumesError, match=why):
-        volumes.unpack(packed(*entries), tmp_path / "restored")
+        volumes.restore_volumes(packed(*entries), tmp_path / "restored")
     assert [path.name for path in tmp_path.iterdir()] == ["restored"]
 
 
@@ -63,5 +65,5 @@ def test_device_files_are_skipped_and_all_others_are_restored(tmp_path):
     device = entry("tty", tarfile.CHRTYPE)
     device.devmajor = 5
     kinds = [entry("disk", tarfile.BLKTYPE), device, entry("gone", tarfile.CHRTYPE), entry("pipe", tarfile.FIFOTYPE)]
-    volumes.unpack(packed(*kinds, entry("file")), tmp_path / "restored")
+    volumes.restore_volumes(packed(*kinds, entry("file")), tmp_path / "restored")
     assert {path.name for path in (tmp_path / "restored").iterdir()} == {"gone", "pipe", "file"}

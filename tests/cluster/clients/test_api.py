@@ -12,7 +12,7 @@ from typing import ClassVar
 import pytest
 
 from minik8s.cluster.clients.api import ApiClient
-from minik8s.kit.crypto.tls import Authority, Identity, server_context
+from minik8s.kit.crypto.tls import CertificateAuthority, Identity, server_context
 
 SERVICES = "/api/v1/namespaces/kube-system/services"
 
@@ -49,7 +49,7 @@ class Refusing(http.server.BaseHTTPRequestHandler):
 def server(tmp_path: Path) -> Iterator[tuple[str, Identity]]:
     """Its URL, and an identity for its clients."""
     Refusing.connections = 0
-    identity = Authority(tmp_path).issue("server", user="server", hosts=["127.0.0.1"])
+    identity = CertificateAuthority(tmp_path).issue("server", user="server", hosts=["127.0.0.1"])
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Refusing) as server:
         server.socket = server_context(identity).wrap_socket(server.socket, server_side=True)
         thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01})

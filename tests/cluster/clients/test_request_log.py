@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.api.fault_injection.request_filter import FAULT, RESPONSE_LOST, REVISIONS, UNCHANGED
-from minik8s.cluster.clients.request_log import answered, logged_request
+from minik8s.cluster.clients.request_log import parse_audit_event, read_completed_requests
 
 
 def event(name: str, code: int = 200, **annotations: str) -> str:
@@ -21,7 +21,7 @@ def test_rotated_request_log_is_read_too(tmp_path: Path) -> None:
     (tmp_path / "apiserver-1-2026-11-20T22-30-00.000.requests").write_text(event("first"))
     log.write_text(event("second") + '{"half')
     (tmp_path / "apiserver-10.requests").write_text(event("another server's"))
-    assert [each.name for each in answered(log)] == ["first", "second"]
+    assert [each.name for each in read_completed_requests(log)] == ["first", "second"]
 
 
 @pytest.mark.parametrize(
@@ -30,7 +30,7 @@ def test_rotated_request_log_is_read_too(tmp_path: Path) -> None:
 )
 def test_executed_write_is_marked_as_changed(tmp_path: Path, code: int, note: str, has_changed: bool) -> None:
     (tmp_path / "a.requests").write_text(event("one", code, **{note: "7"}))
-    (found,) = answered(tmp_path / "a.requests")
+    (found,) = read_completed_requests(tmp_path / "a.requests")
     assert found.has_changed is has_changed
 
 
@@ -59,7 +59,7 @@ def test_executed_write_is_marked_as_changed(tmp_path: Path, code: int, note: st
     ],
 )
 def test_requests_over_grpc_have_the_path_of_rest(verb: str, uri: str, about: dict[str, str], path: str) -> None:
-    found = logged_request(
+    found = parse_audit_event(
         {
             "verb": verb,
             "requestURI": uri,

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from minik8s.cluster.clients.revisions import ObjectVersion, Revisions, read_revisions
+from minik8s.cluster.clients.revisions import ObjectVersion, ObjectVersionRange, read_revisions
 from minik8s.cluster.clients.store_members import ask_in_turn
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.store.serving import serving
@@ -39,17 +39,19 @@ VERSIONS = [
 @pytest.mark.parametrize(
     ("compacted", "after", "expected"),
     [
-        (0, 0, Revisions(VERSIONS, 0, 7)),
-        (0, 4, Revisions(VERSIONS[3:], 4, 7)),
-        (0, 6, Revisions([], 6, 7)),
-        (0, 7, Revisions([], 7, 7)),
-        (4, 0, Revisions(VERSIONS[1:], 0, 7, oldest=4)),
-        (5, 2, Revisions([VERSIONS[2], VERSIONS[4]], 2, 7, oldest=5)),
-        (4, 4, Revisions(VERSIONS[3:], 4, 7)),
+        (0, 0, ObjectVersionRange(VERSIONS, 0, 7)),
+        (0, 4, ObjectVersionRange(VERSIONS[3:], 4, 7)),
+        (0, 6, ObjectVersionRange([], 6, 7)),
+        (0, 7, ObjectVersionRange([], 7, 7)),
+        (4, 0, ObjectVersionRange(VERSIONS[1:], 0, 7, oldest=4)),
+        (5, 2, ObjectVersionRange([VERSIONS[2], VERSIONS[4]], 2, 7, oldest=5)),
+        (4, 4, ObjectVersionRange(VERSIONS[3:], 4, 7)),
     ],
 )
-def test_versions_are_read_as_far_as_the_store_has_them(compacted: int, after: int, expected: Revisions) -> None:
-    async def scenario() -> Revisions:
+def test_versions_are_read_as_far_as_the_store_has_them(
+    compacted: int, after: int, expected: ObjectVersionRange
+) -> None:
+    async def scenario() -> ObjectVersionRange:
         async with serving() as (_, address):
             urls = [f"http://{address}"]
             await asyncio.to_thread(ask_in_turn, urls, None, "KV/Txn", WRITES, rpc.TxnResponse)

@@ -7,7 +7,7 @@ from threading import Event
 import grpc
 import pytest
 
-from minik8s.cluster.clients.store_members import CallError, ask, ask_any
+from minik8s.cluster.clients.store_members import CallError, call_any_member, fetch_member_status
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from minik8s.wire.etcd.kv_pb2 import KeyValue
 from tests.ports import free_port
@@ -32,9 +32,13 @@ def test_only_reads_skip_an_unresponsive_member() -> None:
     healthy, healthy_url = _member(lambda request, context: rpc.MemberListResponse().SerializeToString())
     urls = [silent_url, healthy_url]
     try:
-        ask_any(urls, None, "Cluster/MemberList", rpc.MemberListRequest(), rpc.MemberListResponse, timeout_s=0.2)
+        call_any_member(
+            urls, None, "Cluster/MemberList", rpc.MemberListRequest(), rpc.MemberListResponse, timeout_s=0.2
+        )
         with pytest.raises(CallError, match="Deadline Exceeded"):
-            ask_any(urls, None, "Cluster/MemberAdd", rpc.MemberAddRequest(), rpc.MemberAddResponse, timeout_s=0.2)
+            call_any_member(
+                urls, None, "Cluster/MemberAdd", rpc.MemberAddRequest(), rpc.MemberAddResponse, timeout_s=0.2
+            )
     finally:
         ended.set()
         for server in (silent, healthy):
@@ -49,7 +53,7 @@ def test_large_response_is_accepted() -> None:
     server.start()
     try:
         url = f"http://127.0.0.1:{port}"
-        assert ask_any([url], None, "KV/Range", rpc.RangeRequest(key=b"a"), rpc.RangeResponse) == LARGE
+        assert call_any_member([url], None, "KV/Range", rpc.RangeRequest(key=b"a"), rpc.RangeResponse) == LARGE
     finally:
         server.stop(None).wait()
 
@@ -59,4 +63,4 @@ def test_members_are_reached_without_the_proxy_of_the_environment(monkeypatch: p
     monkeypatch.setenv("https_proxy", f"http://127.0.0.1:{proxy}")
     for variable in ("no_proxy", "no_grpc_proxy", "grpc_proxy"):
         monkeypatch.delenv(variable, raising=False)
-    assert f"127.0.0.1:{member}" in ask(f"http://127.0.0.1:{member}", None, timeout_s=60).error
+    assert f"127.0.0.1:{member}" in fetch_member_status(f"http://127.0.0.1:{member}", None, timeout_s=60).error

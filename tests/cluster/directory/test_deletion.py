@@ -12,9 +12,9 @@ from click.testing import CliRunner
 
 from minik8s.cli.main import main
 from minik8s.cluster.directory import deletion
-from minik8s.cluster.directory.cluster import ClusterError, image_pool, load
+from minik8s.cluster.directory.cluster import ClusterError, image_pool_directory, load_cluster
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
-from minik8s.node.runtime.images.content import own_part
+from minik8s.node.runtime.images.content_store import own_subdirectory
 from minik8s.node.runtime.images.store import ImageStore
 from tests.e2e.harness import interpreter_of_anyone
 from tests.node.runtime.images.tars import entry, image, oci_archive, tar
@@ -45,7 +45,7 @@ def test_deletion_removes_all_data(made: Path) -> None:
 
 
 def test_deletion_removes_image_content_that_no_other_cluster_needs(made: Path) -> None:
-    pool = own_part(image_pool(made))
+    pool = own_subdirectory(image_pool_directory(made))
     archives = [
         oci_archive(made / f"{name}.tar", *image([tar(entry(name))]), name=f"{name}:1") for name in ("mine", "common")
     ]
@@ -63,14 +63,14 @@ _LIFE = """
 import asyncio, sys
 from pathlib import Path
 from minik8s.cluster.directory import deletion
-from minik8s.cluster.directory.cluster import image_pool
+from minik8s.cluster.directory.cluster import image_pool_directory
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.kit.rootless import run_as_namespace_root
-from minik8s.node.runtime.images.content import own_part
+from minik8s.node.runtime.images.content_store import own_subdirectory
 from minik8s.node.runtime.images.store import ImageStore
 archive, directory = map(Path, sys.argv[1:])
 resolve_settings(directory, RequestedSettings(name=directory.name))
-pool = own_part(image_pool(directory))
+pool = own_subdirectory(image_pool_directory(directory))
 asyncio.run(ImageStore(directory / "images", pool=pool).load(archive))
 run_as_namespace_root.run(
     ["sh", "-c", 'mkdir "$0" && touch "$0/file" && chown -R 5:5 "$0"', str(directory / "upper")]
@@ -108,7 +108,7 @@ def test_deletion_removes_images_with_files_of_other_user_ids() -> None:
 
 def test_remains_of_a_deletion_are_never_treated_as_a_cluster(made: Path) -> None:
     cut_short(made)
-    assert load(made) is None
+    assert load_cluster(made) is None
     assert (made / "store-0/wal/file").exists()
     resolve_settings(made, RequestedSettings(name="a"))
     assert [path.name for path in made.iterdir()] == ["cluster.json"]
@@ -145,7 +145,7 @@ def test_failed_creation_leaves_no_directory(tmp_path: Path, is_there: bool) -> 
     directory = tmp_path / "a"
     if is_there:
         directory.mkdir()
-    with pytest.raises(KeyError), deletion.whole(directory):
+    with pytest.raises(KeyError), deletion.create_or_roll_back(directory):
         (directory / "pki").mkdir()
         raise KeyError
     assert directory.exists() == is_there

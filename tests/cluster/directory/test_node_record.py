@@ -7,27 +7,27 @@ import msgspec
 import pytest
 
 from minik8s.cluster.directory.cluster import ClusterError
-from minik8s.cluster.directory.node_record import RECORD, configure, load, save
-from minik8s.cluster.processes.process import find
-from minik8s.cluster.processes.supervisor_state import STATE_FILE, State
+from minik8s.cluster.directory.node_record import RECORD, load, save, update_extra_config
+from minik8s.cluster.processes.process_identity import find_process
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState
 from tests.cluster.factories import joined
 
 
 def test_flags_are_kept_until_others_are_given(tmp_path: Path) -> None:
     save(joined(), tmp_path)
     flags = {"kubelet.log-level": "debug"}
-    assert configure(joined(), flags, tmp_path) == load(tmp_path)
+    assert update_extra_config(joined(), flags, tmp_path) == load(tmp_path)
     assert load(tmp_path).extra_config == flags
-    assert configure(load(tmp_path), {}, tmp_path).extra_config == {}
+    assert update_extra_config(load(tmp_path), {}, tmp_path).extra_config == {}
 
 
 def test_start_time_flags_are_rejected_while_the_node_runs(tmp_path: Path) -> None:
     save(joined(), tmp_path)
-    state = State(supervisor=find(os.getpid()), tasks=[])
+    state = SupervisorState(supervisor=find_process(os.getpid()), tasks=[])
     (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(state))
     with pytest.raises(ClusterError, match="is running"):
-        configure(joined(), {"kubelet.log-level": "debug"}, tmp_path)
-    assert configure(joined(), {}, tmp_path) == joined()
+        update_extra_config(joined(), {"kubelet.log-level": "debug"}, tmp_path)
+    assert update_extra_config(joined(), {}, tmp_path) == joined()
 
 
 def test_a_record_of_the_first_release_is_read(tmp_path: Path) -> None:

@@ -14,11 +14,11 @@ import msgspec
 import pytest
 
 from minik8s.cluster.directory import addresses, cluster
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, ExternalStore
 from minik8s.cluster.directory.requested_settings import reserve_replica, resolve_settings
-from minik8s.cluster.processes.process import find
-from minik8s.cluster.processes.supervisor_state import STATE_FILE, State
+from minik8s.cluster.processes.process_identity import find_process
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState
 from tests.cluster.factories import wanted
 from tests.ports import free_port
 
@@ -26,7 +26,7 @@ from tests.ports import free_port
 def test_a_new_cluster_has_the_default_size(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", wanted())
     assert (made.stores, made.apiservers, made.nodes) == (3, 2, 2)
-    assert cluster.load(tmp_path / "a") == made
+    assert cluster.load_cluster(tmp_path / "a") == made
 
 
 def test_an_engine_that_does_not_exist_is_refused_at_once(tmp_path: Path) -> None:
@@ -51,15 +51,15 @@ def test_ingress_uses_ports_80_and_443_unless_they_are_taken(tmp_path: Path) -> 
     taken = free_port("0.0.0.0")
     with socket.socket() as other:
         other.bind(("0.0.0.0", taken))
-        assert addresses.usual_port("127.2.255.254", taken, (), 2) in addresses.PORTS
-    assert addresses.usual_port("127.2.255.254", taken, (), 2) == taken
+        assert addresses.preferred_or_free_port("127.2.255.254", taken, (), 2) in addresses.PORTS
+    assert addresses.preferred_or_free_port("127.2.255.254", taken, (), 2) == taken
 
 
 def test_a_port_in_place_of_the_usual_one_is_free_at_the_same_address() -> None:
     ip = "127.2.255.253"
     with socket.socket() as other:
         other.bind((ip, taken := addresses.free_port((), 2)))
-        assert addresses.usual_port(ip, taken, (), 2) != taken
+        assert addresses.preferred_or_free_port(ip, taken, (), 2) != taken
 
 
 def test_ingress_ports_change_if_they_were_taken_while_the_cluster_was_stopped(tmp_path: Path) -> None:
@@ -92,7 +92,7 @@ def test_growing_keeps_addresses_and_adds_some(tmp_path: Path) -> None:
 
 def test_running_cluster_rejects_start_time_flags(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", wanted(nodes=1))
-    state = State(supervisor=find(os.getpid()), tasks=[])
+    state = SupervisorState(supervisor=find_process(os.getpid()), tasks=[])
     (tmp_path / "a" / STATE_FILE).write_bytes(msgspec.json.encode(state))
     for flags in ({"nodes": 2}, {"extra_config": {"proxy.log-level": "debug"}}):
         with pytest.raises(ClusterError, match="is running"):
@@ -123,7 +123,7 @@ def test_ports_in_use_and_networks_in_use_are_passed_over() -> None:
         busy.listen()
         assert addresses.free_port(set(), 2) != first
     network = addresses.free_network(set(), random.Random(7))
-    with addresses.claim(addresses.claim_name(network)):
+    with addresses.reserve_host_wide_name(addresses.network_lock_name(network)):
         assert addresses.free_network(set(), random.Random(7)) != network
 
 
@@ -152,7 +152,7 @@ def test_many_simulated_nodes_have_room_for_all_their_pods_beside_other_clusters
         for other in small:
             assert not pods.overlaps(ip_network(other.pod_cidr))
             assert not ip_network(made.service_cidr).overlaps(ip_network(other.service_cidr))
-        assert cluster.load(directory) == made
+        assert cluster.load_cluster(directory) == made
         assert made.format == 2  # An earlier release would give its nodes the wrong addresses.
 
 
@@ -171,7 +171,7 @@ def test_a_cluster_keeps_its_pod_networks(tmp_path: Path) -> None:
 
 def test_a_machine_that_joined_the_control_plane_makes_no_nodes_with_the_names_of_others(tmp_path: Path) -> None:
     joined = msgspec.structs.replace(resolve_settings(tmp_path / "a", wanted(nodes=0)), machine="b")
-    cluster.save(joined, tmp_path / "a")
+    cluster.save_cluster(joined, tmp_path / "a")
     with pytest.raises(ClusterError, match="--nodes 2: this machine has joined the control plane of another one"):
         resolve_settings(tmp_path / "a", wanted(nodes=2))
     assert resolve_settings(tmp_path / "a", wanted(nodes=0)).nodes == 0
@@ -210,11 +210,11 @@ def test_a_directory_too_deep_for_unix_sockets_is_refused(tmp_path: Path) -> Non
 @pytest.mark.usefixtures("planned_as_root")
 def test_control_plane_endpoint_can_be_added_later_and_reaches_certificates_and_join_data(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", wanted(engine="oci", advertise_address="192.0.2.1"))
-    first = Certificates(made, tmp_path / "a/pki").apiserver().cert_file.read_bytes()
+    first = ClusterCertificates(made, tmp_path / "a/pki").apiserver_identity().cert_file.read_bytes()
     named = resolve_settings(tmp_path / "a", wanted(control_plane_endpoint="k8s.example"))
     assert named.advertised_url == f"https://k8s.example:{made.ports['advertised']}"
     assert resolve_settings(tmp_path / "a", wanted()) == named
-    second = Certificates(named, tmp_path / "a/pki").apiserver().cert_file.read_bytes()
+    second = ClusterCertificates(named, tmp_path / "a/pki").apiserver_identity().cert_file.read_bytes()
     assert (b"k8s.example" in ssl.PEM_cert_to_DER_cert(first.decode())) is False
     assert (b"k8s.example" in ssl.PEM_cert_to_DER_cert(second.decode())) is True
     assert resolve_settings(tmp_path / "a", wanted(control_plane_endpoint="b:7443")).advertised_url == "https://b:7443"
@@ -253,7 +253,7 @@ def test_new_store_members_never_reuse_an_initial_name(tmp_path: Path) -> None:
     reserved, name = reserve_replica(made, tmp_path / "a")
     assert (name, reserved.changing, reserved.store_names) == ("store-2", "store-2", made.store_names)
     grown = msgspec.structs.replace(reserved, members=["store-1", "store-2"], changing="")
-    cluster.save(grown, tmp_path / "a")
+    cluster.save_cluster(grown, tmp_path / "a")
     assert resolve_settings(tmp_path / "a", wanted()) == grown
     assert reserve_replica(grown, tmp_path / "a")[1] == "store-3"
 

@@ -7,28 +7,28 @@ import msgspec
 import pytest
 
 from minik8s.cluster.directory.requested_settings import resolve_settings
-from minik8s.cluster.faults.clock_skip import advance, in_turn
+from minik8s.cluster.faults.clock_skip import advance_clock, split_by_advance_order
 from minik8s.cluster.faults.outage import FaultError
-from minik8s.cluster.processes.process import Process, find
-from minik8s.cluster.processes.supervisor_state import STATE_FILE, State
+from minik8s.cluster.processes.process_identity import Process, find_process
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState
 from tests.cluster.factories import wanted
 
 
 def test_components_in_the_controller_process_advance_after_the_nodes() -> None:
     kubelet, shared = Process(1, "a"), Process(2, "a")
     processes = {"dns": shared, "kubelet-node-0": kubelet, "controllers": shared}
-    assert in_turn(processes) == ({"kubelet-node-0": kubelet}, {"dns": shared, "controllers": shared})
+    assert split_by_advance_order(processes) == ({"kubelet-node-0": kubelet}, {"dns": shared, "controllers": shared})
 
 
 @pytest.mark.parametrize(("by_s", "step_s"), [(-1, 0), (1, -1)])
 def test_time_does_not_go_back(tmp_path: Path, by_s: float, step_s: float) -> None:
     with pytest.raises(FaultError, match="time can only move forward"):
-        advance(resolve_settings(tmp_path / "a", wanted(links=True)), tmp_path, by_s, step_s)
+        advance_clock(resolve_settings(tmp_path / "a", wanted(links=True)), tmp_path, by_s, step_s)
 
 
 def test_clock_does_not_advance_while_nothing_can_write(tmp_path: Path) -> None:
-    supervisor = find(os.getpid())
+    supervisor = find_process(os.getpid())
     assert supervisor
-    (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(State(supervisor=supervisor, tasks=[])))
+    (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(SupervisorState(supervisor=supervisor, tasks=[])))
     with pytest.raises(FaultError, match="no API server of cluster a is ready"):
-        advance(resolve_settings(tmp_path / "a", wanted(links=True)), tmp_path, 60)
+        advance_clock(resolve_settings(tmp_path / "a", wanted(links=True)), tmp_path, 60)

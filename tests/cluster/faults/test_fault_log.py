@@ -9,14 +9,14 @@ from minik8s.cluster.faults import fault_log
 
 def test_a_fault_is_recorded_when_it_begins_and_when_it_ends(tmp_path: Path) -> None:
     (tmp_path / "logs").mkdir()
-    with fault_log.recorded(tmp_path, "one", "apiserver") as one:
-        (lasting,) = fault_log.read(tmp_path)
+    with fault_log.record_fault(tmp_path, "one", "apiserver") as one:
+        (lasting,) = fault_log.read_faults(tmp_path)
         assert lasting.until_s is None
         one.text = "one; hit 3 requests"
-    with fault_log.fault_log(tmp_path).open("ab") as log:
+    with fault_log.fault_log_path(tmp_path).open("ab") as log:
         log.write(b'{"half\n')
-    fault_log.write(tmp_path, fault_log.new_fault("two"))
-    found = fault_log.read(tmp_path)
+    fault_log.append_fault(tmp_path, fault_log.new_fault("two"))
+    found = fault_log.read_faults(tmp_path)
     assert [(each.text, each.component) for each in found] == [("one; hit 3 requests", "apiserver"), ("two", "")]
     assert found[0].until_s
 
@@ -25,12 +25,12 @@ def test_a_record_that_is_full_loses_old_faults(tmp_path: Path, monkeypatch: pyt
     (tmp_path / "logs").mkdir()
     monkeypatch.setattr(fault_log, "_BYTES_MAX", 100)
     for number in range(20):
-        fault_log.write(tmp_path, fault_log.new_fault(str(number)))
-    found = [each.text for each in fault_log.read(tmp_path)]
+        fault_log.append_fault(tmp_path, fault_log.new_fault(str(number)))
+    found = [each.text for each in fault_log.read_faults(tmp_path)]
     assert 2 <= len(found) < 10
     assert found[-1] == "19"
 
 
 def test_no_fault_fails_because_it_cannot_be_recorded(tmp_path: Path) -> None:
-    fault_log.write(tmp_path / "missing", fault_log.new_fault("one"))
-    assert fault_log.read(tmp_path / "missing") == []
+    fault_log.append_fault(tmp_path / "missing", fault_log.new_fault("one"))
+    assert fault_log.read_faults(tmp_path / "missing") == []

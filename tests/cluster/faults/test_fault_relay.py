@@ -10,15 +10,15 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.faults.fault_relay import FaultRelay, RelayedPort
-from minik8s.cluster.processes.component_locks import cut_file, hold
-from minik8s.cluster.processes.process import find
-from minik8s.cluster.processes.supervisor_state import STATE_FILE, State, TaskState
+from minik8s.cluster.processes.component_locks import hold_shared_lock, partition_lock_path
+from minik8s.cluster.processes.process_identity import find_process
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, TaskState
 from tests.ports import free_port
 from tests.waiting import until, wait_until
 
 
 def test_a_relay_that_stops_with_open_connections_reports_no_error(tmp_path, monkeypatch):
-    monkeypatch.setattr(FaultRelay, "_owner", lambda *_: "apiserver-1")
+    monkeypatch.setattr(FaultRelay, "_find_socket_owner", lambda *_: "apiserver-1")
 
     async def echo(reader, writer):
         while data := await reader.read(100):
@@ -48,7 +48,7 @@ def test_a_relay_that_stops_with_open_connections_reports_no_error(tmp_path, mon
 
 
 def test_a_cut_connection_delays_data_and_its_end(tmp_path, monkeypatch):
-    monkeypatch.setattr(FaultRelay, "_owner", lambda *_: "apiserver-1")
+    monkeypatch.setattr(FaultRelay, "_find_socket_owner", lambda *_: "apiserver-1")
     (tmp_path / "run").mkdir()
 
     async def echo(reader, writer):
@@ -62,7 +62,7 @@ def test_a_cut_connection_delays_data_and_its_end(tmp_path, monkeypatch):
         relay = asyncio.create_task(FaultRelay(tmp_path, lambda: [route]).run())
         reader, writer = await until(lambda: asyncio.open_connection("127.0.0.1", route.port), failures=OSError)
         writer.write(b"one ")
-        with hold(cut_file(tmp_path, "apiserver-1")):
+        with hold_shared_lock(partition_lock_path(tmp_path, "apiserver-1")):
             writer.write(b"two")
             writer.write_eof()
             answer = asyncio.create_task(reader.read())
@@ -90,8 +90,8 @@ def test_a_component_is_known_before_the_supervisor_has_recorded_its_process(tmp
                 # The kernel names a process a moment after its start.
                 wait_until(lambda: Path(f"/proc/{component.pid}/comm").read_text() == "cat\n")
                 for name, owner in (("cat", "cat"), ("apiserver-0", None)):
-                    state = State(supervisor=find(os.getpid()), tasks=[TaskState(name=name)])
+                    state = SupervisorState(supervisor=find_process(os.getpid()), tasks=[TaskState(name=name)])
                     (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(state))
-                    assert FaultRelay(tmp_path, list)._owner(address, port) == owner
+                    assert FaultRelay(tmp_path, list)._find_socket_owner(address, port) == owner
             finally:
                 component.kill()

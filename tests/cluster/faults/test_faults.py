@@ -11,10 +11,16 @@ import msgspec
 import pytest
 
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.cluster.faults.faults import ClusterFaults, _Victims, can_be_healthy, components_of, needs_split
-from minik8s.cluster.faults.outage import FaultError, Probe
-from minik8s.cluster.processes.process import find, is_paused
-from minik8s.cluster.processes.supervisor_state import STATE_FILE, State, TaskState, make_room
+from minik8s.cluster.faults.faults import (
+    ClusterFaultInjector,
+    _AffectedComponents,
+    can_be_healthy,
+    needs_separate_processes,
+    target_components,
+)
+from minik8s.cluster.faults.outage import FaultError, OutageProbe
+from minik8s.cluster.processes.process_identity import find_process, is_paused
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, TaskState, create_state_directories
 from tests.waiting import wait_until
 
 NAMES = ["store-0", "store-1", "apiserver-0", "runtime-node-0", "kubelet-node-0", "runtime-node-1", "kubelet-node-1",
@@ -33,13 +39,13 @@ NAMES = ["store-0", "store-1", "apiserver-0", "runtime-node-0", "kubelet-node-0"
     ],
 )
 def test_a_target_is_a_component_a_kind_or_a_node(target: str, components: list[str]) -> None:
-    assert components_of(target, NAMES) == components
+    assert target_components(target, NAMES) == components
 
 
 @pytest.mark.parametrize("target", ["", "node", "1", "stores", "store-7"])
 def test_unknown_target_error_lists_the_valid_targets(target: str) -> None:
     with pytest.raises(FaultError, match=r"there are leader, apiserver, kubelet, .*node-0, node-1, store-0"):
-        components_of(target, NAMES)
+        target_components(target, NAMES)
 
 
 @pytest.mark.parametrize(
@@ -80,7 +86,7 @@ def test_components_get_processes_of_their_own_before_a_fault_that_concerns_them
         name="a", stores=3, apiservers=2, nodes=2, schedulers=2, controllers=2, network=2, ports={}, is_compact=True
     )
     names = [*cluster.store_names, *cluster.apiserver_names, "kubelet-node-0", "runtime-node-0", "scheduler", "dns"]
-    assert needs_split(target, names, cluster, ["scheduler", "dns"], unwell) is is_split
+    assert needs_separate_processes(target, names, cluster, ["scheduler", "dns"], unwell) is is_split
 
 
 def test_writes_are_not_awaited_while_another_fault_blocks_them(
@@ -93,12 +99,14 @@ def test_writes_are_not_awaited_while_another_fault_blocks_them(
         reported.append((what, can_write))
         yield SimpleNamespace(begin=lambda: None)
 
-    monkeypatch.setattr(Probe, "outage", outage)
-    monkeypatch.setattr(ClusterFaults, "_find", lambda _, target: _Victims([target], [], target))
-    monkeypatch.setattr(ClusterFaults, "_until_well", lambda *_, **__: None)
-    make_room(tmp_path)
+    monkeypatch.setattr(OutageProbe, "measure_outage", outage)
+    monkeypatch.setattr(
+        ClusterFaultInjector, "_resolve_target", lambda _, target: _AffectedComponents([target], [], target)
+    )
+    monkeypatch.setattr(ClusterFaultInjector, "_wait_until_healthy", lambda *_, **__: None)
+    create_state_directories(tmp_path)
     ports = {"store-0/client": 1}
-    faults = ClusterFaults(Cluster(name="a", stores=1, apiservers=1, nodes=1, network=2, ports=ports), tmp_path)
+    faults = ClusterFaultInjector(Cluster(name="a", stores=1, apiservers=1, nodes=1, network=2, ports=ports), tmp_path)
     with faults.killed("store-0"):
         faults.kill("scheduler")
     faults.kill("scheduler")
@@ -107,12 +115,14 @@ def test_writes_are_not_awaited_while_another_fault_blocks_them(
 
 def test_the_leader_that_is_resumed_is_the_paused_member(tmp_path: Path) -> None:
     ports = {"store-0/client": 1, "store-1/client": 2}
-    faults = ClusterFaults(Cluster(name="a", stores=2, apiservers=1, nodes=1, network=2, ports=ports), tmp_path)
+    faults = ClusterFaultInjector(Cluster(name="a", stores=2, apiservers=1, nodes=1, network=2, ports=ports), tmp_path)
     with subprocess.Popen(["sleep", "60"]) as one, subprocess.Popen(["sleep", "60"]) as other:
         try:
-            members = [find(one.pid), find(other.pid)]
+            members = [find_process(one.pid), find_process(other.pid)]
             tasks = [TaskState(name=f"store-{number}", process=member) for number, member in enumerate(members)]
-            (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(State(supervisor=find(os.getpid()), tasks=tasks)))
+            (tmp_path / STATE_FILE).write_bytes(
+                msgspec.json.encode(SupervisorState(supervisor=find_process(os.getpid()), tasks=tasks))
+            )
             with pytest.raises(FaultError, match="no store member is paused"):
                 faults.resume("leader")
             members[1].kill(signal.SIGSTOP)

@@ -5,12 +5,12 @@ from itertools import islice, pairwise
 import pytest
 
 from minik8s.cluster.directory.cluster import Cluster, ExternalStore
-from minik8s.cluster.faults.schedule import ScheduledFault, steps
+from minik8s.cluster.faults.schedule import ScheduledFault, generate_schedule
 
 
 def plan(seed: int, **options: object) -> list[ScheduledFault]:
     size = {"stores": 3, "apiservers": 2, "nodes": 2} | options
-    return list(islice(steps(Cluster(name="a", network=2, ports={}, **size), seed), 200))
+    return list(islice(generate_schedule(Cluster(name="a", network=2, ports={}, **size), seed), 200))
 
 
 def test_the_same_seed_makes_the_same_faults() -> None:

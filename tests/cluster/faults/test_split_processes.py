@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.processes.process import Process
+from minik8s.cluster.processes.process_identity import Process
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.testing import Cluster
 

@@ -14,8 +14,8 @@ from aiohttp import web
 
 from minik8s.api.discovery_v1 import GRPC_PORT
 from minik8s.cluster.loadbalancer.apiservers import SELECTOR, SLICES
-from minik8s.cluster.loadbalancer.balancer import ApiServerBackends, ApiServerBalancer, Config
-from minik8s.kit.crypto.tls import Authority, Identity, client_context, server_context
+from minik8s.cluster.loadbalancer.balancer import ApiServerBackends, ApiServerBalancer, LoadBalancerConfig
+from minik8s.kit.crypto.tls import CertificateAuthority, Identity, client_context, server_context
 from minik8s.kit.process.run import StartError
 from tests.ports import free_port
 from tests.waiting import until
@@ -65,23 +65,23 @@ async def ask(address: tuple[str, int], text: bytes = b"hello") -> bytes:
 def test_healthy_backends_take_turns_and_unhealthy_ones_come_last() -> None:
     a, b, c = ("h", 1), ("h", 2), ("h", 3)
     backends = ApiServerBackends((a, b, c))
-    assert [backends.order()[0] for _ in range(4)] == [a, b, c, a]
+    assert [backends.connection_order()[0] for _ in range(4)] == [a, b, c, a]
     backends.out.add(b)
-    assert [backends.order() for _ in range(3)] == [[a, c, b], [c, a, b], [a, c, b]]
+    assert [backends.connection_order() for _ in range(3)] == [[a, c, b], [c, a, b], [a, c, b]]
 
 
 def test_local_backends_are_preferred_while_one_is_healthy() -> None:
     a, b, c = ("h", 1), ("h", 2), ("h", 3)
     backends = ApiServerBackends((a, b, c), own=(b,))
-    assert [backends.order() for _ in range(2)] == [[b, a, c]] * 2
+    assert [backends.connection_order() for _ in range(2)] == [[b, a, c]] * 2
     backends.out |= {a, b}
-    assert [backends.order() for _ in range(2)] == [[c, a, b]] * 2
+    assert [backends.connection_order() for _ in range(2)] == [[c, a, b]] * 2
 
 
 def test_connections_are_spread_and_half_closing_works() -> None:
     async def main() -> None:
         address, a, b = free_address(), free_address(), free_address()
-        async with echo(a), echo(b), running(ApiServerBalancer(Config(listen=address, backends=(a, b)))):
+        async with echo(a), echo(b), running(ApiServerBalancer(LoadBalancerConfig(listen=address, backends=(a, b)))):
             answers = [await ask(address) for _ in range(4)]
         assert sorted(answers) == sorted([f"{a[1]} hello".encode(), f"{b[1]} hello".encode()] * 2)
 
@@ -98,7 +98,7 @@ def test_shutdown_with_open_connections_logs_no_error(caplog: pytest.LogCaptureF
                 await reader.read()
 
         server = await asyncio.start_server(greet, *a)
-        async with server, running(ApiServerBalancer(Config(listen=address, backends=(a,)))):
+        async with server, running(ApiServerBalancer(LoadBalancerConfig(listen=address, backends=(a,)))):
             reader, _ = await until(lambda: asyncio.open_connection(*address), failures=ConnectionRefusedError)
             assert await reader.read(5) == b"hello"
 
@@ -111,7 +111,7 @@ def test_shutdown_with_open_connections_logs_no_error(caplog: pytest.LogCaptureF
 def test_a_dead_backend_costs_no_connection_and_comes_back() -> None:
     async def main() -> None:
         address, a, b = free_address(), free_address(), free_address()
-        balancer = ApiServerBalancer(Config(listen=address, backends=(a, b), probe_interval_s=0.02))
+        balancer = ApiServerBalancer(LoadBalancerConfig(listen=address, backends=(a, b), probe_interval_s=0.02))
         async with echo(a), running(balancer):
             assert {await ask(address) for _ in range(6)} == {f"{a[1]} hello".encode()}
             async with echo(b), asyncio.timeout(120):
@@ -124,7 +124,7 @@ def test_a_dead_backend_costs_no_connection_and_comes_back() -> None:
 def test_balancer_is_unhealthy_when_all_backends_are() -> None:
     async def main() -> None:
         address = free_address()
-        balancer = ApiServerBalancer(Config(listen=address, backends=(free_address(),)))
+        balancer = ApiServerBalancer(LoadBalancerConfig(listen=address, backends=(free_address(),)))
         async with running(balancer):
             assert balancer.checks()["backends"]() is None
             assert await ask(address) == b""
@@ -137,7 +137,7 @@ def test_a_megabyte_goes_through_unchanged() -> None:
     async def main() -> None:
         address, a = free_address(), free_address()
         text = bytes(range(256)) * 4096
-        async with echo(a), running(ApiServerBalancer(Config(listen=address, backends=(a,)))):
+        async with echo(a), running(ApiServerBalancer(LoadBalancerConfig(listen=address, backends=(a,)))):
             assert await ask(address, text) == f"{a[1]} ".encode() + text
 
     asyncio.run(main())
@@ -149,7 +149,7 @@ def test_port_in_use_is_reported() -> None:
             busy.bind(("127.0.0.1", 0))
             busy.listen()
             with pytest.raises(StartError, match="another program listens there"):
-                await ApiServerBalancer(Config(listen=busy.getsockname(), backends=(free_address(),))).run()
+                await ApiServerBalancer(LoadBalancerConfig(listen=busy.getsockname(), backends=(free_address(),))).run()
 
     asyncio.run(main())
 
@@ -186,7 +186,7 @@ async def api_server(
 
 
 def test_api_servers_of_other_machines_are_discovered_and_remembered(tmp_path: Path) -> None:
-    authority = Authority(tmp_path)
+    authority = CertificateAuthority(tmp_path)
     identity = authority.issue("server", user="kube-apiserver", hosts=["127.0.0.1"])
 
     async def main() -> None:
@@ -196,7 +196,7 @@ def test_api_servers_of_other_machines_are_discovered_and_remembered(tmp_path: P
             "endpoints": [{"addresses": [other[0]]}],
             "ports": [{"port": other[1]}],
         }
-        config = Config(
+        config = LoadBalancerConfig(
             listen=free_address(),
             grpc_listen=free_address(),
             backends=(own,),
@@ -214,13 +214,13 @@ def test_api_servers_of_other_machines_are_discovered_and_remembered(tmp_path: P
 
 
 def test_endpoint_is_used_for_discovery_when_no_known_api_server_responds(tmp_path: Path) -> None:
-    authority = Authority(tmp_path)
+    authority = CertificateAuthority(tmp_path)
     identity = authority.issue("server", user="kube-apiserver", hosts=["127.0.0.1"])
 
     async def main() -> None:
         moved = free_address()
         endpoint_slice = {"metadata": {}, "endpoints": [{"addresses": [moved[0]]}], "ports": [{"port": moved[1]}]}
-        config = Config(
+        config = LoadBalancerConfig(
             listen=free_address(),
             backends=(free_address(),),
             ca_file=authority.cert_file,
@@ -238,7 +238,7 @@ def test_endpoint_is_used_for_discovery_when_no_known_api_server_responds(tmp_pa
 def test_endpoint_address_is_served_before_it_moves_to_this_machine(is_served: bool) -> None:
     async def main() -> None:
         port = free_address()[1]
-        config = Config(
+        config = LoadBalancerConfig(
             listen=free_address(),
             advertised=("127.0.0.1", port),
             backends=(free_address(),),
@@ -264,12 +264,12 @@ def is_taken(ip: str, port: int) -> bool:
 
 @pytest.mark.parametrize("code", [pytest.param(500, id="unwell"), pytest.param(0, id="frozen")])
 def test_unready_backend_is_skipped_until_it_is_ready(tmp_path: Path, code: int) -> None:
-    authority = Authority(tmp_path)
+    authority = CertificateAuthority(tmp_path)
     identity = authority.issue("server", user="kube-apiserver", hosts=["127.0.0.1"])
 
     async def main() -> None:
         a, b = free_address(), free_address()
-        config = Config(
+        config = LoadBalancerConfig(
             listen=free_address(),
             backends=(a, b),
             ca_file=authority.cert_file,
@@ -282,7 +282,7 @@ def test_unready_backend_is_skipped_until_it_is_ready(tmp_path: Path, code: int)
             async with asyncio.timeout(120):
                 state["code"] = code
                 await until(lambda: balancer.backends.out == {a})
-                assert balancer.backends.order() == [b, a]
+                assert balancer.backends.connection_order() == [b, a]
                 state["code"] = 200
                 await until(lambda: not balancer.backends.out)
 
@@ -290,12 +290,12 @@ def test_unready_backend_is_skipped_until_it_is_ready(tmp_path: Path, code: int)
 
 
 def test_api_server_without_anonymous_auth_is_healthy(tmp_path: Path) -> None:
-    authority = Authority(tmp_path)
+    authority = CertificateAuthority(tmp_path)
     identity = authority.issue("server", user="kube-apiserver", hosts=["127.0.0.1"])
 
     async def main() -> None:
         a, b = free_address(), free_address()
-        config = Config(
+        config = LoadBalancerConfig(
             listen=free_address(),
             backends=(a, b),
             ca_file=authority.cert_file,
@@ -312,12 +312,12 @@ def test_api_server_without_anonymous_auth_is_healthy(tmp_path: Path) -> None:
 
 
 def test_after_an_idle_period_connections_avoid_a_frozen_backend(tmp_path: Path) -> None:
-    authority = Authority(tmp_path)
+    authority = CertificateAuthority(tmp_path)
     identity = authority.issue("server", user="kube-apiserver", hosts=["127.0.0.1"])
 
     async def main() -> None:
         a, b = free_address(), free_address()
-        config = Config(
+        config = LoadBalancerConfig(
             listen=free_address(), backends=(a, b), ca_file=authority.cert_file, rest_after_s=0, first_answer_s=10
         )
         url, context = f"https://127.0.0.1:{config.listen[1]}/readyz", client_context(identity)
@@ -338,11 +338,13 @@ def test_after_an_idle_period_connections_avoid_an_unchecked_backend(tmp_path: P
     async def main() -> None:
         silent, well = ("h", 1), ("h", 2)
         balancer = ApiServerBalancer(
-            Config(listen=("h", 0), backends=(silent, well), ca_file=tmp_path, first_answer_s=10)
+            LoadBalancerConfig(listen=("h", 0), backends=(silent, well), ca_file=tmp_path, first_answer_s=10)
         )
-        first = asyncio.ensure_future(balancer._order())
+        first = asyncio.ensure_future(balancer._backends_to_try())
         await asyncio.sleep(0)
-        balancer._take_back(well)
-        assert [(await each)[0] for each in (first, balancer._order(), balancer._order())] == [well] * 3
+        balancer._mark_healthy(well)
+        assert [(await each)[0] for each in (first, balancer._backends_to_try(), balancer._backends_to_try())] == [
+            well
+        ] * 3
 
     asyncio.run(main())

@@ -5,7 +5,13 @@ import base64
 import pytest
 
 from minik8s.cluster.directory.cluster import RemoteStoreMember
-from minik8s.cluster.machines.control_plane_bundle import BundleError, ControlPlaneBundle, new_key, seal, unseal
+from minik8s.cluster.machines.control_plane_bundle import (
+    BundleError,
+    ControlPlaneBundle,
+    decrypt_bundle,
+    encrypt_bundle,
+    new_key,
+)
 
 BUNDLE = ControlPlaneBundle(
     network=44,
@@ -19,9 +25,9 @@ BUNDLE = ControlPlaneBundle(
 
 def test_bundle_is_decrypted_with_its_key() -> None:
     key = new_key()
-    data = seal(BUNDLE, key)
+    data = encrypt_bundle(BUNDLE, key)
     assert b"secret" not in b"".join(map(base64.b64decode, data.values()))
-    assert unseal(data, key) == BUNDLE
+    assert decrypt_bundle(data, key) == BUNDLE
 
 
 @pytest.mark.parametrize(
@@ -37,4 +43,4 @@ def test_bundle_is_decrypted_with_its_key() -> None:
 def test_decryption_error_names_cause_and_remedy(change: dict[str, str], key: str | None, why: str) -> None:
     right = new_key()
     with pytest.raises(BundleError, match=why):
-        unseal(seal(BUNDLE, right) | change, key or right)
+        decrypt_bundle(encrypt_bundle(BUNDLE, right) | change, key or right)

@@ -8,11 +8,11 @@ import msgspec
 import pytest
 import yaml
 
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import ClusterError, ExternalStore
 from minik8s.cluster.directory.requested_settings import reserve_replica, resolve_settings
 from minik8s.cluster.plan import components, servers
-from minik8s.cluster.plan.tasks import COMMANDS, command_of
+from minik8s.cluster.plan.tasks import COMMANDS, task_subcommand
 from minik8s.control.apiserver.audit import policy
 from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.request.users import User
@@ -82,8 +82,8 @@ def test_simulated_nodes_accept_kubelet_flags(tmp_path: Path) -> None:
 @pytest.mark.parametrize("engine", ["process", "oci", "fake"])
 def test_extra_flags_can_be_set_for_every_component(tmp_path: Path, engine: str) -> None:
     made = resolve_settings(tmp_path / "a", wanted(engine=engine))
-    tasks = components.plan(made, tmp_path / "a", Certificates(made, tmp_path / "a/pki")).tasks
-    assert {command_of(task) for task in tasks} <= set(COMMANDS)
+    tasks = components.build_cluster_plan(made, tmp_path / "a", ClusterCertificates(made, tmp_path / "a/pki")).tasks
+    assert {task_subcommand(task) for task in tasks} <= set(COMMANDS)
 
 
 @pytest.mark.parametrize("engine", ["process", "fake"])
@@ -121,7 +121,7 @@ def test_pods_use_cluster_dns_unless_its_port_is_unavailable(tmp_path: Path) -> 
 @pytest.mark.usefixtures("planned_as_root")
 def test_oci_nodes_get_networks_and_reach_the_api_at_their_gateway(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", wanted(engine="oci"))
-    plan = components.plan(made, tmp_path / "a", Certificates(made, tmp_path / "a/pki"))
+    plan = components.build_cluster_plan(made, tmp_path / "a", ClusterCertificates(made, tmp_path / "a/pki"))
     inside = {task.name: task.network for task in plan.tasks if task.network}
     kinds = ("runtime", "kubelet", "proxy", "policy")
     assert inside == {f"{kind}-{node}": node for kind in kinds for node in ("node-0", "node-1")}
@@ -134,7 +134,7 @@ def test_oci_nodes_get_networks_and_reach_the_api_at_their_gateway(tmp_path: Pat
 @pytest.mark.parametrize("engine", ["process", "oci"])
 def test_every_certificate_file_in_the_plan_is_issued(tmp_path: Path, engine: str) -> None:
     made = resolve_settings(tmp_path / "a", wanted(engine=engine))
-    Certificates(made, tmp_path / "a/pki").issue_all()
+    ClusterCertificates(made, tmp_path / "a/pki").issue_all()
     files = [arg for args in plan_of(made, tmp_path / "a").values() for arg in args if arg.endswith((".crt", ".key"))]
     assert files
     assert all(Path(file).exists() for file in files)
@@ -221,7 +221,7 @@ def test_the_audit_log_has_what_users_request_and_what_components_write(
     rules = policy.parse(yaml.safe_load(Path(servers.__file__).with_name("requests.audit.yaml").read_text()))
     group = "coordination.k8s.io" if resource == "leases" else ""
     intent = Attributes(User(user, groups), verb, group=group, version="v1", resource=resource)
-    assert (rules.decide(intent).level > policy.AuditLevel.NONE) is is_logged
+    assert (rules.evaluate_request(intent).level > policy.AuditLevel.NONE) is is_logged
 
 
 @pytest.mark.parametrize(("election", "heartbeat"), [(None, "200"), ("500", "100"), ("5000", "200"), ("x", "200")])
@@ -248,7 +248,7 @@ def test_old_versions_are_kept_for_tests_or_on_request(
 ) -> None:
     made = resolve_settings(tmp_path / "a", wanted(**settings))
     assert made.history_limit == limit
-    plan = components.plan(made, tmp_path / "a", Certificates(made, tmp_path / "a/pki"))
+    plan = components.build_cluster_plan(made, tmp_path / "a", ClusterCertificates(made, tmp_path / "a/pki"))
     assert ("history" in [task.name for task in plan.chores]) is (limit > 0)
     (apiserver,) = (task for task in plan.tasks if task.name == "apiserver-0")
     assert ("--audit-log-path" in apiserver.args) is is_logged
@@ -266,5 +266,7 @@ def test_components_in_a_shared_process_have_the_flags_and_credentials_of_separa
 @pytest.mark.parametrize("follow_parent", [True, False])
 def test_stores_are_restarted_from_the_modules_of_their_first_start(tmp_path: Path, follow_parent: bool) -> None:
     made = resolve_settings(tmp_path / "a", wanted())
-    plan = components.plan(made, tmp_path / "a", Certificates(made, tmp_path / "a/pki"), follow_parent=follow_parent)
-    assert {task.uses_fork_server for task in plan.tasks if command_of(task) == "store"} == {follow_parent}
+    plan = components.build_cluster_plan(
+        made, tmp_path / "a", ClusterCertificates(made, tmp_path / "a/pki"), follow_parent=follow_parent
+    )
+    assert {task.uses_fork_server for task in plan.tasks if task_subcommand(task) == "store"} == {follow_parent}

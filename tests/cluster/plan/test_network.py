@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from minik8s.cluster.directory.addresses import free_network, has_ipv6, routes
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.directory.addresses import free_network, has_ipv6, route_destinations
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
-from minik8s.cluster.plan.network import pod_network, render_networks
-from minik8s.cluster.processes.namespaces import HOST, NetworkNamespace, NetworkNamespaces, within
-from minik8s.kit.crypto.csr_signing import names_of
+from minik8s.cluster.plan.network import pod_cni_config, render_networks
+from minik8s.cluster.processes.namespaces import HOST, NetworkNamespace, NetworkNamespaces, call_in_network_namespace
+from minik8s.kit.crypto.csr_signing import certificate_alt_names
 from minik8s.kit.process.run import StartError
 
 CLUSTER = Cluster(name="a", stores=1, apiservers=1, nodes=2, network=4, ports={}, engine="oci")
@@ -67,7 +67,7 @@ def test_rootless_cluster_has_egress_and_forwards_requested_ports() -> None:
 
 
 def test_pods_have_addresses_of_their_node() -> None:
-    links, _ = pod_network(CLUSTER.node_pod_cidr("node-1"), Path("/s"))["plugins"]
+    links, _ = pod_cni_config(CLUSTER.node_pod_cidr("node-1"), Path("/s"))["plugins"]
     assert links["type"] == "ptp"
     assert links["ipam"]["ranges"] == [[{"subnet": "10.4.1.0/24"}]]
 
@@ -88,7 +88,7 @@ def test_nodes_and_pods_can_have_addresses_of_both_families() -> None:
         "route add fd6d:3873:4:ffff::/108 via fd6d:3873:4:fffe::1",
         "route add fd6d:3873:4:fffd::/112 via fd6d:3873:4:fffe::1",
     ]
-    links, _ = pod_network(cluster.node_pod_cidrs("node-1"), Path("/s"))["plugins"]
+    links, _ = pod_cni_config(cluster.node_pod_cidrs("node-1"), Path("/s"))["plugins"]
     assert links["ipam"]["ranges"] == [[{"subnet": "10.4.1.0/24"}], [{"subnet": "fd6d:3873:4:1::/64"}]]
     assert links["ipam"]["routes"] == [{"dst": "0.0.0.0/0"}, {"dst": "::/0"}]
 
@@ -126,9 +126,9 @@ def test_networks_routed_elsewhere_on_this_machine_are_skipped(tmp_path: Path) -
     for destination, mask in (("00000000", "00000000"), ("0000000A", "000000FF"), ("0001070A", "00FFFFFF")):
         lines.append(f"eth0 {destination} 00000000 1 0 0 0 {mask} 0 0 0")
     table.write_text("\n".join(lines))
-    assert list(map(str, routes(table))) == ["10.7.1.0/24"]
+    assert list(map(str, route_destinations(table))) == ["10.7.1.0/24"]
     rng = random.Random(1)
-    found = {free_network(set(range(8, 254, 2)), rng, routes(table)) for _ in range(50)}
+    found = {free_network(set(range(8, 254, 2)), rng, route_destinations(table)) for _ in range(50)}
     assert found == {2, 4}
 
 
@@ -159,7 +159,9 @@ def test_joining_needs_a_reachable_advertise_address(tmp_path: Path, options: di
 @pytest.mark.usefixtures("planned_as_root")
 def test_advertise_address_is_in_the_certificate_and_is_kept(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", RequestedSettings(name="a", engine="oci", advertise_address="192.0.2.1"))
-    names = names_of(Certificates(made, tmp_path / "pki").apiserver().cert_file.read_bytes())
+    names = certificate_alt_names(
+        ClusterCertificates(made, tmp_path / "pki").apiserver_identity().cert_file.read_bytes()
+    )
     assert {"192.0.2.1", made.host_ip, "127.0.0.1"} <= names
     assert resolve_settings(tmp_path / "a", RequestedSettings(name="a")) == made
     with pytest.raises(ClusterError, match=r"cluster a has the address 192.0.2.1, not 192.0.2.9"):
@@ -171,13 +173,15 @@ def test_network_namespaces_exist_while_a_process_holds_them() -> None:
     made = NetworkNamespaces()
     try:
         pair = NetworkNamespace(name="a", commands=["link add x type veth peer name y netns {b}"])
-        made.make([pair, NetworkNamespace(name="b", settings={"net/ipv4/ip_forward": "1"}, commands=["link set y up"])])
+        made.create_namespaces(
+            [pair, NetworkNamespace(name="b", settings={"net/ipv4/ip_forward": "1"}, commands=["link set y up"])]
+        )
         for name, link in (("a", "x"), ("b", "y")):
             command = ["nsenter", f"--net=/proc/{os.getpid()}/fd/{made.fds[name]}", "ip", "-br", "link"]
             assert f"{link}@" in subprocess.run(command, capture_output=True, text=True, check=True).stdout
         with pytest.raises(StartError, match='cannot set up the network of host: Cannot find device "nonesuch"'):
-            NetworkNamespaces().make([NetworkNamespace(name=HOST, commands=["link set nonesuch up"])])
+            NetworkNamespaces().create_namespaces([NetworkNamespace(name=HOST, commands=["link set nonesuch up"])])
     finally:
         for fd in made.fds.values():
             os.close(fd)
-    assert within(os.getpid(), lambda: "here") == "here"
+    assert call_in_network_namespace(os.getpid(), lambda: "here") == "here"

@@ -28,7 +28,7 @@ def test_joined_machine_runs_the_same_components_as_a_local_node(tmp_path: Path)
     here = plan_of(
         resolve_settings(tmp_path / "a", wanted(engine="oci", advertise_address="192.0.2.1")), tmp_path / "a"
     )
-    there = {task.name: task.args for task in node_components.plan(joined(), tmp_path / "b").tasks}
+    there = {task.name: task.args for task in node_components.build_node_plan(joined(), tmp_path / "b").tasks}
     assert flags(here["kubelet-node-0"]) - KUBELET_HERE == flags(there["kubelet"]) - KUBELET_JOINED
     for component in ("proxy", "policy"):
         assert flags(here[f"{component}-node-0"]) - {"--health-port"} == flags(there[component])
@@ -37,7 +37,7 @@ def test_joined_machine_runs_the_same_components_as_a_local_node(tmp_path: Path)
 
 def test_a_machine_that_joins_takes_flags_for_its_components(tmp_path: Path) -> None:
     own = msgspec.structs.replace(joined(), extra_config={"kubelet.log-level": "debug"})
-    plan = {task.name: task.args for task in node_components.plan(own, tmp_path).tasks}
+    plan = {task.name: task.args for task in node_components.build_node_plan(own, tmp_path).tasks}
     assert plan["kubelet"][-1] == "--log-level=debug"
     assert "--log-level=debug" not in plan["proxy"]
 

@@ -8,15 +8,15 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.processes import supervisor
-from minik8s.cluster.processes.process import Process
-from minik8s.cluster.processes.supervisor_state import Plan, State, Task, read_state
+from minik8s.cluster.processes.process_identity import Process
+from minik8s.cluster.processes.supervisor_state import SupervisedTask, SupervisorPlan, SupervisorState, read_state
 from tests.waiting import wait_until
 
 HERE = Path(__file__).parent
 
 
-def toys(*whats: str) -> list[Task]:
-    return [Task(name=f"{what}-{i}", module="toy", args=[what]) for i, what in enumerate(whats)]
+def toys(*whats: str) -> list[SupervisedTask]:
+    return [SupervisedTask(name=f"{what}-{i}", module="toy", args=[what]) for i, what in enumerate(whats)]
 
 
 class Cluster:
@@ -26,8 +26,8 @@ class Cluster:
         self.directory = directory
         self.process: subprocess.Popen[bytes] | None = None
 
-    def start(self, tasks: list[Task], **options: object) -> None:
-        plan = Plan(directory=str(self.directory), tasks=tasks, **options)
+    def start(self, tasks: list[SupervisedTask], **options: object) -> None:
+        plan = SupervisorPlan(directory=str(self.directory), tasks=tasks, **options)
         self.process = subprocess.Popen(
             [sys.executable, "-m", "minik8s.cluster.processes.supervisor"],
             stdin=subprocess.PIPE,
@@ -37,7 +37,7 @@ class Cluster:
         self.process.stdin.close()
 
     @property
-    def state(self) -> State | None:
+    def state(self) -> SupervisorState | None:
         return read_state(self.directory)
 
     def pids(self) -> list[Process]:

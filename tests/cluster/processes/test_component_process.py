@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.cluster.processes.component_process import ComponentProcess, restart_delay_s
-from minik8s.cluster.processes.supervisor_state import Task
+from minik8s.cluster.processes.supervisor_state import SupervisedTask
 
 
 @pytest.mark.parametrize(("failures", "delay_s"), [(1, 0.1), (2, 0.2), (5, 1.6), (8, 10.0), (10_000, 10.0)])
@@ -13,6 +13,6 @@ def test_the_wait_before_a_restart_doubles_from_a_tenth_of_a_second_to_ten(failu
 
 @pytest.mark.parametrize(("status", "expected"), [(2 << 8, "exit code 2"), (9, "signal SIGKILL"), (36, "signal 36")])
 def test_every_exit_status_has_a_description(status: int, expected: str) -> None:
-    slot = ComponentProcess(Task(name="a", module="", args=[]))
-    slot.ended(status, 0.0)
+    slot = ComponentProcess(SupervisedTask(name="a", module="", args=[]))
+    slot.record_exit(status, 0.0)
     assert slot.last_exit == expected

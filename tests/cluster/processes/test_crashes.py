@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.processes.crashes import crashes, crashes_in
+from minik8s.cluster.processes.crashes import find_crashes, find_crashes_in_log
 from minik8s.kit.process.log import _Formatter, get_logger
 from minik8s.testing.cluster import ComponentCrash, warn_of_crashes
 
@@ -30,7 +30,7 @@ def log() -> io.StringIO:
 )
 def test_a_component_that_was_not_killed_has_crashed(log: io.StringIO, reason: str, expected: list[str]) -> None:
     get_logger("minik8s.crashing").warning("component ended", component="dns", why=reason, restart_in_s=0.1)
-    assert list(crashes_in(log.getvalue())) == expected
+    assert list(find_crashes_in_log(log.getvalue())) == expected
 
 
 def test_a_traceback_is_a_crash_with_its_last_line(log: io.StringIO) -> None:
@@ -42,7 +42,7 @@ def test_a_traceback_is_a_crash_with_its_last_line(log: io.StringIO) -> None:
     except ExceptionGroup:
         get_logger("minik8s.crashing").error("reconciliation failed", exc_info=True)
     get_logger("minik8s.crashing").info("goes on")
-    found = list(crashes_in(log.getvalue()))
+    found = list(find_crashes_in_log(log.getvalue()))
     assert found[0] == "traceback: KeyError: 'a'"
     assert "ExceptionGroup: several (1 sub-exception)" in found[1]
 
@@ -51,6 +51,6 @@ def test_test_clusters_warn_of_crashes(tmp_path: Path) -> None:
     (tmp_path / "logs").mkdir()
     (tmp_path / "logs/dns.log").write_text("Traceback (most recent call last):\n  File x\nKeyError: 1\n")
     (tmp_path / "logs/controllers.log").symlink_to("dns.log")
-    assert crashes(tmp_path) == ["dns.log: traceback: KeyError: 1"]
+    assert find_crashes(tmp_path) == ["dns.log: traceback: KeyError: 1"]
     with pytest.warns(ComponentCrash, match="KeyError: 1"):
         warn_of_crashes(tmp_path)

@@ -7,18 +7,18 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from minik8s.cluster.processes.process import Process, children, parent
-from minik8s.cluster.processes.supervisor_state import Task
+from minik8s.cluster.processes.process_identity import Process, child_pids, parent_pid
+from minik8s.cluster.processes.supervisor_state import SupervisedTask
 from tests.cluster.processes.supervised import Cluster, toys
 from tests.waiting import wait_until
 
 
-def servers(*whats: str) -> list[Task]:
+def servers(*whats: str) -> list[SupervisedTask]:
     return [msgspec.structs.replace(task, uses_fork_server=True) for task in toys(*whats)]
 
 
 def fork_servers(supervisor: Process) -> list[int]:
-    names = {pid: Path(f"/proc/{pid}/comm").read_text().strip() for pid in children(supervisor.pid)}
+    names = {pid: Path(f"/proc/{pid}/comm").read_text().strip() for pid in child_pids(supervisor.pid)}
     return [pid for pid, name in names.items() if name == "forkserver"]
 
 
@@ -33,7 +33,7 @@ def test_a_component_is_a_child_of_the_supervisor_and_is_restarted(cluster: Clus
     before = cluster.until_running(3)
     cluster.until_log("steady-0", "toy"), cluster.until_log("steady-2", "toy")
     supervisor = cluster.state.supervisor
-    assert [parent(process.pid) for process in before] == [supervisor.pid] * 3
+    assert [parent_pid(process.pid) for process in before] == [supervisor.pid] * 3
     # It has the same descriptors as a component that the supervisor forked itself.
     kinds = [sorted(str(fd.readlink()).partition(":")[0] for fd in descriptors(each)) for each in before[::2]]
     assert [kind.replace("steady-0", "steady-2") for kind in kinds[0]] == kinds[1]

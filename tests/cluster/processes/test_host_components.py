@@ -7,9 +7,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from minik8s.cluster.processes.host_components import follow, host_components, pod_name
-from minik8s.cluster.processes.process import Process, find
-from minik8s.cluster.processes.supervisor_state import STATE_FILE, ProcessExit, State, TaskState
+from minik8s.cluster.processes.host_components import host_components, pod_name, watch_host_components
+from minik8s.cluster.processes.process_identity import Process, find_process
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, ProcessExit, SupervisorState, TaskState
 
 PROCESS = Process(7, "boot/1")
 KILLED = ProcessExit(-9, 100.0, 160.0)
@@ -96,17 +96,17 @@ def test_a_pod_has_the_labels_of_kubeadm_and_takes_no_room_on_its_node() -> None
 
 
 def test_change_of_the_state_file_is_detected(tmp_path: Path) -> None:
-    own = find(os.getpid())
+    own = find_process(os.getpid())
     assert own
 
     def write(**state: object) -> None:
         tasks = [TaskState(name="scheduler", **state)]  # type: ignore[arg-type]
-        (tmp_path / "new").write_bytes(msgspec.json.encode(State(supervisor=own, tasks=tasks)))
+        (tmp_path / "new").write_bytes(msgspec.json.encode(SupervisorState(supervisor=own, tasks=tasks)))
         (tmp_path / "new").rename(tmp_path / STATE_FILE)
 
     async def main() -> None:
         write()
-        changes = follow(tmp_path, "n1")
+        changes = watch_host_components(tmp_path, "n1")
         assert (await anext(changes))[0].status["containerStatuses"][0]["restartCount"] == 0
         write(restarts=1)
         async with asyncio.timeout(60):

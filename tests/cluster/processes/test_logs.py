@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from minik8s.cluster.processes.logs import cap_logs, prepare_log
-from minik8s.cluster.processes.supervisor_state import Task
+from minik8s.cluster.processes.logs import prepare_log, rotate_large_logs
+from minik8s.cluster.processes.supervisor_state import SupervisedTask
 
 
 def test_full_log_is_rotated_and_writers_continue(tmp_path: Path) -> None:
@@ -11,7 +11,7 @@ def test_full_log_is_rotated_and_writers_continue(tmp_path: Path) -> None:
     with path.open("a") as writer:
         writer.write("old" * 10)
         writer.flush()
-        cap_logs(tmp_path, 10)
+        rotate_large_logs(tmp_path, 10)
         writer.write("new")
         writer.flush()
     assert path.read_text() == "new"
@@ -21,20 +21,20 @@ def test_full_log_is_rotated_and_writers_continue(tmp_path: Path) -> None:
 def test_logs_may_be_deleted_while_links_lead_to_them(tmp_path: Path) -> None:
     (tmp_path / "a.log").symlink_to("together.log")
     (tmp_path / "b.log").write_text("old" * 10)
-    cap_logs(tmp_path, 10)
+    rotate_large_logs(tmp_path, 10)
     assert (tmp_path / "b.log").read_text() == ""
 
 
 def test_components_that_share_a_process_share_its_log(tmp_path: Path) -> None:
     (tmp_path / "logs").mkdir()
-    shared = Task(name="together", module="", args=[], parts=["a", "b"])
+    shared = SupervisedTask(name="together", module="", args=[], parts=["a", "b"])
     prepare_log(tmp_path, shared)
     (tmp_path / "logs/together.log").write_text("said")
     assert (tmp_path / "logs/b.log").read_text() == "said"
-    prepare_log(tmp_path, Task(name="b", module="", args=[]))
+    prepare_log(tmp_path, SupervisedTask(name="b", module="", args=[]))
     assert [file.name for file in sorted((tmp_path / "logs").iterdir())] == ["a.log", "together.log"]
 
 
 def test_failure_to_link_a_log_does_not_prevent_the_start(tmp_path: Path) -> None:
     (tmp_path / "logs").write_text("no file can be made below this one, as on a full disk")
-    prepare_log(tmp_path, Task(name="together", module="", args=[], parts=["a", "b"]))
+    prepare_log(tmp_path, SupervisedTask(name="together", module="", args=[], parts=["a", "b"]))

@@ -12,17 +12,17 @@ import msgspec
 import pytest
 
 from minik8s.cluster.processes import supervisor
-from minik8s.cluster.processes.process import Process, find, is_paused
-from minik8s.cluster.processes.supervisor_state import Plan, replan
-from minik8s.cluster.teardown import containers, stop_cluster
+from minik8s.cluster.processes.process_identity import Process, find_process, is_paused
+from minik8s.cluster.processes.supervisor_state import SupervisorPlan, send_new_plan
+from minik8s.cluster.teardown import find_container_processes, stop_cluster
 from tests.cluster.processes.supervised import Cluster, toys
 from tests.waiting import wait_until
 
 
 def test_address_claim_has_one_holder_at_a_time() -> None:
-    with supervisor.claim("test/claim"), pytest.raises(OSError):
-        supervisor.claim("test/claim")
-    supervisor.claim("test/claim").close()
+    with supervisor.reserve_host_wide_name("test/claim"), pytest.raises(OSError):
+        supervisor.reserve_host_wide_name("test/claim")
+    supervisor.reserve_host_wide_name("test/claim").close()
 
 
 @pytest.mark.slow
@@ -55,7 +55,7 @@ def test_new_plan_starts_added_and_stops_removed_components_only(cluster: Cluste
     cluster.until_log(goes.name, "toy")
     changed = msgspec.structs.replace(stays, args=["clean"])
     (cluster.directory / "run").mkdir(exist_ok=True)
-    replan(cluster.directory, Plan(directory=str(cluster.directory), tasks=[changed, comes]))
+    send_new_plan(cluster.directory, SupervisorPlan(directory=str(cluster.directory), tasks=[changed, comes]))
     wait_until(lambda: [task.name for task in cluster.state.tasks if task.process] == [stays.name, comes.name])
     wait_until(lambda: not second.is_alive())
     assert cluster.pids()[0] == first
@@ -154,7 +154,7 @@ def test_what_a_killed_supervisor_left_is_stopped_and_a_recycled_pid_is_not(clus
     cluster.until_log("stubborn-0", "toy")
     cluster.process.kill()
     cluster.process.wait()
-    bystander = find(os.getpid())
+    bystander = find_process(os.getpid())
     left = cluster.state
     tasks = [msgspec.structs.replace(left.tasks[1], process=Process(bystander.pid, "another boot/1")), left.tasks[0]]
     (cluster.directory / supervisor.STATE_FILE).write_bytes(
@@ -170,7 +170,7 @@ def test_the_child_of_a_killed_component_ends_with_the_cluster(cluster: Cluster)
     cluster.start(toys("orphan"))
     (parent,) = cluster.until_running(1)
     cluster.until_log("orphan-0", "child")
-    child = find(int(supervisor.log_path(cluster.directory, "orphan-0").read_text().split()[-1]))
+    child = find_process(int(supervisor.log_path(cluster.directory, "orphan-0").read_text().split()[-1]))
     parent.kill(signal.SIGKILL)
     wait_until(lambda: cluster.state.tasks[0].restarts == 1)
     assert child.is_alive(), "a component's crash is not its children's"
@@ -189,7 +189,7 @@ def test_containers_that_outlived_everything_are_stopped_and_others_are_not(clus
         subprocess.Popen(["sleep", "600"], env=inside) as ours,
         subprocess.Popen(["sleep", "600"], env=outside) as other,
     ):
-        wait_until(lambda: containers(cluster.directory))
+        wait_until(lambda: find_container_processes(cluster.directory))
         cluster.process.kill()
         cluster.process.wait()
         stop_cluster(cluster.directory)

@@ -4,8 +4,8 @@ import signal
 
 import pytest
 
-from minik8s.cluster.processes.component_locks import down_file, hold
-from minik8s.cluster.processes.supervisor_state import Plan, Task, read_state, replan
+from minik8s.cluster.processes.component_locks import hold_shared_lock, keep_down_lock_path
+from minik8s.cluster.processes.supervisor_state import SupervisedTask, SupervisorPlan, read_state, send_new_plan
 from minik8s.cluster.teardown import stop_cluster
 from tests.cluster.processes.supervised import Cluster, toys
 from tests.waiting import wait_until
@@ -26,14 +26,17 @@ def successor(cluster: Cluster) -> Cluster:
     return made
 
 
-def take(cluster: Cluster, *tasks: Task) -> None:
+def take(cluster: Cluster, *tasks: SupervisedTask) -> None:
     """Have the successor run them, the last one anew."""
     state = cluster.state
-    with hold(down_file(cluster.directory, tasks[-1].name)):
+    with hold_shared_lock(keep_down_lock_path(cluster.directory, tasks[-1].name)):
         process = next(task.process for task in state.tasks if task.name == tasks[-1].name)
         process.kill(signal.SIGKILL)
         wait_until(lambda: not process.is_alive())
-        replan(cluster.directory, Plan(directory=str(cluster.directory), tasks=tasks, predecessor=state.supervisor))
+        send_new_plan(
+            cluster.directory,
+            SupervisorPlan(directory=str(cluster.directory), tasks=tasks, predecessor=state.supervisor),
+        )
         wait_until(lambda: tasks[-1].name in cluster.state.taken and len(cluster.pids()) == 2)
 
 
@@ -44,7 +47,7 @@ def test_new_supervisor_takes_over_components_one_by_one(cluster: Cluster, succe
     assert cluster.pids()[1] == before[1]
     take(cluster, first, second)
     processes = cluster.pids()
-    replan(cluster.directory, Plan(directory=str(cluster.directory), tasks=[first, second]))
+    send_new_plan(cluster.directory, SupervisorPlan(directory=str(cluster.directory), tasks=[first, second]))
     assert cluster.process.wait(10) == -signal.SIGKILL
     wait_until(lambda: cluster.state.successor is None)
     assert cluster.state.supervisor.pid == successor.process.pid
@@ -60,7 +63,10 @@ def test_old_supervisor_restarts_a_component_that_is_handed_back(cluster: Cluste
     task = toys("steady")[0]
     take(cluster, task)
     (process,) = (found.process for found in cluster.state.tasks if found.name == task.name)
-    replan(cluster.directory, Plan(directory=str(cluster.directory), tasks=[], predecessor=cluster.state.supervisor))
+    send_new_plan(
+        cluster.directory,
+        SupervisorPlan(directory=str(cluster.directory), tasks=[], predecessor=cluster.state.supervisor),
+    )
     wait_until(lambda: cluster.state.taken == [] and len(cluster.pids()) == 2)
     wait_until(lambda: not process.is_alive())
 

@@ -10,15 +10,15 @@ import msgspec
 import pytest
 
 from minik8s.cluster.processes import supervisor_pool, supervisor_state
-from minik8s.cluster.processes.process import Process
-from minik8s.cluster.processes.supervisor_state import Plan, read_state, spawn
+from minik8s.cluster.processes.process_identity import Process
+from minik8s.cluster.processes.supervisor_state import SupervisorPlan, read_state, spawn_supervisor
 from tests.cluster.processes.supervised import HERE, toys
 from tests.waiting import wait_until
 
 
 def run(supervisor, directory: Path, *, follow_parent: bool = True) -> list[Process]:
     """The components of a small cluster there."""
-    plan = Plan(directory=str(directory), tasks=toys("steady", "steady"), follow_parent=follow_parent)
+    plan = SupervisorPlan(directory=str(directory), tasks=toys("steady", "steady"), follow_parent=follow_parent)
     supervisor.stdin.write(msgspec.json.encode(plan) + b"\n")
     supervisor.stdin.flush()
     wait_until(lambda: (state := read_state(directory)) and all(task.process for task in state.tasks))
@@ -31,20 +31,23 @@ def test_supervisor_is_reused_for_the_next_cluster_of_its_thread(tmp_path, monke
     one, other = tmp_path / "one", tmp_path / "other"
     one.mkdir(), other.mkdir()
     starter = ThreadPoolExecutor(1)
-    supervisor = starter.submit(spawn, one, ()).result()
-    monkeypatch.setattr(supervisor_state, "spawn", lambda directory, imports: None)  # instead of a new one
+    supervisor = starter.submit(spawn_supervisor, one, ()).result()
+    monkeypatch.setattr(supervisor_state, "spawn_supervisor", lambda directory, imports: None)  # instead of a new one
     try:
         before = run(supervisor, one)
-        supervisor_pool.give_back(supervisor, one, threading.current_thread())
+        supervisor_pool.release_supervisor(supervisor, one, threading.current_thread())
         assert read_state(one) is None and not any(process.is_alive() for process in before)
         with monkeypatch.context() as changed:
             changed.setenv("ELSEWHERE", "1")
-            assert supervisor_pool.take(other) is None
+            assert supervisor_pool.acquire_supervisor(other) is None
         threads: list[object] = []
-        thread = threading.Thread(target=lambda: threads.append(supervisor_pool.take(other)))
+        thread = threading.Thread(target=lambda: threads.append(supervisor_pool.acquire_supervisor(other)))
         thread.start(), thread.join()
         assert threads == [None]
-        assert supervisor_pool.take(other) is supervisor and supervisor_pool.take(other) is None
+        assert (
+            supervisor_pool.acquire_supervisor(other) is supervisor
+            and supervisor_pool.acquire_supervisor(other) is None
+        )
         after = run(supervisor, other, follow_parent=False)
         starter_task = Path(f"/proc/self/task/{starter.submit(threading.get_native_id).result()}")
         starter.shutdown()
@@ -52,7 +55,7 @@ def test_supervisor_is_reused_for_the_next_cluster_of_its_thread(tmp_path, monke
         after[0].kill(signal.SIGKILL)
         wait_until(lambda: (state := read_state(other)) and state.tasks[0].process not in (None, after[0]))
         assert "steady-0" in (other / "logs/supervisor.log").read_text()
-        supervisor_pool.give_back(supervisor, other, threading.current_thread())
+        supervisor_pool.release_supervisor(supervisor, other, threading.current_thread())
         supervisor_pool.dismiss()
         assert supervisor.returncode is not None and supervisor.stdin.closed
     finally:
@@ -64,8 +67,8 @@ def test_supervisor_stopped_by_another_thread_is_not_reused(tmp_path, monkeypatc
     with subprocess.Popen(["sleep", "60"]) as spare:
         monkeypatch.setattr(supervisor_pool, "_spares", [(spare, threading.current_thread())])
         monkeypatch.setattr(supervisor_pool, "_has_our_environment", lambda pid: supervisor_pool.dismiss() or True)
-        monkeypatch.setattr(supervisor_state, "spawn", lambda directory, imports: None)
-        taken = supervisor_pool.take(tmp_path)
+        monkeypatch.setattr(supervisor_state, "spawn_supervisor", lambda directory, imports: None)
+        taken = supervisor_pool.acquire_supervisor(tmp_path)
         assert taken is None or taken.returncode is None
         spare.kill()
 
@@ -74,13 +77,13 @@ def test_supervisor_stopped_by_another_thread_is_not_reused(tmp_path, monkeypatc
 def test_early_output_of_a_prepared_supervisor_goes_to_the_cluster_log(tmp_path, monkeypatch) -> None:
     monkeypatch.setenv("PYTHONPATH", str(HERE), prepend=":")
     monkeypatch.setattr(supervisor_pool, "FIRST_IMPORTS", ["minik8s.nonesuch"])
-    supervisor_pool.prepare()
-    supervisor = supervisor_pool.take(tmp_path)
+    supervisor_pool.prestart_supervisor()
+    supervisor = supervisor_pool.acquire_supervisor(tmp_path)
     try:
         run(supervisor, tmp_path)
         said = (tmp_path / "logs/supervisor.log").read_text()
         assert said.index("minik8s.nonesuch") < said.index("steady-0")
     finally:
         (tmp_path / supervisor_pool.LOCK_FILE).unlink()  # as whoever deletes the folder does
-        supervisor_pool.give_back(supervisor, tmp_path, threading.current_thread())
+        supervisor_pool.release_supervisor(supervisor, tmp_path, threading.current_thread())
         assert supervisor.returncode is not None

@@ -13,8 +13,8 @@ import pytest
 from yarl import URL
 
 from minik8s.control.apiserver.core import CoreConfig
-from minik8s.control.apiserver.server import ApiServer, Config
-from minik8s.kit.crypto.tls import Authority, client_context
+from minik8s.control.apiserver.server import ApiServer, ApiServerConfig
+from minik8s.kit.crypto.tls import CertificateAuthority, client_context
 from minik8s.kit.time.clock import SystemClock
 from tests.conformance.answers import stories
 from tests.control.apiserver.harness import local_store, running
@@ -109,16 +109,16 @@ class Teller:
 
 async def tell_all(directory: Path) -> dict[str, list[str]]:
     """What differs in each story."""
-    authority = Authority(directory, "ca")
+    authority = CertificateAuthority(directory, "ca")
     serving = authority.issue("serving", user="kube-apiserver", hosts=["127.0.0.1"])
     admin = authority.issue("admin", user="admin", groups=["system:masters"])
-    config = Config(identity=serving, secure_port=0, grpc_port=0, core=CoreConfig())
+    config = ApiServerConfig(identity=serving, secure_port=0, grpc_port=0, core=CoreConfig())
     found = {}
     async with local_store() as store:
         server = ApiServer(config, store, clock=SystemClock(), rng=random.Random(1))
         async with running(server.run()):
             await server.listening.wait()
-            await until(lambda: not server.core.not_ready())
+            await until(lambda: not server.core.not_ready_reason())
             connector = aiohttp.TCPConnector(ssl=client_context(admin))
             base = f"https://127.0.0.1:{server.secure_port}"
             async with aiohttp.ClientSession(base, connector=connector) as session:

@@ -33,7 +33,7 @@ class Shared:
                 try:
                     await scenario(self.runtime, pod)
                 finally:
-                    for sandbox in (await self.runtime.client.pod(pod.metadata.uid)).sandboxes:
+                    for sandbox in (await self.runtime.client.pod_view(pod.metadata.uid)).sandboxes:
                         await stop_pod(self.runtime.client, sandbox.id)
 
         self._runner.run(main())

@@ -113,7 +113,7 @@ async def remove_pods(client: CriClient) -> None:
     """Their processes and mounts would outlive containerd."""
 
     async def are_removed() -> bool:
-        sandboxes = [sandbox for pod in (await client.pods()).values() for sandbox in pod.sandboxes]
+        sandboxes = [sandbox for pod in (await client.pod_views()).values() for sandbox in pod.sandboxes]
         for sandbox in sandboxes:
             await stop_pod(client, sandbox.id)
             await client.remove_sandbox(sandbox.id)

@@ -133,7 +133,7 @@ def test_a_program_that_is_not_in_the_image_is_a_start_error(shared):
         message = r'exec: "nonesuch": executable file not found in \$PATH'
         with pytest.raises(CriError, match=message):
             await runtime.launch(sandbox, pod, "m", "nonesuch")
-        (view,) = (await runtime.client.pod(pod.metadata.uid)).containers
+        (view,) = (await runtime.client.pod_view(pod.metadata.uid)).containers
         assert (view.state, view.exit_code, view.reason) == ("exited", 128, "StartError")
         container = await runtime.launch(sandbox, pod, "n", "sleep", "1000")
         with pytest.raises(CriError, match=message):

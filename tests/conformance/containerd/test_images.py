@@ -19,8 +19,8 @@ from minik8s.api.core_v1 import SECRETS, Node
 from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.client.events import EventRecorder
 from minik8s.kit.time.clock import SystemClock
-from minik8s.node.kubelet.images.image_gc import ImageCollector, ImagePolicy
-from minik8s.node.runtime.images.build import build, parse_item
+from minik8s.node.kubelet.images.image_gc import ImageGarbageCollector, ImageGcPolicy
+from minik8s.node.runtime.images.build import build_image, parse_item
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.logins import RegistryCredentials
 from minik8s.node.runtime.images.store import ImageStore
@@ -141,11 +141,11 @@ def test_layers_look_as_containerd_unpacks_them():
 def test_built_image_survives_import_and_export_by_containerd_and_is_removed_by_the_kubelet():
     async def scenario(home: Path, containerd: Containerd) -> None:
         name = "test.local/built:1"
-        build(home / "built.tar", name, [parse_item("busybox")])
+        build_image(home / "built.tar", name, [parse_item("busybox")])
         await ctr(containerd, "images", "import", "--snapshotter", "native", str(home / "built.tar"))
 
         async def has_image() -> bool:
-            return bool((await containerd.client.image(name)).id)
+            return bool((await containerd.client.image_status(name)).id)
 
         await until(has_image)  # Its CRI learns of imports by events.
         await ctr(containerd, "images", "export", str(home / "exported.tar"), name)
@@ -156,8 +156,8 @@ def test_built_image_survives_import_and_export_by_containerd_and_is_removed_by_
 
         clock = SystemClock()
         events = EventRecorder(None, "kubelet", clock=clock)
-        everything = ImagePolicy(high_percent=0, low_percent=0, age_s_min=0)
-        collector = ImageCollector(containerd.client, everything, events=events, node=NODE, clock=clock)
+        everything = ImageGcPolicy(high_percent=0, low_percent=0, age_s_min=0)
+        collector = ImageGarbageCollector(containerd.client, everything, events=events, node=NODE, clock=clock)
 
         async def is_removed() -> bool:
             await collector.collect()
@@ -223,7 +223,7 @@ def test_image_pushed_by_containerd_can_be_pulled():
 @needs_registry
 def test_pods_pull_with_their_secrets():
     async def scenario(home: Path, containerd: Containerd) -> None:
-        build(home / "built.tar", "test.local/built:1", [parse_item("busybox")])
+        build_image(home / "built.tar", "test.local/built:1", [parse_item("busybox")])
         await ctr(containerd, "images", "import", "--snapshotter", "native", str(home / "built.tar"))
         async with docker_registry(home) as host, local_api() as api:
             await push(containerd, "test.local/built:1", f"{host}/a:1")

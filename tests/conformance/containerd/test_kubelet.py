@@ -39,7 +39,7 @@ def run(running, scenario, **config) -> None:
     try:
         asyncio.run(main())
     finally:
-        kernel.release(home)  # Pods of a test that failed are still there.
+        kernel.unmount_below(home)  # Pods of a test that failed are still there.
         shutil.rmtree(home, ignore_errors=True)
 
 
@@ -67,8 +67,8 @@ def test_pods_run_and_support_streams(running):
 
         async with connected(f"{base}/portForward/default/web", "portforward.k8s.io", tls=tls) as connection:
             about = {"port": "8080", "requestID": "0"}
-            await connection.open(about | {"streamType": "error"})
-            data = await connection.open(about | {"streamType": "data"})
+            await connection.open_stream(about | {"streamType": "error"})
+            data = await connection.open_stream(about | {"streamType": "data"})
             await data.write(b"GET /busybox HTTP/1.0\r\n\r\n")
             head, _, body = (await read_all(data)).partition(b"\r\n\r\n")
             assert head.startswith(b"HTTP/1.1 200 OK")

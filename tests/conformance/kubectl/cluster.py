@@ -12,7 +12,7 @@ from pathlib import Path
 from threading import get_ident
 
 from minik8s.kit.crypto import jws
-from minik8s.kit.crypto.tls import Authority, Identity, client_context, write_private
+from minik8s.kit.crypto.tls import CertificateAuthority, Identity, client_context, write_private_file
 from tests.ports import free_port
 from tests.thorough import IS_THOROUGH
 from tests.waiting import wait_until
@@ -47,12 +47,12 @@ class Cluster:
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
-        self.authority = authority = Authority(directory, "ca")
+        self.authority = authority = CertificateAuthority(directory, "ca")
         self.serving = authority.issue("serving", user="kube-apiserver", hosts=["127.0.0.1", "localhost"])
         self.admin = authority.issue("admin", user="kubernetes-admin", groups=["system:masters"])
         self.stranger = authority.issue("stranger", user="bob")
         self.accounts_key = directory / "sa.key"
-        write_private(self.accounts_key, jws.generate())
+        write_private_file(self.accounts_key, jws.generate_private_key())
         self.port, self.grpc_port, self.etcd_port, self._peer_port = [free_port() for _ in range(4)]
 
     @contextlib.contextmanager

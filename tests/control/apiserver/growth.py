@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from typing import Any
 
-from minik8s.control.apiserver.bodies.field_types import FieldType, fields_of
-from minik8s.kit.data.tree import copied
+from minik8s.control.apiserver.bodies.field_types import FieldType, fields_of_model
+from minik8s.kit.data.json_tree import deep_copy
 
 DEPTH_MAX = 12
 # By what items of a list differ, in the order in which it is looked for.
@@ -30,7 +30,7 @@ def sample(shape: FieldType, number: int, above: tuple[type, ...] = ()) -> Any:
     if shape.model:
         if shape.model in above:
             return {}
-        fields = fields_of(shape.model).values()
+        fields = fields_of_model(shape.model).values()
         above = (*above, shape.model)
         return {each.name: sample(each.shape, number, above) for each in fields if each.required or each.name in KEYS}
     if shape.form in ("int32", "int64", "int-or-string"):
@@ -51,17 +51,17 @@ def places(
             step = 0 if shape.form == "list" else "a0"
             yield from places(shape.item, None, (*path, step), above)
     elif shape.form == "object" and shape.model not in above and len(path) < DEPTH_MAX:
-        for field in fields_of(shape.model).values():
+        for field in fields_of_model(shape.model).values():
             inner = node.get(field.name) if isinstance(node, dict) else None
             yield from places(field.shape, inner, (*path, field.name), (*above, shape.model))
 
 
 def filled(document: Any, model: type, path: Path, count: int) -> Any:
     """A copy of a document with `count` items at a place; two of a list are alike."""
-    document = copied(document)
+    document = deep_copy(document)
     node, shape = document, FieldType("object", model)
     for index, step in enumerate(path):
-        shape = fields_of(shape.model)[step].shape if shape.form == "object" else shape.item
+        shape = fields_of_model(shape.model)[step].shape if shape.form == "object" else shape.item
         is_last = index == len(path) - 1
         if is_last or (isinstance(node, dict) and step not in node) or (isinstance(node, list) and not node):
             value = sample(shape, 0)

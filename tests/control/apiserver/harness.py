@@ -16,13 +16,13 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from minik8s.control.apiserver.core import Core, CoreConfig
-from minik8s.control.apiserver.handler import Api
+from minik8s.control.apiserver.core import ApiServerCore, CoreConfig
+from minik8s.control.apiserver.handler import KubernetesApi
 from minik8s.control.apiserver.request.users import ADMIN
 from minik8s.control.apiserver.storage.store import InProcessStore, Store
 from minik8s.kit.time.clock import Clock, SystemClock
 from minik8s.store.errors import EtcdError
-from minik8s.store.local import LocalStore
+from minik8s.store.in_process_store import LocalStore
 from minik8s.wire.etcd import rpc_pb2
 from tests.waiting import until
 
@@ -32,7 +32,7 @@ __all__ = ["ADMIN", "local_api", "local_core", "local_store", "running", "scenar
 @contextlib.asynccontextmanager
 async def local_api(
     *, clock: Clock | None = None, seed: int = 1, config: CoreConfig | None = None
-) -> AsyncIterator[Api]:
+) -> AsyncIterator[KubernetesApi]:
     """The API of one apiserver, once it is ready. `api.as_user(user)` is a client Transport."""
     async with local_core(clock=clock, seed=seed, config=config) as core:
         yield core.api
@@ -47,7 +47,7 @@ async def local_core(
     store: Store | None = None,
     allow_loopback: bool = True,
     with_accounts: bool = False,
-) -> AsyncIterator[Core]:
+) -> AsyncIterator[ApiServerCore]:
     """The same with its parts; over `store`, or one of its own. Endpoints may be loopback addresses if not said."""
     clock = clock or SystemClock()
     config = config or CoreConfig()
@@ -60,10 +60,10 @@ async def local_core(
             store = await stack.enter_async_context(local_store(clock=clock, seed=seed))
             if "RBAC" in config.authorization_modes:
                 await _leave_policy(store)
-        core = Core(config, store, clock=clock, rng=random.Random(seed))
+        core = ApiServerCore(config, store, clock=clock, rng=random.Random(seed))
         await stack.enter_async_context(running(core.run()))
         async with asyncio.timeout(120):
-            await until(lambda: not core.not_ready())
+            await until(lambda: not core.not_ready_reason())
         yield core
 
 

@@ -9,7 +9,7 @@ import struct
 from datetime import datetime
 from typing import Any
 
-from minik8s.control.apiserver.bodies.protobuf import _UNIONS, MAGIC, _fields, _is_known, _message_name
+from minik8s.control.apiserver.bodies.protobuf import _UNIONS, MAGIC, _is_known_message, _message_fields, _message_name
 
 
 def encode(document: dict[str, Any]) -> bytes:
@@ -30,7 +30,7 @@ def name_of(api_version: str, kind: str) -> str:
 def message(tree: dict[str, Any], name: str) -> bytes:
     made = b""
     left = dict(tree)
-    for number, each in sorted(_fields(name).items()):
+    for number, each in sorted(_message_fields(name).items()):
         if each.is_inline:
             inner = {key: left.pop(key) for key in list(left) if key in names_of(each.type)}
             made += field(number, message(inner, each.type))
@@ -50,7 +50,7 @@ def message(tree: dict[str, Any], name: str) -> bytes:
 def names_of(name: str) -> set[str]:
     """The fields that JSON has in a message, those of inlined members included."""
     found: set[str] = set()
-    for each in _fields(name).values():
+    for each in _message_fields(name).values():
         found |= names_of(each.type) if each.is_inline else {each.name}
     return found
 
@@ -82,7 +82,7 @@ def one(number: int, value: Any, type_: str) -> bytes:
         return field(number, message({first if isinstance(value, dict) else second: value}, type_))
     if type_.endswith(".ExtraValue"):
         return field(number, b"".join(one(1, item, "string") for item in value))
-    assert _is_known(type_), type_
+    assert _is_known_message(type_), type_
     return field(number, message(value, type_))
 
 

@@ -13,8 +13,8 @@ from aiohttp import web
 from minik8s.client.transport_grpc import GrpcTransport
 from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
 from minik8s.control.apiserver.core import CoreConfig
-from minik8s.control.apiserver.server import ApiServer, Config
-from minik8s.kit.crypto.tls import Authority, Identity, client_context, server_context
+from minik8s.control.apiserver.server import ApiServer, ApiServerConfig
+from minik8s.kit.crypto.tls import CertificateAuthority, Identity, client_context, server_context
 from minik8s.kit.time.clock import SystemClock
 from tests.control.apiserver.harness import local_store, running
 from tests.waiting import until
@@ -26,14 +26,16 @@ class World:
     """One apiserver in process, and the certificates around it."""
 
     def __init__(self, directory: Path) -> None:
-        authority = Authority(directory, "ca")
+        authority = CertificateAuthority(directory, "ca")
         self.serving = authority.issue("serving", user="kube-apiserver", hosts=["127.0.0.1"])
         self.admin = authority.issue("admin", user="kubernetes-admin", groups=["system:masters"])
         self.bob = authority.issue("bob", user="bob")
         self.kubelet = authority.issue("kubelet", user="system:node:n1", hosts=["127.0.0.1"])
-        self.foreign = Authority(directory / "foreign", "ca").issue("eve", user="eve", groups=["system:masters"])
+        self.foreign = CertificateAuthority(directory / "foreign", "ca").issue(
+            "eve", user="eve", groups=["system:masters"]
+        )
         no_accounts = CoreConfig(admission=AdmissionConfig(disabled=["ServiceAccount"]))  # Nobody makes any.
-        self.config = Config(
+        self.config = ApiServerConfig(
             identity=self.serving, secure_port=0, grpc_port=0, kubelet_identity=self.admin, core=no_accounts
         )
 
@@ -43,7 +45,7 @@ class World:
             server = ApiServer(self.config, store, clock=SystemClock(), rng=random.Random(1))
             async with running(server.run()):
                 await server.listening.wait()
-                await until(lambda: not server.core.not_ready())
+                await until(lambda: not server.core.not_ready_reason())
                 yield server
 
     @contextlib.asynccontextmanager

@@ -8,7 +8,7 @@ from minik8s.api.core_v1 import CONFIGMAPS, NAMESPACES
 from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
 from minik8s.control.apiserver.authn.front_proxy import FrontProxyConfig
-from minik8s.kit.crypto.tls import Authority
+from minik8s.kit.crypto.tls import CertificateAuthority
 from tests.control.apiserver.harness import scenario
 
 pytestmark = pytest.mark.slow
@@ -52,7 +52,7 @@ async def test_grpc_authenticates_its_callers(world):
 
 @scenario
 async def test_a_front_proxy_sends_requests_of_several_users_over_one_connection(world, tmp_path):
-    proxies = Authority(tmp_path, "front-proxy-ca")
+    proxies = CertificateAuthority(tmp_path, "front-proxy-ca")
     trusted = tuple(
         x509.load_pem_x509_certificate(ca.read_bytes()) for ca in (proxies.cert_file, world.serving.ca_file)
     )

@@ -69,7 +69,7 @@ async def admitted(resource, document):
     """The document after the steps of a create."""
     resource.prepare_create(document)
     resource.default(document)
-    await AdmissionChain(AdmissionConfig().builtin()).mutate(document, attributes_of(resource.kind))
+    await AdmissionChain(AdmissionConfig().create_builtin_plugins()).mutate(document, attributes_of(resource.kind))
     assert resource.validate(document) == []
     return document
 
@@ -83,7 +83,7 @@ def without_suffix(pod):
 def test_a_create_answers_as_recorded(recorded):
     request, response = copy.deepcopy(recorded["request"]), copy.deepcopy(recorded["response"])
     resource = KINDS[request["kind"]]
-    document, warnings = decoding.decode(json.dumps(request).encode(), "application/json", resource, "Strict")
+    document, warnings = decoding.decode_body(json.dumps(request).encode(), "application/json", resource, "Strict")
     assert warnings == []
     document = asyncio.run(admitted(resource, document))
     if resource.kind == "Pod":
@@ -104,9 +104,9 @@ def test_a_create_in_protobuf_answers_as_recorded(recorded):
     if recorded.get("response_protobuf"):
         response = json.loads(to_json(encode(response)))
     resource = KINDS[request["kind"]]
-    document, warnings = decoding.decode(to_json(encode(request)), "application/json", resource, "Strict")
+    document, warnings = decoding.decode_body(to_json(encode(request)), "application/json", resource, "Strict")
     assert warnings == []
-    metadata.stamp(resource, document, now="2026-11-20T10:00:00Z", rng=random.Random(1))
+    metadata.set_creation_metadata(resource, document, now="2026-11-20T10:00:00Z", rng=random.Random(1))
     if "uid" in response["metadata"]:
         document["metadata"]["uid"] = response["metadata"]["uid"]
     document = asyncio.run(admitted(resource, document))
@@ -116,7 +116,7 @@ def test_a_create_in_protobuf_answers_as_recorded(recorded):
     for each in (response["metadata"], document["metadata"]):
         for name in ("namespace", "uid", "creationTimestamp"):
             each.pop(name, None)
-    document, response = (decoding.check(each, resource)[0] for each in (document, response))
+    document, response = (decoding.check_document(each, resource)[0] for each in (document, response))
     if recorded.get("response_protobuf"):  # Empty messages were not recorded, nor zeros that JSON has in a status.
         resource.default(response)
         document.pop("status", None)
@@ -133,7 +133,9 @@ def test_columns_are_as_recorded():
 def test_strict_validation_error_matches_the_recording():
     for recorded in RECORDED["refusals"]:
         with pytest.raises(StatusError) as caught:
-            decoding.decode(json.dumps(recorded["request"]).encode(), "application/json", KINDS["ConfigMap"], "Strict")
+            decoding.decode_body(
+                json.dumps(recorded["request"]).encode(), "application/json", KINDS["ConfigMap"], "Strict"
+            )
         assert caught.value.status() == recorded["response"]
 
 

@@ -16,15 +16,15 @@ from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
 from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
 from minik8s.control.apiserver.audit import policy
-from minik8s.control.apiserver.audit.file import FileConfig
+from minik8s.control.apiserver.audit.file import AuditFileConfig
 from minik8s.control.apiserver.audit.log import AuditConfig
-from minik8s.control.apiserver.authn.assembly import AuthenticationConfig
+from minik8s.control.apiserver.authn.authenticator_builder import AuthenticationConfig
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.fairness.max_in_flight import MaxInFlightConfig
 from minik8s.control.apiserver.reads.watch_cache import WatchCacheConfig
-from minik8s.control.apiserver.request_lifecycle import CallsConfig
+from minik8s.control.apiserver.request_lifecycle import RequestLimitsConfig
 from minik8s.control.apiserver.server import ApiServer
-from minik8s.kit.crypto.tls import Authority
+from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import SystemClock
 from minik8s.wire.etcd import rpc_pb2 as rpc
@@ -64,7 +64,7 @@ async def test_watch_from_a_compacted_revision_gets_an_error_event(world):
 @scenario
 async def test_client_disconnect_ends_its_watch(world):
     async with world.serving_api() as server:
-        watchers = server.core.cache.kind(server.api.find("", "v1", "pods")).watchers
+        watchers = server.core.cache.kind_cache(server.api.find_resource("", "v1", "pods")).watchers
         async with world.session(server, world.admin) as session, session.get("/api/v1/pods", params={"watch": "1"}):
             assert len(watchers.all()) == 1
         await until(lambda: not watchers.all())
@@ -116,7 +116,7 @@ async def test_every_answer_has_its_headers(world):
 @scenario
 async def test_client_certificates_are_ignored_without_a_client_ca(world, tmp_path):
     world.config = replace(world.config, core=CoreConfig(authentication=AuthenticationConfig(client_authorities=())))
-    stranger = Authority(tmp_path).issue("stranger", user="admin", groups=["system:masters"])
+    stranger = CertificateAuthority(tmp_path).issue("stranger", user="admin", groups=["system:masters"])
     async with world.serving_api() as server:
         for caller in (world.admin, replace(stranger, ca_file=world.admin.ca_file)):
             async with world.session(server, caller) as session, session.get("/api/v1/namespaces") as answer:
@@ -126,7 +126,7 @@ async def test_client_certificates_are_ignored_without_a_client_ca(world, tmp_pa
 
 @scenario
 async def test_responses_name_their_flow_schema_and_priority_level(world):
-    world.config = replace(world.config, calls=CallsConfig(MaxInFlightConfig(4, 4), has_fairness=True))
+    world.config = replace(world.config, calls=RequestLimitsConfig(MaxInFlightConfig(4, 4), has_fairness=True))
     schemas, levels = (
         f"/apis/flowcontrol.apiserver.k8s.io/v1/{kind}" for kind in ("flowschemas", "prioritylevelconfigurations")
     )
@@ -256,7 +256,7 @@ async def test_graceful_shutdown_releases_clients_and_loses_no_write(world):
         server = ApiServer(config, store, clock=SystemClock(), rng=random.Random(1))
         run = asyncio.ensure_future(server.run())
         await server.listening.wait()
-        await until(lambda: not server.core.not_ready())
+        await until(lambda: not server.core.not_ready_reason())
         async with world.session(server, world.admin) as session:
             query = {"watch": "1", "resourceVersion": "0", "allowWatchBookmarks": "true"}
             watch = await session.get(MAPS, params=query)
@@ -288,7 +288,7 @@ async def test_graceful_shutdown_releases_clients_and_loses_no_write(world):
             await writing
             assert len(answered) > before > 0
         async with local_core(store=store, seed=2) as core:
-            kind = core.cache.kind(core.api.find("", "v1", "configmaps"))
+            kind = core.cache.kind_cache(core.api.find_resource("", "v1", "configmaps"))
             names = {entry.name for entry in kind.select("default")}
             assert set(answered) <= names
             # The client of the watch resumes at the other apiserver, without a gap.
@@ -302,7 +302,7 @@ async def test_audit_log_records_rest_and_grpc_requests(world, tmp_path):
     rules = [{"level": "None", "nonResourceURLs": ["/readyz*"]}, {"level": "RequestResponse"}]
     document = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"], "rules": rules}
     path = tmp_path / "audit.log"
-    audit = AuditConfig(policy.parse(document), FileConfig(str(path)))
+    audit = AuditConfig(policy.parse(document), AuditFileConfig(str(path)))
     world.config = replace(world.config, audit=audit)
     async with world.serving_api() as server:
         async with world.session(server, world.admin) as session:

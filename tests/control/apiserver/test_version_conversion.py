@@ -20,12 +20,12 @@ CONVERTED = [resource for resource in ALL if resource.conversion]
 @pytest.mark.parametrize("resource", CONVERTED, ids=lambda item: item.api_version)
 def test_conversion_round_trip_loses_nothing(resource):
     stored = resource.conversion.stored
-    document, _ = decoding.check({"metadata": {"name": "x"}} | SEEDS[resource.kind], stored, "Strict")
+    document, _ = decoding.check_document({"metadata": {"name": "x"}} | SEEDS[resource.kind], stored, "Strict")
     stored.default(document)
     shown = resource.conversion.from_stored(copy.deepcopy(document))
     named = {key: value for key, value in shown.items() if value is not None}
     named |= {"kind": resource.kind, "apiVersion": resource.api_version}
-    decoding.check(named, resource, "Strict")
+    decoding.check_document(named, resource, "Strict")
     back = {"status": {}} | resource.conversion.to_stored(shown)
     assert {k: v for k, v in back.items() if k not in ("kind", "apiVersion")} == {"status": {}} | {
         k: v for k, v in document.items() if k not in ("kind", "apiVersion")
@@ -35,9 +35,9 @@ def test_conversion_round_trip_loses_nothing(resource):
 @pytest.mark.parametrize("resource", CONVERTED, ids=lambda item: item.api_version)
 def test_both_versions_print_the_same_row(resource):
     stored = resource.conversion.stored
-    document, _ = decoding.check({"metadata": {"name": "x"}} | SEEDS[resource.kind], stored)
+    document, _ = decoding.check_document({"metadata": {"name": "x"}} | SEEDS[resource.kind], stored)
     stored.default(document)
-    assert resource.row(resource.conversion.from_stored(document), 1e9) == stored.row(document, 1e9)
+    assert resource.table_row(resource.conversion.from_stored(document), 1e9) == stored.table_row(document, 1e9)
 
 
 async def call(handler, verb, version, name="", document=None, subresource="", **fields):

@@ -8,7 +8,7 @@ import pytest
 
 from minik8s.api.core_v1 import NODES, Node
 from minik8s.api.errors import StatusError
-from minik8s.control.cloud.node import UNINITIALIZED, addresses, initialize
+from minik8s.control.cloud.node import UNINITIALIZED, addresses_to_update, initialization_patch
 from minik8s.control.cloud.nodelifecycle import SHUTDOWN
 from minik8s.control.cloud.provider import InstanceMetadata
 from tests.control.cloud.world import world
@@ -25,7 +25,7 @@ def node(*taints, provider_id=None, **status) -> Node:
 
 def test_a_new_node_gets_what_the_cloud_knows_and_loses_the_taint():
     found = InstanceMetadata("cloud://1", instance_type="big", zone="z", labels={"example.com/rack": "r"})
-    assert initialize(node(TAINT, OTHER), found) == {
+    assert initialization_patch(node(TAINT, OTHER), found) == {
         "metadata": {
             "resourceVersion": "7",
             "labels": {
@@ -38,7 +38,7 @@ def test_a_new_node_gets_what_the_cloud_knows_and_loses_the_taint():
         },
         "spec": {"providerID": "cloud://1", "taints": [OTHER]},
     }
-    assert initialize(node(TAINT, provider_id="cloud://0"), found)["spec"] == {
+    assert initialization_patch(node(TAINT, provider_id="cloud://0"), found)["spec"] == {
         "providerID": "cloud://0",
         "taints": None,
     }
@@ -56,7 +56,7 @@ def test_a_new_node_gets_what_the_cloud_knows_and_loses_the_taint():
 )
 def test_addresses_come_from_the_cloud_and_the_hostname_from_the_kubelet(has, cloud, expected):
     one = node(addresses=[{"type": type_, "address": address} for type_, address in has])
-    found = addresses(one, InstanceMetadata("", addresses=cloud))
+    found = addresses_to_update(one, InstanceMetadata("", addresses=cloud))
     assert (found and [(each["type"], each["address"]) for each in found]) == expected
 
 

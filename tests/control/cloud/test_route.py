@@ -6,7 +6,7 @@ import pytest
 from minik8s.api.core_v1 import EVENTS, NODES, Node
 from minik8s.control.cloud.provider import CloudError, Provider, Route
 from minik8s.control.cloud.providers import PROVIDERS
-from minik8s.control.cloud.route import condition, is_desired_route, routes_to_delete, wanted_routes
+from minik8s.control.cloud.route import is_desired_route, network_condition, routes_to_delete, wanted_routes
 from tests.control.cloud.world import world
 from tests.waiting import until
 
@@ -56,10 +56,13 @@ def test_only_stale_routes_of_this_cluster_are_deleted(route, goes):
 
 
 def test_network_unavailable_condition_is_written_once():
-    says = condition(node(), has_routes=False, now="2026-01-01T00:00:00Z")
+    says = network_condition(node(), has_routes=False, now="2026-01-01T00:00:00Z")
     assert (says["status"], says["reason"]) == ("True", "NoRouteCreated")
-    assert condition(node(conditions=[says]), has_routes=False, now="2026-01-01T00:00:09Z") is None
-    assert condition(node(conditions=[says]), has_routes=True, now="2026-01-01T00:00:09Z")["reason"] == "RouteCreated"
+    assert network_condition(node(conditions=[says]), has_routes=False, now="2026-01-01T00:00:09Z") is None
+    assert (
+        network_condition(node(conditions=[says]), has_routes=True, now="2026-01-01T00:00:09Z")["reason"]
+        == "RouteCreated"
+    )
 
 
 class Router:

@@ -9,7 +9,7 @@ from minik8s.api import errors, releases
 from minik8s.api.request import Response
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.controllers.autoscaling.horizontalpodautoscaler import HorizontalPodAutoscalerController
-from minik8s.control.controllers.shared.context import Autoscaling, Config
+from minik8s.control.controllers.shared.context import AutoscalingSettings, Config
 from tests.control.apiserver.extensions.samples import call
 from tests.control.apiserver.harness import ADMIN, local_api
 from tests.control.controllers.running import controllers
@@ -28,7 +28,7 @@ class MetricsApis:
         self.groups = groups
         self.looks = 0
 
-    def find(self, request):
+    def find_server(self, request):
         return request.group if request.group.endswith("metrics.k8s.io") else None
 
     async def read(self, remote, user, request):
@@ -58,7 +58,7 @@ async def world(*, release=releases.NEWEST, **groups):
     """(handler, the metrics there are). `release` is the minor version whose API is served as well."""
     async with local_api(config=CoreConfig(kubernetes_release=release)) as api:
         metrics = api.remote_reads = MetricsApis(**groups)
-        config = Config(leader_elect=False, autoscaling=Autoscaling(sync_period_s=0.05, down_window_s=0.2))
+        config = Config(leader_elect=False, autoscaling=AutoscalingSettings(sync_period_s=0.05, down_window_s=0.2))
         async with controllers(api, HorizontalPodAutoscalerController, config=config):
             yield api.as_user(ADMIN), metrics
 

@@ -1,6 +1,6 @@
 """What a DaemonSet decides, given nodes and pods."""
 
-from minik8s.control.controllers.workloads.daemonset import plan
+from minik8s.control.controllers.workloads.daemonset import plan_daemonset
 from minik8s.control.controllers.workloads.revision_history import HASH
 from tests.control.controllers.factories import NOW_S, daemonset, node, pod
 
@@ -10,7 +10,7 @@ def daemon(name, on, *, revision="new", ready=True, **fields):
 
 
 def decide(nodes, pods=(), *, resting=None, **spec):
-    return plan(daemonset(**spec), nodes, pods, revision="new", resting=resting, now_s=NOW_S)
+    return plan_daemonset(daemonset(**spec), nodes, pods, revision="new", resting=resting, now_s=NOW_S)
 
 
 def names(pods):

@@ -1,12 +1,12 @@
 """What a Deployment decides, given its ReplicaSets."""
 
 from minik8s.control.controllers.workloads import deployment_revisions
-from minik8s.control.controllers.workloads.deployment import plan
+from minik8s.control.controllers.workloads.deployment import plan_deployment
 from tests.control.controllers.factories import NOW_S, replicaset
 
 
 def decide(asked, replicasets, *, old_pods_exist=False):
-    return plan(asked, replicasets, old_pods_exist=old_pods_exist, now_s=NOW_S)
+    return plan_deployment(asked, replicasets, old_pods_exist=old_pods_exist, now_s=NOW_S)
 
 
 def numbered(name, replicas, revision, **fields):

@@ -1,11 +1,11 @@
 """What a Job decides, given its pods."""
 
-from minik8s.control.controllers.workloads.job import plan
+from minik8s.control.controllers.workloads.job import plan_job
 from tests.control.controllers.factories import NOW_S, job, job_pod
 
 
 def decide(pods=(), *, status=None, **spec):
-    return plan(job(status=status, **spec), pods, now_s=NOW_S)
+    return plan_job(job(status=status, **spec), pods, now_s=NOW_S)
 
 
 def names(pods):

@@ -9,7 +9,7 @@ from typing import Any
 from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
 from minik8s.client.manager import Manager
-from minik8s.control.apiserver.handler import Api
+from minik8s.control.apiserver.handler import KubernetesApi
 from minik8s.control.controllers.manager import make_manager
 from minik8s.control.controllers.shared.context import Config
 from minik8s.kit.time.clock import Clock, SystemClock
@@ -40,7 +40,7 @@ class Recorder:
 
 @contextlib.asynccontextmanager
 async def controllers(
-    api: Api, *which: Any, clock: Clock | None = None, config: Config | None = None
+    api: KubernetesApi, *which: Any, clock: Clock | None = None, config: Config | None = None
 ) -> AsyncIterator[Manager]:
     """These controllers, without a Lease."""
     manager = manager_of(Client(api.as_user(ADMIN), field_manager="controllers"), *which, clock=clock, config=config)

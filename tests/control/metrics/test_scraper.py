@@ -6,7 +6,7 @@ import ssl
 import pytest
 
 from minik8s.control.metrics.scraper import Scraper
-from minik8s.control.metrics.usage import ResourceUsages
+from minik8s.control.metrics.usage import ResourceUsageStore
 from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import running
 from tests.sim.store.virtual_loop import run
@@ -17,7 +17,7 @@ class _Scraper(Scraper):
 
     node_count = 0
 
-    async def _look(self, session):
+    async def _scrape_all_nodes(self, session):
         await asyncio.sleep(1)
         self._nodes = self.node_count
         self._looks += 1
@@ -28,17 +28,17 @@ def test_a_reader_after_a_pause_waits_only_in_very_large_clusters(nodes, idle_sc
     async def main():
         clock = LoopClock()
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        scraper = _Scraper(None, ResourceUsages(), tls=tls, resolution_s=5, clock=clock)
+        scraper = _Scraper(None, ResourceUsageStore(), tls=tls, resolution_s=5, clock=clock)
         scraper.node_count = nodes
         async with running(scraper.run()):
-            await scraper.refresh()
+            await scraper.wait_for_fresh_usage()
             assert scraper._looks == 2  # CPU usage is the difference of two scrapes.
             await asyncio.sleep(202)
             before = scraper._looks
             await asyncio.sleep(500)
             assert scraper._looks - before == idle_scrapes
             before, started_s = scraper._looks, clock.monotonic_s()
-            await scraper.refresh()
+            await scraper.wait_for_fresh_usage()
             assert clock.monotonic_s() - started_s == pytest.approx(wait_s)
             await asyncio.sleep(50)
             assert scraper._looks - before >= 9

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from minik8s.api.core_v1 import NODES, PODS
 from minik8s.client.client import Client
 from minik8s.control.metrics.server import Config, MetricsServer
-from minik8s.kit.crypto.tls import Authority, client_context, server_context
+from minik8s.kit.crypto.tls import CertificateAuthority, client_context, server_context
 from minik8s.kit.time.clock import SystemClock
 from tests.control.apiserver.harness import ADMIN, local_api, running, scenario
 from tests.ports import free_port
@@ -46,7 +46,7 @@ async def kubelet(identity):
 
 @scenario
 async def test_server_reports_usage_to_front_proxies(tmp_path):
-    cluster, front = Authority(tmp_path / "ca"), Authority(tmp_path / "front")
+    cluster, front = CertificateAuthority(tmp_path / "ca"), CertificateAuthority(tmp_path / "front")
     own = cluster.issue("own", user="system:metrics-server", hosts=["127.0.0.1"])
     proxy = replace(front.issue("proxy", user="front-proxy-client"), ca_file=cluster.cert_file)
     stranger = replace(front.issue("stranger", user="somebody"), ca_file=cluster.cert_file)

@@ -4,9 +4,9 @@ import msgspec
 import pytest
 
 from minik8s.client.unstructured import PartialObject
-from minik8s.control.metrics import documents
+from minik8s.control.metrics import metrics_objects
 from minik8s.control.metrics.kubelet_metrics import MetricPoint, Scrape
-from minik8s.control.metrics.usage import MeasuredUsage, ResourceUsages
+from minik8s.control.metrics.usage import MeasuredUsage, ResourceUsageStore
 
 
 def scrape(at_s: float, **containers: tuple[float, float]) -> Scrape:
@@ -35,20 +35,20 @@ def scrape(at_s: float, **containers: tuple[float, float]) -> Scrape:
     ],
 )
 def test_pod_usage_is_the_difference_of_two_scrapes(looks, cores):
-    usages = ResourceUsages()
+    usages = ResourceUsageStore()
     for look in looks:
-        usages.put("n1", look)
-    found = usages.of_pods().get(("d", "web"))
+        usages.store_scrape("n1", look)
+    found = usages.pod_usages().get(("d", "web"))
     assert (found and {name: usage.cores for name, usage in found.items()}) == cores
 
 
 def test_a_node_that_is_gone_is_forgotten():
-    usages = ResourceUsages()
-    usages.put("n1", scrape(10))
-    usages.put("n1", scrape(20))
-    assert usages.of_node("n1") == MeasuredUsage(20, 10, 1.0, 1000)
-    usages.keep({"n2"})
-    assert usages.of_node("n1") is None
+    usages = ResourceUsageStore()
+    usages.store_scrape("n1", scrape(10))
+    usages.store_scrape("n1", scrape(20))
+    assert usages.node_usage("n1") == MeasuredUsage(20, 10, 1.0, 1000)
+    usages.retain_nodes({"n2"})
+    assert usages.node_usage("n1") is None
 
 
 def test_documents_and_tables_match_metrics_server():
@@ -57,7 +57,7 @@ def test_documents_and_tables_match_metrics_server():
         "b": MeasuredUsage(1_700_000_000, 15.04, 0.25, 1 << 20),
         "a": MeasuredUsage(1_700_000_003, 60, 0.0000005, 1000),
     }
-    found = documents.pod_metrics(pod, containers, 1_700_000_010)
+    found = metrics_objects.pod_metrics(pod, containers, 1_700_000_010)
     assert found == {
         "kind": "PodMetrics",
         "apiVersion": "metrics.k8s.io/v1beta1",
@@ -74,6 +74,6 @@ def test_documents_and_tables_match_metrics_server():
             {"name": "b", "usage": {"cpu": "250m", "memory": "1Mi"}},
         ],
     }
-    table = documents.table([found])
+    table = metrics_objects.metrics_table([found])
     assert [column["name"] for column in table["columnDefinitions"]] == ["Name", "cpu", "memory", "Window"]
     assert table["rows"][0]["cells"] == ["web", "250000500n", "1049576", "15.04s"]

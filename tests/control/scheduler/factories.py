@@ -5,12 +5,12 @@ import random
 import msgspec
 
 from minik8s.api.core_v1 import Namespace, Node, Pod
-from minik8s.control.scheduler import cycle
-from minik8s.control.scheduler.config.reading import completed, read
+from minik8s.control.scheduler import scheduling_cycle
+from minik8s.control.scheduler.config.parsing import parse_configuration, with_defaults
 from minik8s.control.scheduler.config.schema import Configuration
 from minik8s.control.scheduler.pod_info import pod_info
-from minik8s.control.scheduler.profile import profiles_of
-from minik8s.control.scheduler.snapshot import snapshot_of
+from minik8s.control.scheduler.profile import build_profiles
+from minik8s.control.scheduler.snapshot import build_snapshot
 
 
 def node(name="n1", cpu="4", memory="8Gi", pods="110", *, labels=None, **spec):
@@ -52,8 +52,8 @@ _HEAD = "apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfigur
 
 def profile(text="", plugins=None):
     """The first profile of a configuration file, whose head is not written; `plugins` are those of users, by name."""
-    config = read((_HEAD + text).encode()) if text else completed(Configuration())
-    return next(iter(profiles_of(config, None, find=(plugins or {}).get).values()))
+    config = parse_configuration((_HEAD + text).encode()) if text else with_defaults(Configuration())
+    return next(iter(build_profiles(config, None, find=(plugins or {}).get).values()))
 
 
 DEFAULT = profile()
@@ -61,33 +61,35 @@ DEFAULT = profile()
 
 def decide(asked, nodes, running=(), seed=1, namespaces=(), by=DEFAULT):
     """What one cycle says."""
-    return decide_on(snapshot_of(nodes, running, namespaces), asked, seed, by)
+    return decide_on(build_snapshot(nodes, running, namespaces), asked, seed, by)
 
 
 def decide_on(snapshot, asked, seed=1, by=DEFAULT):
     """What one cycle says of a snapshot that is there."""
     info, rng = pod_info(asked), random.Random(seed)
-    found = cycle.find(
+    found = scheduling_cycle.find_feasible_nodes(
         info,
         snapshot.nodes(),
         filters=by.filters,
         scores=by.scores,
         tastes=by.normalized_scores,
-        prepared=by.prepare(info, snapshot),
+        prepared=by.prepare_filters(info, snapshot),
         rng=rng,
         percentage=by.percentage,
     )
-    return cycle.choose(found, tastes=by.normalized_scores, rankings=by.rankings_for(info, snapshot), rng=rng)
+    return scheduling_cycle.select_best_node(
+        found, tastes=by.normalized_scores, rankings=by.rankings_for(info, snapshot), rng=rng
+    )
 
 
 def filters_for(info, snapshot, by=DEFAULT):
     """All filters, for one pod."""
-    return by.filters | by.prepare(info, snapshot)
+    return by.filters | by.prepare_filters(info, snapshot)
 
 
 def feasible(asked, nodes, running=(), namespaces=(), by=DEFAULT):
     """The names of the nodes that can take a pod."""
-    snapshot, info = snapshot_of(nodes, running, namespaces), pod_info(asked)
+    snapshot, info = build_snapshot(nodes, running, namespaces), pod_info(asked)
     filters = filters_for(info, snapshot, by).values()
     return {one.name for one in snapshot.nodes() if not any(allows(info, one) for allows in filters)}
 

@@ -10,7 +10,7 @@ from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
 from minik8s.control.apiserver.cel.device_selectors import compile_selector
 from minik8s.control.apiserver.request.users import User
-from minik8s.control.scheduler.config.reading import read
+from minik8s.control.scheduler.config.parsing import parse_configuration
 from minik8s.control.scheduler.scheduler import Config, Scheduler
 from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_api, running
@@ -84,7 +84,7 @@ async def scheduling(
         find = (plugins or {}).get
 
         def scheduler(text: str) -> Scheduler:
-            config = Config(settings=read((HEAD + text).encode()), leader_elect=False)
+            config = Config(settings=parse_configuration((HEAD + text).encode()), leader_elect=False)
             return Scheduler(
                 config, own, clock=clock, rng=rng, identity="test", compile_selector=compile_selector, find=find
             )

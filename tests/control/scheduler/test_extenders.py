@@ -199,7 +199,7 @@ def test_extender_takes_part_in_preemption(is_caching):
 
 
 def test_extender_and_scheduler_authenticate_by_certificates(tmp_path):
-    authority = tls.Authority(tmp_path / "ca")
+    authority = tls.CertificateAuthority(tmp_path / "ca")
     server = authority.issue("server", user="extender", hosts=["127.0.0.1"])
     own = authority.issue("own", user="scheduler")
     context = tls.server_context(server, require_client=True)
@@ -217,7 +217,7 @@ def test_extender_and_scheduler_authenticate_by_certificates(tmp_path):
     verbs = "filterVerb: filter, enableHTTPS: true"
     scheduled(colleague, placed, f"{verbs}, tlsConfig: {{caFile: {own.ca_file}, {files}}}", context=context)
     scheduled(colleague, placed, f"{verbs}, tlsConfig: {{{files}}}", context=context)
-    other = tls.Authority(tmp_path / "other").issue("x", user="x")
+    other = tls.CertificateAuthority(tmp_path / "other").issue("x", user="x")
     scheduled(colleague, refused, f"{verbs}, tlsConfig: {{caFile: {other.ca_file}, {files}}}", context=context)
     assert isinstance(context, ssl.SSLContext)
 

@@ -1,19 +1,19 @@
 """Room that was made for a pod."""
 
-from minik8s.control.scheduler.nominations import Nominations
+from minik8s.control.scheduler.nominations import PodNominator
 from minik8s.control.scheduler.pod_info import pod_info
-from minik8s.control.scheduler.snapshot import snapshot_of
+from minik8s.control.scheduler.snapshot import build_snapshot
 from tests.control.scheduler.factories import high, node, pod
 
 
 def test_nominated_resources_are_available_only_to_higher_priority_pods():
-    snapshot = snapshot_of([node("a")])
-    nominations = Nominations(snapshot)
-    nominations.set(pod_info(high("3")), "a")
+    snapshot = build_snapshot([node("a")])
+    nominations = PodNominator(snapshot)
+    nominations.nominate(pod_info(high("3")), "a")
     [found] = snapshot.nodes()
 
     def taken(info):
-        with nominations.seen_by(info):
+        with nominations.as_seen_by_pod(info):
             return found.requested.get("cpu", 0)
 
     assert taken(pod_info(pod("lower", priority=9))) == taken(pod_info(pod("equal", priority=10))) == 3000

@@ -37,11 +37,11 @@ def test_a_pod_that_found_no_node_waits_for_an_event_that_concerns_it():
         queue = SchedulingQueue(LoopClock())
         queue.add("a")
         await queue.pop()
-        queue.failed("a", FIT)
+        queue.mark_unschedulable("a", FIT)
         await asyncio.sleep(20)
-        queue.wake(AFFINITY)
+        queue.on_cluster_change(AFFINITY)
         assert await popped(queue, 20) is None
-        queue.wake(FIT)
+        queue.on_cluster_change(FIT)
         assert await popped(queue) == ("a", 40)
 
     run(main())
@@ -51,16 +51,16 @@ def refused(queue, **plugins):
     """Pods that found no node, and that something has happened for since."""
     for key, plugin in plugins.items():
         queue.add(key, -9)
-        assert queue.take() == key
-        queue.failed(key, plugin)
-    queue.wake()
+        assert queue.pop_nowait() == key
+        queue.mark_unschedulable(key, plugin)
+    queue.on_cluster_change()
 
 
 def test_a_back_off_lets_others_go_first_but_does_not_keep_a_pod_from_an_idle_scheduler():
     queue = SchedulingQueue(HandClock(100.0))
     refused(queue, a=FIT)
     queue.add("less important")
-    assert [queue.take() for _ in range(3)] == ["less important", "a", None]
+    assert [queue.pop_nowait() for _ in range(3)] == ["less important", "a", None]
 
 
 def test_after_its_back_off_a_pod_is_as_ready_as_others():
@@ -70,9 +70,9 @@ def test_after_its_back_off_a_pod_is_as_ready_as_others():
     for key in "bcd":
         queue.add(key)
     clock.at_s += 0.9
-    assert queue.take() == "b"
+    assert queue.pop_nowait() == "b"
     clock.at_s += 0.1
-    assert [queue.take() for _ in range(3)] == ["a", "c", "d"]
+    assert [queue.pop_nowait() for _ in range(3)] == ["a", "c", "d"]
 
 
 def test_the_back_off_doubles_up_to_its_limit():
@@ -80,12 +80,12 @@ def test_the_back_off_doubles_up_to_its_limit():
     queue = SchedulingQueue(clock)
     queue.add("a", -9)
     for backoff_s in (1, 2, 4, 8, 10, 10):
-        assert queue.take() == "a"
-        queue.failed("a", FIT)
-        queue.wake()
+        assert queue.pop_nowait() == "a"
+        queue.mark_unschedulable("a", FIT)
+        queue.on_cluster_change()
         clock.at_s += backoff_s - 1
         queue.add("b")
-        assert queue.take() == "b"
+        assert queue.pop_nowait() == "b"
         queue.delete("b")
         clock.at_s += 1
 
@@ -96,11 +96,11 @@ def test_of_back_offs_that_end_within_a_second_the_more_important_pod_comes_firs
     for key, order, at_s in (("a", 0, 100.1), ("b", -5, 100.8), ("c", -9, 101.2)):
         clock.at_s = at_s
         queue.add(key, order)
-        assert queue.take() == key
-        queue.failed(key, FIT)
+        assert queue.pop_nowait() == key
+        queue.mark_unschedulable(key, FIT)
     clock.at_s = 100.9
-    queue.wake()
-    assert [queue.take() for _ in range(4)] == ["b", "a", "c", None]
+    queue.on_cluster_change()
+    assert [queue.pop_nowait() for _ in range(4)] == ["b", "a", "c", None]
 
 
 def test_after_an_error_the_back_off_is_waited_out():
@@ -109,8 +109,8 @@ def test_after_an_error_the_back_off_is_waited_out():
         queue.add("a")
         await queue.pop()
         for expected_s in (1, 3, 7, 15, 25, 35):
-            queue.retry("a")
-            queue.wake()
+            queue.retry_after_error("a")
+            queue.on_cluster_change()
             assert await popped(queue) == ("a", expected_s)
 
     run(main())
@@ -130,9 +130,9 @@ def test_gated_pod_is_checked_again_on_any_change():
         queue = SchedulingQueue(LoopClock())
         queue.add("a")
         await queue.pop()
-        queue.hold("a", "Mine", ANYTHING)
+        queue.mark_gated("a", "Mine", ANYTHING)
         assert await popped(queue, 10) is None
-        queue.wake(AFFINITY)
+        queue.on_cluster_change(AFFINITY)
         assert await popped(queue) == ("a", 10)
 
     run(main())
@@ -146,11 +146,11 @@ def test_a_change_can_concern_a_single_pod(is_early):
             queue.add(name)
             await queue.pop()
             if is_early and name == "a":
-                queue.changed("a")
-            queue.hold(name, "Mine")
-        queue.wake(AFFINITY)
+                queue.on_pod_change("a")
+            queue.mark_gated(name, "Mine")
+        queue.on_cluster_change(AFFINITY)
         if not is_early:
-            queue.changed("a")
+            queue.on_pod_change("a")
         assert await popped(queue, 10) == ("a", 0)
         assert await popped(queue, 10) is None
 
@@ -160,35 +160,35 @@ def test_a_change_can_concern_a_single_pod(is_early):
 def test_pod_that_changed_before_it_was_gated_does_not_wait():
     queue = SchedulingQueue(HandClock(100.0))
     queue.add("a")
-    queue.take()
+    queue.pop_nowait()
     queue.add("a")
-    queue.hold("a", "Mine")
-    assert queue.take() == "a"
-    queue.hold("a", "Mine")
-    assert queue.take() is None
+    queue.mark_gated("a", "Mine")
+    assert queue.pop_nowait() == "a"
+    queue.mark_gated("a", "Mine")
+    assert queue.pop_nowait() is None
 
 
 @pytest.mark.parametrize(("changed", "comes"), [(FIT, "a"), (None, "a"), (AFFINITY, None)])
 def test_change_during_a_cycle_is_not_missed(changed, comes):
     queue = SchedulingQueue(HandClock(100.0))
     queue.add("a")
-    queue.take()
+    queue.pop_nowait()
     since = queue.wakes
-    queue.wake(changed)
-    queue.failed("a", FIT, since=since)
-    assert queue.take() == comes
+    queue.on_cluster_change(changed)
+    queue.mark_unschedulable("a", FIT, since=since)
+    assert queue.pop_nowait() == comes
 
 
 def test_a_pod_that_changes_while_it_is_tried_comes_again_at_once_if_that_fails():
     queue = SchedulingQueue(HandClock(100.0))
     queue.add("a")
-    queue.take()
+    queue.pop_nowait()
     queue.add("a")
-    assert queue.take() is None
-    queue.failed("a", FIT)
-    assert queue.take() == "a"
-    queue.failed("a", FIT)
-    assert queue.take() is None
+    assert queue.pop_nowait() is None
+    queue.mark_unschedulable("a", FIT)
+    assert queue.pop_nowait() == "a"
+    queue.mark_unschedulable("a", FIT)
+    assert queue.pop_nowait() is None
 
 
 def test_after_five_minutes_a_pod_is_tried_again_whatever_happened():
@@ -196,7 +196,7 @@ def test_after_five_minutes_a_pod_is_tried_again_whatever_happened():
         queue = SchedulingQueue(LoopClock())
         queue.add("a")
         await queue.pop()
-        queue.failed("a", FIT)
+        queue.mark_unschedulable("a", FIT)
         assert await popped(queue) == ("a", 300)
 
     run(main())
@@ -209,7 +209,7 @@ def test_an_idle_scheduler_tries_a_pod_again_that_failed_after_it_began_to_wait(
         await queue.pop()
         waiting = asyncio.create_task(popped(queue))
         await asyncio.sleep(1)
-        queue.failed("a", FIT)
+        queue.mark_unschedulable("a", FIT)
         assert await waiting == ("a", 300)
 
     run(main())
@@ -219,8 +219,8 @@ def test_cancelled_consumer_gets_no_pod():
     async def main():
         queue = SchedulingQueue(LoopClock())
         refused(queue, a=FIT)
-        queue.take()
-        queue.failed("a", FIT)
+        queue.pop_nowait()
+        queue.mark_unschedulable("a", FIT)
         waiting = asyncio.create_task(queue.pop())
         await asyncio.sleep(1)
         queue.add("b")
@@ -236,12 +236,12 @@ def test_a_changed_pod_is_tried_at_once_and_a_deleted_one_never():
         queue = SchedulingQueue(LoopClock())
         queue.add("a")
         await queue.pop()
-        queue.failed("a", FIT)
+        queue.mark_unschedulable("a", FIT)
         queue.add("a")
         assert await popped(queue) == ("a", 0)
-        queue.failed("a", FIT)
+        queue.mark_unschedulable("a", FIT)
         queue.delete("a")
-        queue.wake()
+        queue.on_cluster_change()
         assert await popped(queue) is None
         assert len(queue) == 0
 

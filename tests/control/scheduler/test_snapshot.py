@@ -3,12 +3,12 @@
 import random
 
 from minik8s.control.scheduler.pod_info import pod_info
-from minik8s.control.scheduler.snapshot import snapshot_of
+from minik8s.control.scheduler.snapshot import build_snapshot
 from tests.control.scheduler.factories import TAINT, decide, decide_on, node, pod
 
 
 def test_an_assumed_pod_counts_until_it_is_seen_or_given_up():
-    snapshot = snapshot_of([node(cpu="2")])
+    snapshot = build_snapshot([node(cpu="2")])
     info = pod_info(pod("a", cpu="1"))
     [found] = snapshot.nodes()
     snapshot.assume(info, "n1")
@@ -25,7 +25,7 @@ def test_an_assumed_pod_counts_until_it_is_seen_or_given_up():
 
 def test_sums_are_right_after_any_sequence_of_events():
     rng = random.Random(7)
-    snapshot = snapshot_of([node("a"), node("b")])
+    snapshot = build_snapshot([node("a"), node("b")])
     truth = {}
     for _ in range(500):
         name = f"p{rng.randrange(8)}"
@@ -49,7 +49,7 @@ def test_sums_are_right_after_any_sequence_of_events():
 def test_cached_node_results_are_never_stale():
     rng = random.Random(5)
     asked = [pod(cpu="1"), pod(cpu="2", nodeSelector={"disk": "ssd"}), pod(port=80), pod(cpu="1", labels={"a": "b"})]
-    nodes, running, kept = {}, {}, snapshot_of([])
+    nodes, running, kept = {}, {}, build_snapshot([])
     for step in range(300):
         name = rng.choice("abcde")
         match rng.randrange(5):

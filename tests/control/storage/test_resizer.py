@@ -8,7 +8,7 @@ import pytest
 from minik8s.api.errors import StatusError
 from minik8s.client.csi_connection import CsiConnectionError
 from minik8s.control.storage.context import Can, CsiDriverInfo
-from minik8s.control.storage.resizer import VolumeResizer, next_size
+from minik8s.control.storage.resizer import VolumeResizer, expansion_target_size
 from tests.api.storage import claim, held, volume
 from tests.control.caches import Writes, context
 
@@ -55,9 +55,9 @@ ERROR, PENDING = condition("ControllerResizeError"), condition("FileSystemResize
 def test_requested_size_is_abandoned_when_no_resize_is_in_progress(asked, has, status, size):
     status = {"phase": "Bound", "capacity": {"storage": "1Gi"}} | status
     asks, made = claim(size=asked, status=status, volumeName="v"), volume(size=has, phase="Bound", claimRef=held())
-    assert next_size(asks, made) == size
+    assert expansion_target_size(asks, made) == size
     if "NodeResizeInfeasible" in str(status):
-        assert next_size(asks, made, is_up_to_nodes=True) == asked
+        assert expansion_target_size(asks, made, is_up_to_nodes=True) == asked
 
 
 @pytest.mark.parametrize(

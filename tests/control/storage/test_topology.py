@@ -1,12 +1,12 @@
 """Where volumes are asked for that no pod waits for."""
 
-from minik8s.control.storage.topology import requirement
+from minik8s.control.storage.topology import topology_requirement
 
 PLACES = [{"zone": "a"}, {"zone": "b"}, {"zone": "c"}]
 
 
 def first(claim, selected=None):
-    return dict(requirement(PLACES, selected, claim).preferred[0].segments)["zone"]
+    return dict(topology_requirement(PLACES, selected, claim).preferred[0].segments)["zone"]
 
 
 def test_claims_are_spread_by_their_names_as_upstream_does():

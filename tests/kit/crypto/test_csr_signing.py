@@ -8,14 +8,14 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.x509.oid import NameOID
 
-from minik8s.control.apiserver.authn.certificates import subject
-from minik8s.kit.crypto.csr_signing import BadRequest, Signer, read_request
-from minik8s.kit.crypto.tls import Authority
+from minik8s.control.apiserver.authn.certificates import parse_certificate_subject
+from minik8s.kit.crypto.csr_signing import InvalidCsr, Signer, read_request
+from minik8s.kit.crypto.tls import CertificateAuthority
 from tests.kit.signing_requests import KEY, asked
 
 
 def test_signed_certificates_are_no_cas_and_expire_with_their_ca(tmp_path):
-    authority = Authority(tmp_path)
+    authority = CertificateAuthority(tmp_path)
     signer = Signer(authority.cert_file.read_bytes(), authority.key_file.read_bytes())
     now = datetime.datetime.now(datetime.UTC).timestamp()
     usages = ["cert sign", "decipher only", "client auth"]
@@ -31,10 +31,13 @@ def test_signed_certificates_are_no_cas_and_expire_with_their_ca(tmp_path):
 def test_a_certificate_is_for_the_user_that_its_approver_was_shown(tmp_path):
     names = [x509.NameAttribute(NameOID.COMMON_NAME, name) for name in ("system:kube-controller-manager", "eve")]
     request = x509.CertificateSigningRequestBuilder().subject_name(x509.Name(names)).sign(KEY, hashes.SHA256())
-    authority = Authority(tmp_path)
+    authority = CertificateAuthority(tmp_path)
     signer = Signer(authority.cert_file.read_bytes(), authority.key_file.read_bytes())
     now_s = datetime.datetime.now(datetime.UTC).timestamp()
-    assert subject(signer.sign(request, usages=["client auth"], lifetime_s=60, now_s=now_s)).user.name == "eve"
+    assert (
+        parse_certificate_subject(signer.sign(request, usages=["client auth"], lifetime_s=60, now_s=now_s)).user.name
+        == "eve"
+    )
 
 
 def test_a_request_that_its_key_did_not_sign_is_refused():
@@ -42,5 +45,5 @@ def test_a_request_that_its_key_did_not_sign_is_refused():
     der[der.index(b"eve")] ^= 1
     forged = b"-----BEGIN CERTIFICATE REQUEST-----\n%b-----END CERTIFICATE REQUEST-----\n"
     for pem in (forged % base64.encodebytes(bytes(der)), forged % b"", b"x"):
-        with pytest.raises(BadRequest):
+        with pytest.raises(InvalidCsr):
             read_request(pem)

@@ -40,8 +40,8 @@ def test_a_stock_library_reads_our_jwks_and_we_read_those_of_others(algorithm):
     key = KEYS[algorithm]
     public = verification_key(key.public_key())
     token = SigningKey(key, public).sign(CLAIMS)
-    assert jwt.decode(token, jwt.PyJWK(public.jwk()).key, algorithms=[algorithm]) == CLAIMS
-    jws.verify(jws.parse(token), [jws.from_jwk(public.jwk())])
+    assert jwt.decode(token, jwt.PyJWK(public.to_jwk()).key, algorithms=[algorithm]) == CLAIMS
+    jws.verify(jws.parse(token), [jws.key_from_jwk(public.to_jwk())])
 
 
 def test_tokens_of_another_implementation_verify_and_have_the_same_header():
@@ -75,7 +75,7 @@ def test_keys_come_in_every_usual_form_of_pem(tmp_path):
             public.write_bytes(key.public_key().public_bytes(PEM, serialization.PublicFormat.SubjectPublicKeyInfo))
             ids = {jws.read_signing_key(private).public.id, jws.read_verification_key(private).id}
             assert ids == {jws.read_verification_key(public).id}
-    private.write_bytes(jws.generate())
+    private.write_bytes(jws.generate_private_key())
     assert jws.read_signing_key(private).public.algorithms == ("ES256",)
 
 
@@ -117,12 +117,12 @@ def test_unusable_keys_are_reported(tmp_path, data):
         {"kty": "EC", "crv": "P-256", "x": "AA", "y": "AA"},
         {"kty": "EC", "crv": "P-192", "x": "AA", "y": "AA"},
         {"kty": "RSA", "n": "!", "e": "AQAB"},
-        verification_key(KEYS["ES256"].public_key()).jwk() | {"use": "enc"},
+        verification_key(KEYS["ES256"].public_key()).to_jwk() | {"use": "enc"},
     ],
 )
 def test_jwks_that_are_no_keys_for_signatures_are_refused(jwk):
     with pytest.raises(BadKey):
-        jws.from_jwk(jwk)
+        jws.key_from_jwk(jwk)
 
 
 GOOD = SigningKey(KEYS["ES256"], verification_key(KEYS["ES256"].public_key()))
@@ -164,7 +164,7 @@ PARTS = st.text() | JSON.map(part) | st.dictionaries(CLAIM_NAMES, JSON).map(part
 def test_any_text_is_a_token_or_refused_and_never_verifies(text):
     try:
         token = jws.parse(text)
-        jws.texts(token.claims, "aud")
+        jws.string_list_claim(token.claims, "aud")
         jws.check_times(token.claims, 0.0, 0.0)
     except BadToken:
         return

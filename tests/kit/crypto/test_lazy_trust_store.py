@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kit.crypto.tls import Authority
-from minik8s.kit.process.python import PYTHON
+from minik8s.kit.crypto.tls import CertificateAuthority
+from minik8s.kit.process.python_command import PYTHON
 
 CODE = """
 import ssl
@@ -25,5 +25,5 @@ print(len(context.get_ca_certs()), len(ssl.create_default_context().get_ca_certs
 def test_aiohttp_reads_the_machines_authorities_with_the_first_connection(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("SSL_CERT_FILE", str(Authority(tmp_path).cert_file))
+    monkeypatch.setenv("SSL_CERT_FILE", str(CertificateAuthority(tmp_path).cert_file))
     assert subprocess.check_output([*PYTHON, "-c", CODE], text=True).split() == ["0", "1", "1"]

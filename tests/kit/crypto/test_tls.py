@@ -4,12 +4,12 @@ import ssl
 
 import pytest
 
-from minik8s.kit.crypto.tls import Authority, client_context, server_context, trusting
+from minik8s.kit.crypto.tls import CertificateAuthority, client_context, context_trusting_ca, server_context
 
 
 def test_a_certificate_is_issued_anew_with_its_key_for_another_host_only(tmp_path):
     def issue(*hosts):
-        identity = Authority(tmp_path).issue("server", user="a", hosts=hosts)
+        identity = CertificateAuthority(tmp_path).issue("server", user="a", hosts=hosts)
         return identity.cert_file.read_bytes(), identity.key_file.read_bytes()
 
     first = issue("127.0.0.1", "a.example")
@@ -20,7 +20,7 @@ def test_a_certificate_is_issued_anew_with_its_key_for_another_host_only(tmp_pat
 
 def test_strict_clients_accept_our_certificates(tmp_path):
     """Python 3.13 is strict unless told otherwise."""
-    identity = Authority(tmp_path).issue("server", user="kube-apiserver", hosts=["localhost"])
+    identity = CertificateAuthority(tmp_path).issue("server", user="kube-apiserver", hosts=["localhost"])
     strict, server = client_context(identity), server_context(identity, require_client=True)
     for context in (strict, server):
         context.verify_flags |= ssl.VERIFY_X509_STRICT
@@ -28,7 +28,7 @@ def test_strict_clients_accept_our_certificates(tmp_path):
 
 
 def test_new_connections_use_a_renewed_certificate(tmp_path):
-    authority = Authority(tmp_path)
+    authority = CertificateAuthority(tmp_path)
     identity = authority.issue("both", user="u", hosts=["localhost"])
     client, server = client_context(identity), server_context(identity, require_client=True)
     first = shake_hands(client, server).getpeercert()["serialNumber"]
@@ -42,10 +42,10 @@ def test_new_connections_use_a_renewed_certificate(tmp_path):
 
 def test_trusted_ca_need_not_be_a_root(tmp_path):
     """As with Go: tests of webhooks give the server's own certificate as its authority."""
-    identity = Authority(tmp_path).issue("server", user="hook", hosts=["localhost"])
+    identity = CertificateAuthority(tmp_path).issue("server", user="hook", hosts=["localhost"])
     with pytest.raises(ssl.SSLCertVerificationError):
-        shake_hands(trusting(), server_context(identity))
-    shake_hands(trusting(cafile=str(identity.cert_file)), server_context(identity))
+        shake_hands(context_trusting_ca(), server_context(identity))
+    shake_hands(context_trusting_ca(cafile=str(identity.cert_file)), server_context(identity))
 
 
 def shake_hands(client, server):

@@ -1,6 +1,6 @@
 """Caches stay within their limits, and drop their oldest entries first."""
 
-from minik8s.kit.data.bounded_cache import BoundedCache, ExpiringCache, SizedCache
+from minik8s.kit.data.bounded_cache import BoundedCache, ExpiringCache, SizeLimitedCache
 from tests.clocks import HandClock
 
 
@@ -30,7 +30,7 @@ def test_a_full_expiring_cache_keeps_the_entries_that_are_read():
 
 
 def test_a_sized_cache_counts_a_replaced_entry_once_and_keeps_none_above_its_limit():
-    cache = SizedCache(6, lambda key, value: len(value))
+    cache = SizeLimitedCache(6, lambda key, value: len(value))
     for key in "abb":
         cache.put(key, b"123")
     assert (cache.get("a"), cache.get("b")) == (b"123", b"123")

@@ -25,7 +25,7 @@ for name in ("a place", "twice", "twice"):
 kernel.mount(other, directory / "twice" / "inner", flags=kernel.MS_BIND)
 link = other / "link"
 link.symlink_to(directory)
-kernel.release(link)
+kernel.unmount_below(link)
 print(*(path.name for path in directory.rglob("*")), sep=",")
 """
 
@@ -44,7 +44,7 @@ def test_release_unmounts_bind_mounts_and_follows_links(tmp_path: Path) -> None:
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root, which may mount")
 def test_release_leaves_the_machine_alone() -> None:
-    script = "from minik8s.kit.linux import kernel\nfrom pathlib import Path\nkernel.release(Path('/tmp/..'))"
+    script = "from minik8s.kit.linux import kernel\nfrom pathlib import Path\nkernel.unmount_below(Path('/tmp/..'))"
     done = subprocess.run([*IN_PRIVATE, sys.executable, "-c", script], capture_output=True, text=True)
     assert "refusing to unmount the file systems of the machine: '/'" in done.stderr
 

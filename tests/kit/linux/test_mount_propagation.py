@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kit.linux.mount_propagation import containing, is_bound_to_itself, parse_mounts
+from minik8s.kit.linux.mount_propagation import is_bound_to_itself, mount_containing, parse_mounts
 
 INFO = rb"""28 1 254:0 / / rw,relatime - ext4 /dev/vda rw
 30 28 254:0 /var/lib/kubelet /var/lib/kubelet rw,relatime shared:3 - ext4 /dev/vda rw
@@ -20,16 +20,16 @@ SCRIPT = """
 import subprocess, sys
 from pathlib import Path
 from minik8s.kit.linux import kernel
-from minik8s.kit.linux.mount_propagation import propagate, stop_propagation
+from minik8s.kit.linux.mount_propagation import ensure_propagation, stop_propagation
 root = Path(sys.argv[1])
-propagate(root)
-propagate(root)  # as after a restart
+ensure_propagation(root)
+ensure_propagation(root)  # as after a restart
 volume = root / "pods/volume"
 volume.mkdir(parents=True)
 driver = ["unshare", "--mount", "--propagation", "unchanged", "mount", "-t", "tmpfs", "tmpfs", str(volume)]
 subprocess.run(driver, check=True)
 print(kernel.is_mounted(volume))
-kernel.release(root)
+kernel.unmount_below(root)
 stop_propagation(root)
 print(str(root) in Path("/proc/self/mounts").read_text())
 """
@@ -47,7 +47,7 @@ print(str(root) in Path("/proc/self/mounts").read_text())
 )
 def test_the_mount_of_a_path_is_the_uppermost_one(path: str, is_shared: bool, is_bound: bool) -> None:
     mounts = parse_mounts(INFO)
-    assert containing(mounts, Path(path)).is_shared == is_shared
+    assert mount_containing(mounts, Path(path)).is_shared == is_shared
     assert is_bound_to_itself(mounts, Path(path)) == is_bound
 
 

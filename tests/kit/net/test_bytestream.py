@@ -6,7 +6,7 @@ import socket
 import pytest
 import uvloop
 
-from minik8s.kit.net.bytestream import SocketStream, end_output, send
+from minik8s.kit.net.bytestream import SocketStream, half_close, write_and_drain
 
 
 def test_tcp_keepalive_detects_a_silent_peer():
@@ -33,14 +33,14 @@ def test_tcp_keepalive_detects_a_silent_peer():
 def test_write_to_a_closed_peer_is_a_broken_connection():
     async def main():
         (_, writer), (peer, other) = [await asyncio.open_connection(sock=end) for end in socket.socketpair()]
-        assert end_output(writer)
+        assert half_close(writer)
         assert await peer.read() == b""
         writer.transport.abort()
         await asyncio.sleep(0)
         with pytest.raises(ConnectionResetError):
-            end_output(writer)
+            half_close(writer)
         with pytest.raises(ConnectionResetError):
-            await send(writer, b"late")
+            await write_and_drain(writer, b"late")
         other.close()
 
     uvloop.run(main())

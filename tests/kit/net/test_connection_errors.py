@@ -9,8 +9,8 @@ import aiohttp
 import pytest
 from aiohttp import web
 
-from minik8s.kit.crypto.tls import Authority, server_context
-from minik8s.kit.net.connection_errors import message_of
+from minik8s.kit.crypto.tls import CertificateAuthority, server_context
+from minik8s.kit.net.connection_errors import go_error_message
 
 
 async def error_of(url: str, proxy: str | None = None) -> str:
@@ -18,7 +18,7 @@ async def error_of(url: str, proxy: str | None = None) -> str:
         try:
             await session.get(url, proxy=proxy)
         except aiohttp.ClientError as error:
-            return message_of(error)
+            return go_error_message(error)
     raise AssertionError("it answered")
 
 
@@ -38,7 +38,11 @@ async def serve(tls: ssl.SSLContext | None) -> tuple[web.AppRunner, int]:
 )
 def test_untrusted_server_certificate_is_described(tmp_path, host, words):
     async def main() -> None:
-        tls = server_context(Authority(tmp_path).issue("server", user="server", hosts=[host])) if host else None
+        tls = (
+            server_context(CertificateAuthority(tmp_path).issue("server", user="server", hosts=[host]))
+            if host
+            else None
+        )
         runner, port = await serve(tls)
         try:
             assert await error_of(f"https://127.0.0.1:{port}") == words
@@ -69,7 +73,7 @@ def test_proxy_failure_is_described():
 def test_unknown_host_is_described():
     key = SimpleNamespace(host="registry.invalid", port=443, ssl=True)
     unknown = aiohttp.ClientConnectorError(key, socket.gaierror(-2, "Name or service not known"))  # type: ignore[arg-type]
-    assert message_of(unknown) == "dial tcp: lookup registry.invalid: no such host"
+    assert go_error_message(unknown) == "dial tcp: lookup registry.invalid: no such host"
 
 
 @pytest.mark.parametrize(
@@ -84,4 +88,4 @@ def test_unknown_host_is_described():
     ],
 )
 def test_other_connection_errors_are_described(error, words):
-    assert message_of(error) == words
+    assert go_error_message(error) == words

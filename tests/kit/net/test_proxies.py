@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.kit.net.proxies import ProxySettings, is_excepted, of_environment
+from minik8s.kit.net.proxies import ProxySettings, matches_no_proxy, settings_from_environment
 
 
 @pytest.mark.parametrize(
@@ -31,7 +31,7 @@ from minik8s.kit.net.proxies import ProxySettings, is_excepted, of_environment
     ],
 )
 def test_no_proxy_setting_excludes_hosts(host: str, rules: str, expected: bool) -> None:
-    assert is_excepted(host, 443, rules) is expected
+    assert matches_no_proxy(host, 443, rules) is expected
 
 
 @pytest.mark.parametrize(
@@ -52,18 +52,18 @@ def test_the_environment_names_proxies(scheme: str, host: str, proxy: str | None
         "NO_PROXY": "here.example",
         "no_proxy": "*",  # the name in capitals counts
     }
-    found = of_environment(environment).find(scheme, host, 443)
+    found = settings_from_environment(environment).find_proxy(scheme, host, 443)
     assert (found and found.geturl()) == proxy
 
 
 @pytest.mark.parametrize("text", ["ftp://a", "http://", "http://a:port"])
 def test_invalid_proxy_address_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="invalid proxy address"):
-        ProxySettings(https=text).find("https", "registry.example", 443)
+        ProxySettings(https=text).find_proxy("https", "registry.example", 443)
 
 
 def test_a_url_of_another_scheme_is_left_to_those_who_open_it() -> None:
     """Registries send redirects, and kubeconfigs servers, of any kind."""
-    found = ProxySettings(http="proxy.example:3128").find("ftp", "registry.example")
+    found = ProxySettings(http="proxy.example:3128").find_proxy("ftp", "registry.example")
     assert found is not None
     assert found.hostname == "proxy.example"

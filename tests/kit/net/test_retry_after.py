@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.kit.net.retry_after import wait_s
+from minik8s.kit.net.retry_after import parse_retry_after_s
 
 DATE = "Wed, 21 Oct 2026 07:28:00 GMT"
 
@@ -20,9 +20,9 @@ DATE = "Wed, 21 Oct 2026 07:28:00 GMT"
     ],
 )
 def test_a_wait_is_seconds_or_a_date(asked: str, expected: float | None) -> None:
-    assert wait_s(asked, DATE) == expected
+    assert parse_retry_after_s(asked, DATE) == expected
 
 
 def test_retry_after_date_is_ignored_without_a_date_header() -> None:
-    assert wait_s(DATE, None) is None
-    assert wait_s(None, DATE) is None
+    assert parse_retry_after_s(DATE, None) is None
+    assert parse_retry_after_s(None, DATE) is None

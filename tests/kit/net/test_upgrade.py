@@ -19,7 +19,7 @@ VERSION = "X-Stream-Protocol-Version"
 @pytest.fixture(scope="module")
 def contexts(tmp_path_factory):
     """(server's, client's) by whether there is TLS."""
-    authority = tls.Authority(tmp_path_factory.mktemp("tls"))
+    authority = tls.CertificateAuthority(tmp_path_factory.mktemp("tls"))
     identity = authority.issue("both", user="both", hosts=["127.0.0.1"])
     return {False: (None, None), True: (tls.server_context(identity), tls.client_context(identity))}
 
@@ -40,7 +40,7 @@ async def serving(handler, context=None):
 
 
 async def echo(request: web.Request) -> web.Response:
-    stream = await upgrade.accept(request, "SPDY/3.1", [(VERSION, request.query["version"])])
+    stream = await upgrade.accept_upgrade(request, "SPDY/3.1", [(VERSION, request.query["version"])])
     try:
         while data := await stream.read():
             await stream.write(data)
@@ -51,8 +51,8 @@ async def echo(request: web.Request) -> web.Response:
 
 def relay_to(port: int, context=None):
     async def handle(request: web.Request) -> web.Response:
-        behind = await upgrade.ask("127.0.0.1", port, request.path_qs, protocol="SPDY/3.1", tls=context)
-        await relay(await upgrade.accept(request, "SPDY/3.1", [(VERSION, behind.headers[VERSION])]), behind)
+        behind = await upgrade.request_upgrade("127.0.0.1", port, request.path_qs, protocol="SPDY/3.1", tls=context)
+        await relay(await upgrade.accept_upgrade(request, "SPDY/3.1", [(VERSION, behind.headers[VERSION])]), behind)
         return web.Response()
 
     return handle
@@ -70,7 +70,7 @@ def test_bytes_come_back_through_a_relay(contexts, has_tls, loop_factory):
             serving(relay_to(port, client_context), server_context) as front,
         ):
             target = "/exec?version=v4.channel.k8s.io"
-            stream = await upgrade.ask("127.0.0.1", front, target, protocol="SPDY/3.1", tls=client_context)
+            stream = await upgrade.request_upgrade("127.0.0.1", front, target, protocol="SPDY/3.1", tls=client_context)
             assert stream.headers[VERSION.lower()] == "v4.channel.k8s.io"
             sent, received = os.urandom(5_000_000), hashlib.sha256()
             async with asyncio.TaskGroup() as group:
@@ -91,14 +91,14 @@ def test_the_last_bytes_arrive_although_the_client_still_sends():
     """A socket closed with input unread resets the connection, and loses what the peer has not read."""
 
     async def farewell(request: web.Request) -> web.Response:
-        stream = await upgrade.accept(request, "SPDY/3.1")
+        stream = await upgrade.accept_upgrade(request, "SPDY/3.1")
         await stream.write(b"x" * 300_000)
         await stream.close()
         return web.Response()
 
     async def main():
         async with asyncio.timeout(120), serving(farewell) as port:
-            stream = await upgrade.ask("127.0.0.1", port, "/", protocol="SPDY/3.1")
+            stream = await upgrade.request_upgrade("127.0.0.1", port, "/", protocol="SPDY/3.1")
             await stream.write(b"y" * 300_000)
             count = 0
             while data := await stream.read():
@@ -120,7 +120,7 @@ def test_a_refusal_keeps_status_headers_and_body(is_chunked):
     async def main():
         async with asyncio.timeout(120), serving(refuse) as port:
             with pytest.raises(upgrade.UpgradeRefused, match="unable to upgrade connection: not you") as refused:
-                await upgrade.ask("127.0.0.1", port, "/", protocol="SPDY/3.1")
+                await upgrade.request_upgrade("127.0.0.1", port, "/", protocol="SPDY/3.1")
             assert (refused.value.status, refused.value.headers["x-why"], refused.value.body) == (
                 403,
                 "rights",
@@ -150,7 +150,7 @@ def test_an_answer_that_is_no_http_is_an_error(answer, error):
         async with asyncio.timeout(120), server:
             port = server.sockets[0].getsockname()[1]
             with pytest.raises(error):
-                await upgrade.ask("127.0.0.1", port, "/", protocol="SPDY/3.1")
+                await upgrade.request_upgrade("127.0.0.1", port, "/", protocol="SPDY/3.1")
 
     asyncio.run(main())
 
@@ -164,14 +164,14 @@ def test_silent_server_times_out():
         async with await asyncio.start_server(stay_silent, "127.0.0.1", 0) as server:
             with pytest.raises(TimeoutError):
                 port = server.sockets[0].getsockname()[1]
-                await upgrade.ask("127.0.0.1", port, "/", protocol="SPDY/3.1", timeout_s=0.05)
+                await upgrade.request_upgrade("127.0.0.1", port, "/", protocol="SPDY/3.1", timeout_s=0.05)
 
     asyncio.run(main())
 
 
 def test_a_request_cannot_smuggle_another():
     async def main():
-        await upgrade.ask("127.0.0.1", 1, "/ HTTP/1.1\r\nHost: x\r\n\r\nGET /", protocol="SPDY/3.1")
+        await upgrade.request_upgrade("127.0.0.1", 1, "/ HTTP/1.1\r\nHost: x\r\n\r\nGET /", protocol="SPDY/3.1")
 
     with pytest.raises(ValueError, match="cannot contain a line break"):
         asyncio.run(main())

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kit.process.forkable_loop import ForkableLoop, move_files
+from minik8s.kit.process.forkable_loop import ForkableLoop, reopen_files_under
 
 
 async def _serve_upper_case(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -35,7 +35,7 @@ async def _conversation(kept: socket.socket, folder: Path, path: str) -> list[ob
     done, ready = os.pipe()
     if is_child := not os.fork():
         os.chdir(folder)
-        move_files(folder.parent, folder)
+        reopen_files_under(folder.parent, folder)
         loop.continue_in_child(kept)
         os.write(ready, b"!")
     else:

@@ -28,14 +28,14 @@ def sick():
     ],
 )
 def test_health_output_matches_upstream(path, query, code, text):
-    assert health.examine(path, query, {"etcd": sick}) == health.CheckResult(code, text)
+    assert health.run_health_checks(path, query, {"etcd": sick}) == health.CheckResult(code, text)
 
 
 def test_check_results_are_exposed_as_sli_metrics():
-    indicators = health.Indicators()
+    indicators = health.HealthIndicators()
     for path in ("/readyz", "/readyz", "/livez", "/readyz/etcd"):
-        health.examine(path, {"exclude": ["other"]}, {"etcd": sick, "other": sick}, indicators=indicators)
-    shown = [line for line in indicators.page().decode().splitlines() if "etcd" in line or "livez" in line]
+        health.run_health_checks(path, {"exclude": ["other"]}, {"etcd": sick, "other": sick}, indicators=indicators)
+    shown = [line for line in indicators.render_metrics().decode().splitlines() if "etcd" in line or "livez" in line]
     assert [line for line in shown if "_created" not in line] == [
         'kubernetes_healthcheck{name="etcd",type="readyz"} 0.0',
         'kubernetes_healthcheck{name="ping",type="livez"} 1.0',
@@ -45,6 +45,6 @@ def test_check_results_are_exposed_as_sli_metrics():
 
 
 def test_public_health_output_withholds_reasons():
-    found = health.examine("/readyz", {}, {"etcd": sick}, is_public=True)
+    found = health.run_health_checks("/readyz", {}, {"etcd": sick}, is_public=True)
     assert found and "[-]etcd failed: reason withheld\n" in found.text
-    assert health.examine("/readyz/nothing", {}, {}) is None
+    assert health.run_health_checks("/readyz/nothing", {}, {}) is None

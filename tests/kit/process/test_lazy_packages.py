@@ -3,15 +3,15 @@
 import subprocess
 from pathlib import Path
 
-from minik8s.kit.process.python import PYTHON
+from minik8s.kit.process.python_command import PYTHON
 
 CODE = """
 import sys
 sys.path.insert(0, sys.argv[1])
 from minik8s.kit.process import lazy_packages
 
-lazy_packages.package("heavy")
-lazy_packages.package("nonesuch")
+lazy_packages.defer_package_init("heavy")
+lazy_packages.defer_package_init("nonesuch")
 from heavy.below import VALUE
 print(VALUE)
 from heavy import something

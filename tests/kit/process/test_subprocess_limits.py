@@ -29,5 +29,5 @@ def test_exit_does_not_wait_for_a_hanging_program(tmp_path):
             subprocess_limits.run, "sh", "-c", f"touch {tmp_path}/up; exec sleep 1000", timeout_s=60
         )
         wait_until((tmp_path / "up").exists)
-        subprocess_limits.end_all()
+        subprocess_limits.end_all_commands()
         assert hanging.result().returncode == -15

@@ -23,7 +23,9 @@ def scope(root: Path, members: Sequence[int]) -> Path:
 
 
 def find(root: Path, path: str = SCOPE, closed: str = "") -> Path | None:
-    found = cgroup_delegation.find(root, membership=f"0::/{path}\n", may_write=lambda file: file.name != closed)
+    found = cgroup_delegation.find_delegated_cgroup(
+        root, membership=f"0::/{path}\n", may_write=lambda file: file.name != closed
+    )
     assert found is None or found.is_dir()
     return found
 
@@ -50,19 +52,19 @@ def test_version_1_delegates_nothing(tmp_path: Path) -> None:
     scope(tmp_path, [os.getpid()])
     (tmp_path / "cgroup.controllers").unlink()
     assert find(tmp_path) is None
-    assert cgroup_delegation.find(tmp_path, membership="4:memory:/x\n") is None
+    assert cgroup_delegation.find_delegated_cgroup(tmp_path, membership="4:memory:/x\n") is None
 
 
 def test_cluster_processes_move_to_a_child_cgroup(tmp_path: Path) -> None:
     place = scope(tmp_path, [os.getpid()])
-    assert cgroup_delegation.unlimited(place) == ["cpu"]
-    cgroup_delegation.take(place)
+    assert cgroup_delegation.unlimited_resources(place) == ["cpu"]
+    cgroup_delegation.prepare_cgroup_for_pods(place)
     assert (place / "own/cgroup.procs").read_text() == str(os.getpid())
     assert (place / "cgroup.subtree_control").read_text() == "+pids"  # The last: a file that the kernel adds up.
 
 
 def test_refused_delegation_only_disables_limits(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     place = scope(tmp_path, [os.getpid()])
-    monkeypatch.setattr(cgroup_delegation, "find", lambda: place)
+    monkeypatch.setattr(cgroup_delegation, "find_delegated_cgroup", lambda: place)
     (place / "own").touch()
     assert cgroup_delegation.delegated_cgroup() is None

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.kit.rootless.id_mappings import Span, spans
+from minik8s.kit.rootless.id_mappings import Span, id_ranges
 
 
 @pytest.mark.parametrize(
@@ -19,4 +19,4 @@ from minik8s.kit.rootless.id_mappings import Span, spans
     ],
 )
 def test_root_is_the_user_and_others_follow(grants: str, found: list[Span]) -> None:
-    assert list(spans(1000, grants, {"anna", "1000"})) == [(0, 1000, 1), *found]
+    assert list(id_ranges(1000, grants, {"anna", "1000"})) == [(0, 1000, 1), *found]

@@ -11,4 +11,4 @@ from minik8s.kit.rootless import run_as_namespace_root
 @pytest.mark.skipif(os.getuid() == 0, reason="root has all ids")
 def test_commands_run_as_root_of_the_namespace() -> None:
     assert run_as_namespace_root.run(["sh", "-c", 'test "$(id -u)" = 0']) == 0
-    assert not kernel.is_confined()
+    assert not kernel.is_in_user_namespace()

@@ -11,14 +11,14 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kit.rootless.socket_broker import SocketBroker, open_gate, serve
+from minik8s.kit.rootless.socket_broker import SocketBroker, open_broker_socket, serve
 from tests.ports import free_port
 from tests.waiting import wait_until
 
 
 @pytest.fixture
 def gate(tmp_path: Path) -> Iterator[SocketBroker]:
-    listener = open_gate(tmp_path / "gate")
+    listener = open_broker_socket(tmp_path / "gate")
 
     def run() -> None:
         with listener, contextlib.suppress(OSError):  # A gate that ends closes it, as its process does.
@@ -31,7 +31,7 @@ def gate(tmp_path: Path) -> Iterator[SocketBroker]:
 
 def test_sockets_listen_and_connect(gate: SocketBroker) -> None:
     address = ("127.0.0.1", free_port())
-    with gate.listen(socket.SOCK_STREAM, address) as server, gate.make(socket.SOCK_STREAM) as client:
+    with gate.listen(socket.SOCK_STREAM, address) as server, gate.create_socket(socket.SOCK_STREAM) as client:
         client.connect(address)
         client.sendall(b"hello")
         with server.accept()[0] as accepted:
@@ -51,13 +51,13 @@ def test_broker_returns_the_host_nameservers(gate: SocketBroker) -> None:
 def test_client_killed_before_its_request_leaves_the_broker_running(gate: SocketBroker, tmp_path: Path) -> None:
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as killed:
         killed.connect(str(tmp_path / "gate"))
-    gate.make(socket.SOCK_STREAM).close()
+    gate.create_socket(socket.SOCK_STREAM).close()
 
 
 def test_closed_broker_is_an_error(tmp_path: Path) -> None:
-    open_gate(tmp_path / "gate").close()
+    open_broker_socket(tmp_path / "gate").close()
     with pytest.raises(ConnectionRefusedError):
-        SocketBroker(tmp_path / "gate").make(socket.SOCK_STREAM)
+        SocketBroker(tmp_path / "gate").create_socket(socket.SOCK_STREAM)
 
 
 def test_sockets_are_available_while_the_network_helper_hangs(
@@ -68,9 +68,9 @@ def test_sockets_are_available_while_the_network_helper_hangs(
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     with ThreadPoolExecutor() as threads:
-        carried = threads.submit(gate.carry, "pasta", "10.0.0.0/24")
+        carried = threads.submit(gate.start_uplink, "pasta", "10.0.0.0/24")
         pid = int(wait_until(lambda: started.exists() and started.read_text()))
-        gate.make(socket.SOCK_STREAM).close()
+        gate.create_socket(socket.SOCK_STREAM).close()
         assert not carried.done()
         os.kill(pid, signal.SIGKILL)
         assert isinstance(carried.exception(), OSError)
@@ -87,6 +87,6 @@ def test_broker_socket_file_exists_only_when_it_accepts_connections(
             super().listen(backlog)
 
     monkeypatch.setattr(socket, "socket", Listener)
-    with open_gate(tmp_path / "gate"):
+    with open_broker_socket(tmp_path / "gate"):
         assert existed == [False]
         assert [path.name for path in tmp_path.iterdir()] == ["gate"]

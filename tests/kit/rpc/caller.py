@@ -84,7 +84,7 @@ def answer(peer: Peer, stream_id: int, message: bytes = b"ok", encoder: hpack.En
     head = encoder.encode([(":status", "200"), ("content-type", "application/grpc"), ("x-other", "größer")])
     end = encoder.encode([("grpc-status", "0"), ("grpc-message", "")])
     return (
-        frames.frame(frames.HEADERS, frames.END_HEADERS, stream_id, head)
-        + frames.frame(frames.DATA, 0, stream_id, b"\x00" + len(message).to_bytes(4, "big") + message)
-        + frames.frame(frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, stream_id, end)
+        frames.encode_frame(frames.HEADERS, frames.END_HEADERS, stream_id, head)
+        + frames.encode_frame(frames.DATA, 0, stream_id, b"\x00" + len(message).to_bytes(4, "big") + message)
+        + frames.encode_frame(frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, stream_id, end)
     )

@@ -11,13 +11,13 @@ import hpack
 
 from minik8s.kit.rpc import frames
 from minik8s.kit.rpc.limits import RpcLimits
-from minik8s.kit.rpc.methods import StreamingMethod, UnaryMethod, refusing
+from minik8s.kit.rpc.methods import StreamingMethod, UnaryMethod, failing_method
 from minik8s.kit.rpc.server import RpcServer
 from minik8s.kit.rpc.server_call import ServerCall
 from minik8s.kit.rpc.status import RpcError, StatusCode
 
 TIMEOUT_S = 5.0
-DEFAULT_SETTINGS = frames.settings({})
+DEFAULT_SETTINGS = frames.encode_settings({})
 
 
 @dataclass
@@ -43,7 +43,7 @@ class Methods:
             "Idle": StreamingMethod(self.idle),
             "Stubborn": StreamingMethod(self.stubborn),
         }
-        unknown = refusing(RpcError(StatusCode.UNIMPLEMENTED, f"unknown method {head.path}"))
+        unknown = failing_method(RpcError(StatusCode.UNIMPLEMENTED, f"unknown method {head.path}"))
         return methods.get(head.path.rpartition("/")[2], unknown)
 
     async def echo(self, request: bytes, call: ServerCall) -> bytes:
@@ -146,11 +146,11 @@ class Peer:
             ("content-type", more.pop("content_type", "application/grpc")),
             *((name.replace("_", "-"), value) for name, value in more.items()),
         ]
-        return frames.frame(frames.HEADERS, frames.END_HEADERS | flags, stream_id, self.encoder.encode(fields))
+        return frames.encode_frame(frames.HEADERS, frames.END_HEADERS | flags, stream_id, self.encoder.encode(fields))
 
     def message(self, stream_id: int, data: bytes = b"hello", *, flags: int = frames.END_STREAM) -> bytes:
         """DATA with one whole message."""
-        return frames.frame(frames.DATA, flags, stream_id, b"\x00" + len(data).to_bytes(4, "big") + data)
+        return frames.encode_frame(frames.DATA, flags, stream_id, b"\x00" + len(data).to_bytes(4, "big") + data)
 
     async def read(self, *kinds: int) -> Frame:
         """The next frame of these kinds; those before it are passed over. EOFError when the server hangs up."""
@@ -177,7 +177,7 @@ class Peer:
         return frames.ErrorCode(int.from_bytes(frame.payload[4:8], "big")).name, frame.payload[8:].decode()
 
 
-PING = frames.frame(frames.PING, 0, 0, b"12345678")
+PING = frames.encode_frame(frames.PING, 0, 0, b"12345678")
 SMALL = RpcLimits(message_bytes_max=1000, calls_max=3, held_bytes_max=1500, window_bytes=4000)
 
 

@@ -59,7 +59,7 @@ def test_failure_is_reported_with_its_details():
 
 
 def test_a_certificate_of_the_right_authority_is_needed_on_both_sides(tmp_path):
-    ours, theirs = tls.Authority(tmp_path / "ours"), tls.Authority(tmp_path / "theirs")
+    ours, theirs = tls.CertificateAuthority(tmp_path / "ours"), tls.CertificateAuthority(tmp_path / "theirs")
     context = tls.server_context(ours.issue("server", user="s", hosts=["127.0.0.1"]), require_client=True)
     me, stranger = ours.issue("me", user="me"), theirs.issue("me", user="me")
     half = tls.Identity(stranger.cert_file, stranger.key_file, me.ca_file)
@@ -129,7 +129,7 @@ def test_a_slow_server_gets_longer_to_finish_a_handshake():
     async def greet(reader, writer):
         with contextlib.closing(writer), contextlib.suppress(ConnectionError):
             await asyncio.sleep(0.15)
-            writer.write(frames.settings({}))
+            writer.write(frames.encode_settings({}))
             await reader.read()
 
     async def main() -> None:
@@ -164,7 +164,7 @@ def test_many_clients_of_a_process_connect_in_turn():
                 expected = min(32, len(channels) - connected)
                 await until(lambda expected=expected: len(waiting) == expected)
                 for writer in waiting:
-                    writer.write(frames.settings({}))
+                    writer.write(frames.encode_settings({}))
                 connected += len(waiting)
                 waiting.clear()
             await asyncio.gather(*attempts)

@@ -49,7 +49,7 @@ def test_response_may_consist_of_trailers_only(fields, code, text):
         peer = await host.meet()
         await peer.fields(1)
         flags = frames.END_HEADERS | frames.END_STREAM
-        peer.send(frames.frame(frames.HEADERS, flags, 1, peer.encoder.encode(fields)))
+        peer.send(frames.encode_frame(frames.HEADERS, flags, 1, peer.encoder.encode(fields)))
         with pytest.raises(RpcError) as caught:
             await call
         assert (caught.value.code, caught.value.text) == (code, text)
@@ -61,13 +61,13 @@ def test_no_more_calls_are_begun_than_the_server_allows():
     async def scenario(channel, host):
         calls = [begin(channel) for _ in range(3)]
         given_up = begin(channel, timeout_s=0.05)
-        peer = await host.meet(frames.settings({frames.MAX_CONCURRENT_STREAMS: 1}))
+        peer = await host.meet(frames.encode_settings({frames.MAX_CONCURRENT_STREAMS: 1}))
         with pytest.raises(CallNotProcessed) as caught:
             await given_up
         assert caught.value.code is StatusCode.DEADLINE_EXCEEDED
         for stream_id in (1, 3, 5):
             await peer.fields(stream_id)
-            peer.send(frames.frame(frames.PING, 0, 0, b"12345678"))
+            peer.send(frames.encode_frame(frames.PING, 0, 0, b"12345678"))
             assert (await peer.read(frames.HEADERS, frames.PING)).kind == frames.PING
             peer.send(answer(peer, stream_id))
         assert await asyncio.gather(*calls) == [b"ok"] * 3
@@ -80,7 +80,7 @@ def test_calls_unprocessed_at_goaway_may_be_retried_elsewhere():
         seen, unseen = begin(channel), begin(channel)
         peer = await host.meet()
         await peer.fields(3)
-        peer.send(frames.goaway(1, ErrorCode.NO_ERROR, "bye"))
+        peer.send(frames.encode_goaway(1, ErrorCode.NO_ERROR, "bye"))
         with pytest.raises(CallNotProcessed, match="going away: bye"):
             await unseen
         later = begin(channel)  # on a connection of its own
@@ -100,7 +100,7 @@ def test_only_a_refused_stream_counts_as_unprocessed():
         refused, reset, lost = begin(channel), begin(channel), begin(channel)
         peer = await host.meet()
         await peer.fields(5)
-        peer.send(frames.rst_stream(1, ErrorCode.REFUSED_STREAM), frames.rst_stream(3, ErrorCode.CANCEL))
+        peer.send(frames.encode_rst_stream(1, ErrorCode.REFUSED_STREAM), frames.encode_rst_stream(3, ErrorCode.CANCEL))
         peer.writer.write_eof()
         for call, code, is_unprocessed in (
             (refused, StatusCode.UNAVAILABLE, True),
@@ -159,7 +159,9 @@ def test_connection_that_ends_without_waiters_logs_no_unhandled_error():
     st.lists(
         st.one_of(
             st.binary(max_size=40),
-            st.builds(frames.frame, st.integers(0, 11), st.integers(0, 255), st.integers(0, 4), st.binary(max_size=20)),
+            st.builds(
+                frames.encode_frame, st.integers(0, 11), st.integers(0, 255), st.integers(0, 4), st.binary(max_size=20)
+            ),
         ),
         max_size=6,
     )

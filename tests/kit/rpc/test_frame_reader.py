@@ -26,9 +26,9 @@ def test_padding_and_priority_are_passed_over():
         padded = b"\x03" + b"\x00" * 5 + block + b"\x00" * 3
         data = b"\x02" + b"\x00\x00\x00\x00\x02hi" + b"\x00" * 2
         peer.send(
-            frames.frame(frames.HEADERS, flags, 1, padded),
-            frames.frame(frames.PRIORITY, 0, 1, b"\x00" * 5),
-            frames.frame(frames.DATA, frames.PADDED | frames.END_STREAM, 1, data),
+            frames.encode_frame(frames.HEADERS, flags, 1, padded),
+            frames.encode_frame(frames.PRIORITY, 0, 1, b"\x00" * 5),
+            frames.encode_frame(frames.DATA, frames.PADDED | frames.END_STREAM, 1, data),
         )
         assert (await peer.read(frames.DATA)).payload[5:] == b"hi"
 
@@ -39,9 +39,9 @@ def test_a_header_block_may_come_in_pieces():
     async def scenario(peer, methods):
         block = peer.headers(1)[frames.HEADER_BYTES :]
         peer.send(
-            frames.frame(frames.HEADERS, 0, 1, block[:5]),
-            frames.frame(frames.CONTINUATION, 0, 1, block[5:9]),
-            frames.frame(frames.CONTINUATION, frames.END_HEADERS, 1, block[9:]),
+            frames.encode_frame(frames.HEADERS, 0, 1, block[:5]),
+            frames.encode_frame(frames.CONTINUATION, 0, 1, block[5:9]),
+            frames.encode_frame(frames.CONTINUATION, frames.END_HEADERS, 1, block[9:]),
             peer.message(1),
         )
         assert (await peer.read(frames.DATA)).payload[5:] == b"hello"
@@ -53,29 +53,32 @@ BLOCK_WITHOUT_PATH = b"\x83\x86"
 ERRORS = {
     "no preface": (b"GET / HTTP/1.1\r\n\r\n", "PROTOCOL_ERROR"),
     "a huge frame": ((1 << 20).to_bytes(3, "big") + b"\x00\x00\x00\x00\x00\x01", "FRAME_SIZE_ERROR"),
-    "data of no stream": (frames.frame(frames.DATA, 0, 1, b"x"), "PROTOCOL_ERROR"),
-    "data of stream 0": (frames.frame(frames.DATA, 0, 0, b"x"), "PROTOCOL_ERROR"),
-    "an even stream": (frames.frame(frames.HEADERS, frames.END_HEADERS, 2, b"\x83"), "PROTOCOL_ERROR"),
-    "no path": (frames.frame(frames.HEADERS, frames.END_HEADERS, 1, BLOCK_WITHOUT_PATH), "PROTOCOL_ERROR"),
-    "a bad block": (frames.frame(frames.HEADERS, frames.END_HEADERS, 1, b"\xff\xff\xff\xff\x7f"), "COMPRESSION_ERROR"),
-    "all padding": (frames.frame(frames.HEADERS, frames.END_HEADERS | frames.PADDED, 1, b"\x09"), "PROTOCOL_ERROR"),
+    "data of no stream": (frames.encode_frame(frames.DATA, 0, 1, b"x"), "PROTOCOL_ERROR"),
+    "data of stream 0": (frames.encode_frame(frames.DATA, 0, 0, b"x"), "PROTOCOL_ERROR"),
+    "an even stream": (frames.encode_frame(frames.HEADERS, frames.END_HEADERS, 2, b"\x83"), "PROTOCOL_ERROR"),
+    "no path": (frames.encode_frame(frames.HEADERS, frames.END_HEADERS, 1, BLOCK_WITHOUT_PATH), "PROTOCOL_ERROR"),
+    "a bad block": (frames.encode_frame(frames.HEADERS, frames.END_HEADERS, 1, b"\xff\xff\xff\xff\x7f"),
+                    "COMPRESSION_ERROR"),
+    "all padding": (frames.encode_frame(frames.HEADERS, frames.END_HEADERS | frames.PADDED, 1, b"\x09"),
+                    "PROTOCOL_ERROR"),
     "short priority": (
-        frames.frame(frames.HEADERS, frames.END_HEADERS | frames.PRIORITY_FLAG, 1, b"\x00"), "FRAME_SIZE_ERROR",
+        frames.encode_frame(frames.HEADERS, frames.END_HEADERS | frames.PRIORITY_FLAG, 1, b"\x00"), "FRAME_SIZE_ERROR",
     ),
-    "a block interrupted": (frames.frame(frames.HEADERS, 0, 1, b"\x83") + PING, "PROTOCOL_ERROR"),
-    "a block without beginning": (frames.frame(frames.CONTINUATION, 0, 1, b"\x83"), "PROTOCOL_ERROR"),
+    "a block interrupted": (frames.encode_frame(frames.HEADERS, 0, 1, b"\x83") + PING, "PROTOCOL_ERROR"),
+    "a block without beginning": (frames.encode_frame(frames.CONTINUATION, 0, 1, b"\x83"), "PROTOCOL_ERROR"),
     "a block without end": (
-        frames.frame(frames.HEADERS, 0, 1, b"\x83") + frames.frame(frames.CONTINUATION, 0, 1, b"\x00" * 9000) * 9,
+        frames.encode_frame(frames.HEADERS, 0, 1, b"\x83") + frames.encode_frame(frames.CONTINUATION, 0, 1,
+                                                                                 b"\x00" * 9000) * 9,
         "ENHANCE_YOUR_CALM",
     ),
-    "a push": (frames.frame(frames.PUSH_PROMISE, 0, 1, b"\x00" * 4), "PROTOCOL_ERROR"),
-    "a reset of nothing": (frames.rst_stream(1, frames.ErrorCode.CANCEL), "PROTOCOL_ERROR"),
-    "a short ping": (frames.frame(frames.PING, 0, 0, b"x"), "FRAME_SIZE_ERROR"),
-    "odd settings": (frames.frame(frames.SETTINGS, 0, 0, b"x"), "FRAME_SIZE_ERROR"),
-    "a huge window": (frames.settings({frames.INITIAL_WINDOW_SIZE: 1 << 31}), "FLOW_CONTROL_ERROR"),
-    "a tiny frame size": (frames.settings({frames.MAX_FRAME_SIZE: 10}), "PROTOCOL_ERROR"),
-    "an empty update": (frames.window_update(0, 0), "PROTOCOL_ERROR"),
-    "too large an update": (frames.window_update(0, frames.WINDOW_MAX) * 2, "FLOW_CONTROL_ERROR"),
+    "a push": (frames.encode_frame(frames.PUSH_PROMISE, 0, 1, b"\x00" * 4), "PROTOCOL_ERROR"),
+    "a reset of nothing": (frames.encode_rst_stream(1, frames.ErrorCode.CANCEL), "PROTOCOL_ERROR"),
+    "a short ping": (frames.encode_frame(frames.PING, 0, 0, b"x"), "FRAME_SIZE_ERROR"),
+    "odd settings": (frames.encode_frame(frames.SETTINGS, 0, 0, b"x"), "FRAME_SIZE_ERROR"),
+    "a huge window": (frames.encode_settings({frames.INITIAL_WINDOW_SIZE: 1 << 31}), "FLOW_CONTROL_ERROR"),
+    "a tiny frame size": (frames.encode_settings({frames.MAX_FRAME_SIZE: 10}), "PROTOCOL_ERROR"),
+    "an empty update": (frames.encode_window_update(0, 0), "PROTOCOL_ERROR"),
+    "too large an update": (frames.encode_window_update(0, frames.WINDOW_MAX) * 2, "FLOW_CONTROL_ERROR"),
 }  # fmt: skip
 
 

@@ -23,7 +23,7 @@ def test_headers_are_understood_whatever_the_table_holds():
 def test_a_smaller_table_of_the_peer_is_confirmed():
     async def scenario(peer, methods):
         peer.decoder.max_allowed_table_size = 100  # The decoder then fails without an update of the size.
-        peer.send(frames.settings({frames.HEADER_TABLE_SIZE: 100}), peer.headers(1), peer.message(1))
+        peer.send(frames.encode_settings({frames.HEADER_TABLE_SIZE: 100}), peer.headers(1), peer.message(1))
         assert (await peer.fields(1))[":status"] == "200"
         assert (await peer.fields(1))["grpc-status"] == "0"
 

@@ -19,7 +19,7 @@ from tests.kit.rpc.peer import SMALL, run
 )
 def test_a_bad_message_fails_its_call_alone(data, status, text):
     async def scenario(peer, methods):
-        peer.send(peer.headers(1, grpc_encoding="gzip"), frames.frame(frames.DATA, frames.END_STREAM, 1, data))
+        peer.send(peer.headers(1, grpc_encoding="gzip"), frames.encode_frame(frames.DATA, frames.END_STREAM, 1, data))
         fields = await peer.fields(1)
         assert (fields["grpc-status"], fields["grpc-message"]) == (status, text)
         peer.send(peer.headers(3), peer.message(3))
@@ -32,7 +32,7 @@ def test_requests_that_never_become_whole_are_bounded():
     async def scenario(peer, methods):
         for stream_id in (1, 3, 5):
             begun = b"\x00\x00\x00\x03\x00" + b"x" * 700
-            peer.send(peer.headers(stream_id), frames.frame(frames.DATA, 0, stream_id, begun))
+            peer.send(peer.headers(stream_id), frames.encode_frame(frames.DATA, 0, stream_id, begun))
         assert await peer.farewell() == ("ENHANCE_YOUR_CALM", "incomplete requests are too large")
 
     run(scenario, SMALL)

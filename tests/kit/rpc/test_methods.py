@@ -21,7 +21,7 @@ def test_a_deadline_ends_the_call_and_its_work():
 def test_a_reset_cancels_the_work():
     async def scenario(peer, methods):
         peer.send(peer.headers(1, "Wait"), peer.message(1))
-        peer.send(frames.rst_stream(1, frames.ErrorCode.CANCEL), peer.headers(3), peer.message(3))
+        peer.send(frames.encode_rst_stream(1, frames.ErrorCode.CANCEL), peer.headers(3), peer.message(3))
         assert (await peer.read(frames.DATA)).stream_id == 3
         assert methods.cancelled <= 1  # it may not have begun
 
@@ -32,7 +32,7 @@ def test_write_to_a_disconnected_client_raises():
     async def scenario(peer, methods):
         peer.send(peer.headers(1, "Stubborn"), PING)
         await peer.read(frames.PING)
-        peer.send(frames.rst_stream(1, frames.ErrorCode.CANCEL))
+        peer.send(frames.encode_rst_stream(1, frames.ErrorCode.CANCEL))
         async with asyncio.timeout(120):
             await until(lambda: methods.refused == [StatusCode.CANCELLED])
 

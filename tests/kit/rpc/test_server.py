@@ -91,7 +91,7 @@ def test_a_compressed_request_is_refused():
 
 
 def test_a_client_is_known_by_its_certificate(tmp_path):
-    authority, stranger = tls.Authority(tmp_path / "a"), tls.Authority(tmp_path / "b")
+    authority, stranger = tls.CertificateAuthority(tmp_path / "a"), tls.CertificateAuthority(tmp_path / "b")
     server = authority.issue("server", user="server", hosts=["127.0.0.1"])
     alice = authority.issue("alice", user="alice", groups=["people"])
     mallory = stranger.issue("mallory", user="alice")

@@ -53,7 +53,7 @@ def test_rapid_reset_does_not_bypass_the_call_limit():
         for stream_id in range(1, 2001, 2):
             parts += [
                 peer.headers(stream_id, "Wait"), peer.message(stream_id),
-                frames.rst_stream(stream_id, frames.ErrorCode.CANCEL),
+                frames.encode_rst_stream(stream_id, frames.ErrorCode.CANCEL),
             ]  # fmt: skip
         peer.send(*parts)
         assert (await peer.read(frames.RST_STREAM)).payload[3] == frames.ErrorCode.REFUSED_STREAM
@@ -100,7 +100,7 @@ def test_non_http2_connection_is_passed_to_the_fallback():
 
 
 frame_like = st.builds(
-    frames.frame,
+    frames.encode_frame,
     st.integers(0, 11),
     st.integers(0, 255),
     st.sampled_from([0, 1, 1, 3, 5, 2, 7, frames.WINDOW_MAX]),

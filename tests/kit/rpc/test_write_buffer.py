@@ -15,10 +15,10 @@ def test_large_answers_wait_for_the_windows():
         assert got == frames.WINDOW_DEFAULT
         peer.send(PING)
         assert (await peer.read(frames.PING, frames.DATA)).kind == frames.PING, "data beyond the window"
-        peer.send(frames.window_update(1, 1 << 20))
+        peer.send(frames.encode_window_update(1, 1 << 20))
         peer.send(PING)
         assert (await peer.read(frames.PING, frames.DATA)).kind == frames.PING, "data beyond the connection's window"
-        peer.send(frames.window_update(0, 1 << 20))
+        peer.send(frames.encode_window_update(0, 1 << 20))
         while got < 3 * 100_005:
             got += len((await peer.read(frames.DATA)).payload)
         assert got == 3 * 100_005
@@ -29,10 +29,10 @@ def test_large_answers_wait_for_the_windows():
 
 def test_a_changed_initial_window_counts_for_open_calls():
     async def scenario(peer, methods):
-        peer.send(frames.settings({frames.INITIAL_WINDOW_SIZE: 10}))
+        peer.send(frames.encode_settings({frames.INITIAL_WINDOW_SIZE: 10}))
         peer.send(peer.headers(1, "Flood"), peer.message(1, b"1 100"))
         assert len((await peer.read(frames.DATA)).payload) == 10
-        peer.send(frames.settings({frames.INITIAL_WINDOW_SIZE: 1000}))
+        peer.send(frames.encode_settings({frames.INITIAL_WINDOW_SIZE: 1000}))
         # The peer counts by the new window from the acknowledgement on.
         assert (await peer.read(frames.SETTINGS, frames.DATA)).kind == frames.SETTINGS
         assert len((await peer.read(frames.DATA)).payload) == 95

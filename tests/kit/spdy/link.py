@@ -3,7 +3,7 @@
 import asyncio
 from contextlib import asynccontextmanager
 
-from minik8s.kit.spdy.connection import Connection
+from minik8s.kit.spdy.connection import SpdyConnection
 
 
 class Pipe:
@@ -52,8 +52,8 @@ def pipe(**options) -> tuple[Pipe, Pipe]:
 async def connected(*, client_limits=None, server_limits=None, **options):
     """(client, server): two connections that run, until the block ends."""
     ends = pipe(**options)
-    client = Connection(ends[0], is_client=True, limits=client_limits)
-    server = Connection(ends[1], is_client=False, limits=server_limits)
+    client = SpdyConnection(ends[0], is_client=True, limits=client_limits)
+    server = SpdyConnection(ends[1], is_client=False, limits=server_limits)
     async with asyncio.timeout(120), asyncio.TaskGroup() as group:
         group.create_task(client.run())
         group.create_task(server.run())

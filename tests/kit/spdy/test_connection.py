@@ -7,8 +7,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from minik8s.kit.spdy import frames, headers
-from minik8s.kit.spdy.connection import Connection
-from minik8s.kit.spdy.frames import Control
+from minik8s.kit.spdy.connection import SpdyConnection
+from minik8s.kit.spdy.frames import ControlFrame
 from minik8s.kit.spdy.limits import SpdyLimits
 from minik8s.kit.spdy.stream import StreamReset
 from tests.kit.spdy.link import connected, pipe, read_all
@@ -17,13 +17,13 @@ from tests.kit.spdy.link import connected, pipe, read_all
 async def echo_stream(stream) -> None:
     while data := await stream.read():
         await stream.write(data)
-    await stream.finish()
+    await stream.half_close()
 
 
-async def echo(connection: Connection) -> None:
+async def echo(connection: SpdyConnection) -> None:
     """Give every stream back what it brings."""
     async with asyncio.TaskGroup() as group:
-        while stream := await connection.accept():
+        while stream := await connection.accept_stream():
             group.create_task(echo_stream(stream))
 
 
@@ -32,13 +32,13 @@ def test_streams_go_side_by_side_and_end_one_by_one(piece_bytes):
     async def main():
         async with connected(piece_bytes=piece_bytes) as (client, server), asyncio.TaskGroup() as group:
             group.create_task(echo(server))
-            streams = [await client.open({"streamType": name}) for name in ("stdin", "stdout")]
+            streams = [await client.open_stream({"streamType": name}) for name in ("stdin", "stdout")]
             for stream in streams:
                 await stream.write(stream.headers["streamType"].encode())
-            await streams[0].finish()
+            await streams[0].half_close()
             assert await read_all(streams[0]) == b"stdin"
             await streams[1].write(b" goes on")
-            await streams[1].finish()
+            await streams[1].half_close()
             assert await read_all(streams[1]) == b"stdout goes on"
             client.close()
 
@@ -49,12 +49,12 @@ def test_twenty_megabytes_come_back_over_a_slow_link():
     async def main():
         async with connected(piece_bytes=50_000) as (client, server), asyncio.TaskGroup() as group:
             group.create_task(echo(server))
-            stream = await client.open({})
+            stream = await client.open_stream({})
             sent = bytes(range(256)) * 4096 * 20
 
             async def send():
                 await stream.write(sent)
-                await stream.finish()
+                await stream.half_close()
 
             group.create_task(send())
             assert await read_all(stream) == sent
@@ -67,9 +67,9 @@ def test_unread_stream_does_not_block_others():
     async def main():
         limits = SpdyLimits(window_bytes=10_000)
         async with connected(server_limits=limits) as (client, server):
-            ignored, other = await client.open({}), await client.open({})
-            await server.accept()
-            taken = await server.accept()
+            ignored, other = await client.open_stream({}), await client.open_stream({})
+            await server.accept_stream()
+            taken = await server.accept_stream()
             with pytest.raises(TimeoutError):
                 async with asyncio.timeout(0.05):
                     await ignored.write(b"x" * 1_000_000)
@@ -91,18 +91,18 @@ def test_a_hundred_streams_share_a_slow_link_with_pings():
 
             async def serve(stream):
                 await stream.write(b"x" * 50_000)
-                await stream.finish()
+                await stream.half_close()
 
             async def fetch():
-                stream = await client.open({})
+                stream = await client.open_stream({})
                 assert len(await read_all(stream)) == 50_000
-                await stream.finish()
+                await stream.half_close()
 
             fetching = [group.create_task(fetch()) for _ in range(100)]
             for _ in fetching:
-                group.create_task(serve(await server.accept()))
+                group.create_task(serve(await server.accept_stream()))
             while not all(task.done() for task in fetching):
-                client.send(frames.ping(1))
+                client.send(frames.encode_ping(1))
                 await asyncio.sleep(0)
 
     asyncio.run(main())
@@ -111,13 +111,15 @@ def test_a_hundred_streams_share_a_slow_link_with_pings():
 def test_stream_that_ends_at_once_is_still_accepted():
     async def main():
         near, far = pipe()
-        client = Connection(near, is_client=True)
+        client = SpdyConnection(near, is_client=True)
         async with asyncio.timeout(120), asyncio.TaskGroup() as group:
             group.create_task(client.run())
-            opening = group.create_task(client.open({}))
+            opening = group.create_task(client.open_stream({}))
             await far.read()
-            reply = frames.syn_reply(1, headers.Encoder().encode({}))
-            await far.write(reply + frames.data(1, b"brief") + frames.rst_stream(1, frames.ResetStatus.CANCEL))
+            reply = frames.encode_syn_reply(1, headers.HeaderBlockEncoder().encode({}))
+            await far.write(
+                reply + frames.encode_data(1, b"brief") + frames.encode_rst_stream(1, frames.ResetStatus.CANCEL)
+            )
             assert await (await opening).read() == b"brief"
             await far.close()
 
@@ -127,11 +129,13 @@ def test_stream_that_ends_at_once_is_still_accepted():
 def test_a_stream_that_breaks_off_does_not_look_whole():
     async def main():
         ends = pipe()
-        server = Connection(ends[1], is_client=False)
+        server = SpdyConnection(ends[1], is_client=False)
         async with asyncio.TaskGroup() as group:
             group.create_task(server.run())
-            await ends[0].write(frames.syn_stream(1, headers.Encoder().encode({})) + frames.data(1, b"half"))
-            stream = await server.accept()
+            await ends[0].write(
+                frames.encode_syn_stream(1, headers.HeaderBlockEncoder().encode({})) + frames.encode_data(1, b"half")
+            )
+            stream = await server.accept_stream()
             await ends[0].close()
             assert await stream.read() == b"half"
             with pytest.raises(StreamReset):
@@ -140,18 +144,18 @@ def test_a_stream_that_breaks_off_does_not_look_whole():
     asyncio.run(main())
 
 
-def answers_to(wire: bytes, limits: SpdyLimits | None = None, *, enough: int = 2) -> list[Control]:
+def answers_to(wire: bytes, limits: SpdyLimits | None = None, *, enough: int = 2) -> list[ControlFrame]:
     """Control frames, after the first SETTINGS, that a server answers before it ends or has sent `enough`."""
 
-    async def main() -> list[Control]:
+    async def main() -> list[ControlFrame]:
         near, far = pipe()
-        server = Connection(far, is_client=False, limits=limits)
+        server = SpdyConnection(far, is_client=False, limits=limits)
         decoder, found = frames.FrameDecoder(), []
         async with asyncio.timeout(120), asyncio.TaskGroup() as group:
             running = group.create_task(server.run())
             sending = group.create_task(near.write(wire))
             while len(found) <= enough and (data := await near.read()):
-                found += [frame for frame in decoder.feed(data) if isinstance(frame, Control)]
+                found += [frame for frame in decoder.feed(data) if isinstance(frame, ControlFrame)]
             sending.cancel()
             running.cancel()
         return found[1:]
@@ -160,17 +164,20 @@ def answers_to(wire: bytes, limits: SpdyLimits | None = None, *, enough: int = 2
 
 
 def test_a_ping_is_answered_and_streams_beyond_the_limit_are_refused():
-    encoder = headers.Encoder()
-    wire = frames.ping(1) + b"".join(frames.syn_stream(number, encoder.encode({})) for number in (1, 3, 5))
+    encoder = headers.HeaderBlockEncoder()
+    wire = frames.encode_ping(1) + b"".join(
+        frames.encode_syn_stream(number, encoder.encode({})) for number in (1, 3, 5)
+    )
     answers = answers_to(wire, SpdyLimits(streams_max=2), enough=4)
     assert [answer.kind for answer in answers] == [frames.PING, frames.SYN_REPLY, frames.SYN_REPLY, frames.RST_STREAM]
     assert answers[-1].payload == bytes.fromhex("00000005 00000003")
 
 
 def test_streams_opened_and_reset_at_once_are_limited_too():
-    encoder = headers.Encoder()
+    encoder = headers.HeaderBlockEncoder()
     wire = b"".join(
-        frames.syn_stream(number, encoder.encode({})) + frames.rst_stream(number, frames.ResetStatus.CANCEL)
+        frames.encode_syn_stream(number, encoder.encode({}))
+        + frames.encode_rst_stream(number, frames.ResetStatus.CANCEL)
         for number in range(1, 100, 2)
     )
     kinds = [answer.kind for answer in answers_to(wire, SpdyLimits(streams_max=3), enough=50)]
@@ -182,25 +189,25 @@ def test_streams_opened_and_reset_at_once_are_limited_too():
     "wire",
     [
         b"GET / HTTP/1.1\r\nHost: x\r\n\r\n",
-        frames.syn_stream(2, headers.Encoder().encode({})),
-        frames.syn_stream(1, b"garbage"),
+        frames.encode_syn_stream(2, headers.HeaderBlockEncoder().encode({})),
+        frames.encode_syn_stream(1, b"garbage"),
         b"\x80\x03\x00\x06\x00\x00\x00\x00",
     ],
     ids=["HTTP", "a stream of our own numbers", "a bad header block", "a ping without a number"],
 )
 def test_protocol_violation_gets_goaway_and_is_disconnected(wire):
-    assert [(answer.kind, answer.number(4)) for answer in answers_to(wire)] == [(frames.GOAWAY, 1)]
+    assert [(answer.kind, answer.uint31_at(4)) for answer in answers_to(wire)] == [(frames.GOAWAY, 1)]
 
 
 def test_peer_that_does_not_read_is_disconnected():
     async def main():
         near, far = pipe(room_bytes=1000)
-        server = Connection(far, is_client=False, limits=SpdyLimits(unsent_bytes_max=50_000, close_timeout_s=0.05))
+        server = SpdyConnection(far, is_client=False, limits=SpdyLimits(unsent_bytes_max=50_000, close_timeout_s=0.05))
         async with asyncio.timeout(120), asyncio.TaskGroup() as group:
             group.create_task(server.run())
             with pytest.raises(BrokenPipeError):
                 while True:
-                    await near.write(frames.ping(1) * 1000)
+                    await near.write(frames.encode_ping(1) * 1000)
 
     asyncio.run(main())
 
@@ -208,7 +215,7 @@ def test_peer_that_does_not_read_is_disconnected():
 def test_an_idle_connection_ends():
     async def main():
         async with connected(server_limits=SpdyLimits(idle_s=0.02)) as (client, _):
-            assert await client.accept() is None
+            assert await client.accept_stream() is None
 
     asyncio.run(main())
 
@@ -222,7 +229,7 @@ def test_arbitrary_bytes_end_the_connection_cleanly(garbage, is_framed):
 
     async def main():
         near, far = pipe()
-        server = Connection(far, is_client=False)
+        server = SpdyConnection(far, is_client=False)
         async with asyncio.timeout(120), asyncio.TaskGroup() as group:
             group.create_task(server.run())
             await near.write(garbage)

@@ -8,11 +8,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from minik8s.kit.spdy import frames, headers
-from minik8s.kit.spdy.frames import Control, Data, ProtocolFault
+from minik8s.kit.spdy.frames import ControlFrame, DataFrame, SpdyProtocolError
 from minik8s.kit.spdy.headers import DICTIONARY
 
 
-def decode(data: bytes, piece_bytes: int = 1 << 20) -> list[Data | Control]:
+def decode(data: bytes, piece_bytes: int = 1 << 20) -> list[DataFrame | ControlFrame]:
     decoder = frames.FrameDecoder()
     pieces = (data[place : place + piece_bytes] for place in range(0, len(data), piece_bytes))
     return [frame for piece in pieces for frame in decoder.feed(piece)]
@@ -21,11 +21,19 @@ def decode(data: bytes, piece_bytes: int = 1 << 20) -> list[Data | Control]:
 @pytest.mark.parametrize(
     ("frame", "wire", "parsed"),
     [
-        (frames.data(1, b"hi"), "00000001 00000002 6869", Data(1, b"hi", False)),
-        (frames.data(3, b"", is_last=True), "00000003 01000000", Data(3, b"", True)),
-        (frames.ping(7), "80030006 00000004 00000007", Control(frames.PING, 0, b"\0\0\0\7")),
-        (frames.goaway(5, 0), "80030007 00000008 00000005 00000000", Control(frames.GOAWAY, 0, b"\0\0\0\5\0\0\0\0")),
-        (frames.rst_stream(9, 5), "80030003 00000008 00000009 00000005", Control(3, 0, b"\0\0\0\x09\0\0\0\5")),
+        (frames.encode_data(1, b"hi"), "00000001 00000002 6869", DataFrame(1, b"hi", False)),
+        (frames.encode_data(3, b"", is_last=True), "00000003 01000000", DataFrame(3, b"", True)),
+        (frames.encode_ping(7), "80030006 00000004 00000007", ControlFrame(frames.PING, 0, b"\0\0\0\7")),
+        (
+            frames.encode_goaway(5, 0),
+            "80030007 00000008 00000005 00000000",
+            ControlFrame(frames.GOAWAY, 0, b"\0\0\0\5\0\0\0\0"),
+        ),
+        (
+            frames.encode_rst_stream(9, 5),
+            "80030003 00000008 00000009 00000005",
+            ControlFrame(3, 0, b"\0\0\0\x09\0\0\0\5"),
+        ),
     ],
     ids=["data", "end of data", "ping", "goaway", "reset"],
 )
@@ -34,18 +42,18 @@ def test_frame_encoding_matches_the_specification(frame, wire, parsed):
     assert decode(frame) == [parsed]
 
 
-def joined(found: list[Data | Control]) -> list[object]:
+def joined(found: list[DataFrame | ControlFrame]) -> list[object]:
     """Data of one stream in a row as one: how it was cut says nothing."""
     merged: list[object] = []
     for frame in found:
         last = merged[-1] if merged else None
         if (
-            isinstance(frame, Data)
-            and isinstance(last, Data)
+            isinstance(frame, DataFrame)
+            and isinstance(last, DataFrame)
             and last.stream_id == frame.stream_id
             and not last.is_last
         ):
-            merged[-1] = Data(frame.stream_id, last.payload + frame.payload, frame.is_last)
+            merged[-1] = DataFrame(frame.stream_id, last.payload + frame.payload, frame.is_last)
         else:
             merged.append(frame)
     return merged
@@ -54,9 +62,9 @@ def joined(found: list[Data | Control]) -> list[object]:
 @given(
     st.lists(
         st.one_of(
-            st.builds(frames.data, st.integers(1, 9), st.binary(max_size=300), is_last=st.booleans()),
-            st.builds(frames.ping, st.integers(0, frames.ID_MAX)),
-            st.builds(frames.syn_reply, st.integers(1, 9), st.binary(max_size=300)),
+            st.builds(frames.encode_data, st.integers(1, 9), st.binary(max_size=300), is_last=st.booleans()),
+            st.builds(frames.encode_ping, st.integers(0, frames.ID_MAX)),
+            st.builds(frames.encode_syn_reply, st.integers(1, 9), st.binary(max_size=300)),
         ),
         max_size=8,
     ),
@@ -69,29 +77,29 @@ def test_frames_are_the_same_however_they_are_cut(sent, piece_bytes):
 
 @given(st.binary(max_size=400))
 def test_arbitrary_bytes_give_frames_or_a_protocol_error(wire):
-    with contextlib.suppress(ProtocolFault):
+    with contextlib.suppress(SpdyProtocolError):
         decode(wire, 7)
 
 
 def test_a_huge_data_frame_is_passed_on_piece_by_piece():
-    found = decode(frames.data(1, b"x" * 1_000_000, is_last=True), 10_000)
+    found = decode(frames.encode_data(1, b"x" * 1_000_000, is_last=True), 10_000)
     assert max(len(frame.payload) for frame in found) <= 10_000
     assert [frame.is_last for frame in found].index(True) == len(found) - 1
 
 
 @pytest.mark.parametrize("wire", ["80020001 00000000", "80030001 00ffffff"], ids=["SPDY/2", "a control frame of 16 MB"])
 def test_invalid_frame_is_an_immediate_protocol_error(wire):
-    with pytest.raises(ProtocolFault):
+    with pytest.raises(SpdyProtocolError):
         decode(bytes.fromhex(wire))
 
 
 def test_the_initial_window_is_found_among_settings():
-    (settings,) = decode(frames.initial_window(4096))
+    (settings,) = decode(frames.encode_initial_window(4096))
     assert frames.parse_initial_window(settings) == 4096
-    others = Control(frames.SETTINGS, 0, bytes.fromhex("00000001 00000004 00000064"))
+    others = ControlFrame(frames.SETTINGS, 0, bytes.fromhex("00000001 00000004 00000064"))
     assert frames.parse_initial_window(others) is None
-    with pytest.raises(ProtocolFault):
-        frames.parse_initial_window(Control(frames.SETTINGS, 0, b"\x7f\xff\xff\xff"))
+    with pytest.raises(SpdyProtocolError):
+        frames.parse_initial_window(ControlFrame(frames.SETTINGS, 0, b"\x7f\xff\xff\xff"))
 
 
 def packed(plain: bytes) -> bytes:
@@ -111,5 +119,5 @@ def packed(plain: bytes) -> bytes:
     ids=["garbage", "a bomb", "too few", "too short", "no count"],
 )
 def test_invalid_header_block_is_a_protocol_error(block, why):
-    with pytest.raises(ProtocolFault, match=why):
+    with pytest.raises(SpdyProtocolError, match=why):
         headers.HeaderBlockDecoder().decode(block)

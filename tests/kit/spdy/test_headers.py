@@ -16,12 +16,12 @@ texts = st.text(st.characters(exclude_characters="\0", exclude_categories=["Cs"]
     )
 )
 def test_header_blocks_build_on_each_other(blocks):
-    encoder, decoder = headers.Encoder(), headers.HeaderBlockDecoder()
+    encoder, decoder = headers.HeaderBlockEncoder(), headers.HeaderBlockDecoder()
     assert [decoder.decode(encoder.encode(block)) for block in blocks] == blocks
 
 
 def test_names_are_in_lower_case_and_the_first_of_several_values_counts():
-    block = headers.Encoder().encode({"streamType": "stdin\0stdout"})
+    block = headers.HeaderBlockEncoder().encode({"streamType": "stdin\0stdout"})
     assert headers.HeaderBlockDecoder().decode(block) == {"streamtype": "stdin"}
 
 

@@ -11,8 +11,8 @@ from tests.kit.spdy.link import connected, read_all
 def test_stream_reset_is_reported_to_reader_and_writer():
     async def main():
         async with connected() as (client, server):
-            stream = await client.open({})
-            taken = await server.accept()
+            stream = await client.open_stream({})
+            taken = await server.accept_stream()
             await stream.write(b"last words")
             await stream.reset()
             assert await taken.read() == b"last words"
@@ -27,10 +27,10 @@ def test_stream_reset_is_reported_to_reader_and_writer():
 def test_write_to_a_closed_stream_raises():
     async def main():
         async with connected() as (client, server):
-            stream = await client.open({})
-            left = await server.accept()
+            stream = await client.open_stream({})
+            left = await server.accept_stream()
             await left.write(b"goodbye")
-            await left.finish()
+            await left.half_close()
             await left.reset()
             async with asyncio.timeout(120):
                 with pytest.raises(StreamReset):
@@ -43,19 +43,19 @@ def test_write_to_a_closed_stream_raises():
 def test_closing_lets_finished_streams_arrive_and_resets_the_others():
     async def main():
         async with connected() as (client, server):
-            finished, open_ = await client.open({}), await client.open({})
-            taken = [await server.accept(), await server.accept()]
+            finished, open_ = await client.open_stream({}), await client.open_stream({})
+            taken = [await server.accept_stream(), await server.accept_stream()]
             await finished.write(b"x" * 100_000)
-            await finished.finish()
+            await finished.half_close()
             client.close()
             assert len(await read_all(taken[0])) == 100_000
             with pytest.raises(StreamReset):
                 await taken[1].read()
             with pytest.raises(StreamReset):
                 await open_.read()
-            await taken[0].finish()
-            assert await server.accept() is None
+            await taken[0].half_close()
+            assert await server.accept_stream() is None
             with pytest.raises(ConnectionError):
-                await client.open({})
+                await client.open_stream({})
 
     asyncio.run(main())

@@ -24,12 +24,12 @@ def test_clock_skip_fires_due_timers_and_advances_the_others() -> None:
         cluster_timers.call_later(3600, rung.append, "never").cancel()
         sleeper = asyncio.ensure_future(cluster_timers.sleep(5400))
         await asyncio.sleep(0)
-        cluster_timers.move(3700)
+        cluster_timers.set_clock_offset(3700)
         await until(lambda: rung)
         assert rung == ["soon"]
         assert not sleeper.done()
         assert later.when() - asyncio.get_running_loop().time() < 5400
-        cluster_timers.move(5500)
+        cluster_timers.set_clock_offset(5500)
         await sleeper
         later.cancel()
 
@@ -37,7 +37,7 @@ def test_clock_skip_fires_due_timers_and_advances_the_others() -> None:
 
 
 def test_the_clock_is_moved_but_not_that_of_certificates() -> None:
-    cluster_timers.move(3600)
+    cluster_timers.set_clock_offset(3600)
     ahead_s = SystemClock().now_s() - MachineClock().now_s()
     assert round(ahead_s) == 3600
     assert isinstance(without_offset(SystemClock()), MachineClock)

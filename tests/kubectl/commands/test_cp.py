@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubectl.commands.cp import extract
+from minik8s.kubectl.commands.cp import extract_archive
 
 
 def archive(*, mode: int = 0o644, **files: str) -> tarfile.TarFile:
@@ -38,16 +38,16 @@ def test_a_directory_becomes_the_target_and_a_file_may_go_into_it(
     ):
         (tmp_path / str(number) / "there").mkdir(parents=True)
         monkeypatch.chdir(tmp_path / str(number))
-        extract(made, "data", Path(place))
+        extract_archive(made, "data", Path(place))
         assert files(Path()) == expected
 
 
 def test_files_outside_the_target_are_not_extracted(tmp_path: Path):
     (tmp_path / "in").mkdir()
     (tmp_path / "in/link").symlink_to(tmp_path)
-    extract(archive(data="", data__UP__b="x", UP__c="x", other="x"), "data", tmp_path / "in")
+    extract_archive(archive(data="", data__UP__b="x", UP__c="x", other="x"), "data", tmp_path / "in")
     with pytest.raises(tarfile.ExtractError):
-        extract(archive(data="", data__link__d="x"), "data", tmp_path / "in")
+        extract_archive(archive(data="", data__link__d="x"), "data", tmp_path / "in")
     assert files(tmp_path) == []
 
 
@@ -55,13 +55,13 @@ def test_private_file_modes_and_modes_of_existing_files_are_kept(tmp_path: Path)
     there = tmp_path / "there"
     there.touch()
     there.chmod(0o666)
-    extract(archive(key="x", mode=0o400), "key", tmp_path / "key")
-    extract(archive(tool="x", mode=0o4700), "tool", tmp_path / "tool")
-    extract(archive(there="x", mode=0o600), "there", there)
+    extract_archive(archive(key="x", mode=0o400), "key", tmp_path / "key")
+    extract_archive(archive(tool="x", mode=0o4700), "tool", tmp_path / "tool")
+    extract_archive(archive(there="x", mode=0o600), "there", there)
     modes = [path.stat().st_mode & 0o7777 for path in (tmp_path / "key", tmp_path / "tool", there)]
     assert modes == [0o600, 0o700, 0o666]
 
 
 def test_special_files_do_not_prevent_copying_the_rest(tmp_path: Path):
-    extract(archive(data="", data__a="|", data__b="x"), "data", tmp_path / "in")
+    extract_archive(archive(data="", data__a="|", data__b="x"), "data", tmp_path / "in")
     assert [(tmp_path / "in" / name).read_text() for name in "ab"] == ["", "x"]

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubectl.commands.plugin import find
+from minik8s.kubectl.commands.plugin import find_plugin_command
 from tests.kubectl.server import Server, run
 
 
@@ -32,7 +32,7 @@ def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     ],
 )
 def test_longest_matching_plugin_name_is_used(programs: Path, line: str, found: str | None):
-    assert find(line.split()) == (found and [f"{programs}/{found.split()[0]}", *found.split()[1:]])
+    assert find_plugin_command(line.split()) == (found and [f"{programs}/{found.split()[0]}", *found.split()[1:]])
 
 
 def test_a_plugin_runs_as_a_command(programs: Path):

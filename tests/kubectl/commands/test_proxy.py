@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from minik8s.kubectl.commands import proxy
-from minik8s.kubectl.connection.clientconfig import ServerAccess
+from minik8s.kubectl.connection.clientconfig import ApiServerAccess
 from minik8s.kubectl.connection.rest import RestClient
 from tests.kubectl.server import PLACE, Server, configmap, names
 
@@ -18,8 +18,8 @@ FLAGS = {"accept_hosts": "^localhost$", "accept_paths": "^.*", "reject_paths": "
 
 def send(server: Server, request: bytes) -> str:
     """The first line of the answer to a request through the proxy."""
-    rest = RestClient(ServerAccess(server.url, {}, {}, "default", True))
-    handler = type("Handler", (proxy._Handler,), {"rest": rest, "flags": SimpleNamespace(**FLAGS)})
+    rest = RestClient(ApiServerAccess(server.url, {}, {}, "default", True))
+    handler = type("Handler", (proxy._ProxyHandler,), {"rest": rest, "flags": SimpleNamespace(**FLAGS)})
     with ThreadingHTTPServer(("127.0.0.1", 0), handler) as listening:
         threading.Thread(target=listening.serve_forever, args=(0.01,), daemon=True).start()
         with socket.create_connection(listening.server_address[:2]) as client:

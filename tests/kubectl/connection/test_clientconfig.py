@@ -31,8 +31,8 @@ def files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def access(*arguments: str) -> clientconfig.ServerAccess:
-    return clientconfig.access(parse(GLOBAL_FLAGS, arguments)[1])
+def access(*arguments: str) -> clientconfig.ApiServerAccess:
+    return clientconfig.resolve_server_access(parse(GLOBAL_FLAGS, arguments)[1])
 
 
 def test_of_several_files_the_first_wins(files: Path):
@@ -78,10 +78,10 @@ def test_within_a_pod_flags_win_over_its_account(tmp_path: Path, monkeypatch: py
         ("KUBERNETES_SERVICE_PORT", "1"),
     ):
         monkeypatch.setenv(name, text)
-    found = clientconfig.access(parse(GLOBAL_FLAGS, [])[1], tmp_path)
+    found = clientconfig.resolve_server_access(parse(GLOBAL_FLAGS, [])[1], tmp_path)
     assert (found.server, found.namespace) == ("https://[fd00::1]:1", "own")
     assert found.user == {"tokenFile": str(tmp_path / "token")}
-    found = clientconfig.access(parse(GLOBAL_FLAGS, ["--token=other", "--as=bob"])[1], tmp_path)
+    found = clientconfig.resolve_server_access(parse(GLOBAL_FLAGS, ["--token=other", "--as=bob"])[1], tmp_path)
     assert found.user == {"token": "other", "as": "bob"}
 
 
@@ -101,4 +101,6 @@ def test_config_set_writes_booleans_as_such(tmp_path: Path):
     assert main([*line, "clusters.a.b.insecure-skip-tls-verify", "true"]) == 0
     assert main([*line, "clusters.a.b.insecure-skip-tls-verify", "maybe"]) == 1
     assert main([*line, "clusters.a", "x"]) == 1
-    assert clientconfig.read(file)["clusters"] == [{"name": "a.b", "cluster": {"insecure-skip-tls-verify": True}}]
+    assert clientconfig.read_kubeconfig(file)["clusters"] == [
+        {"name": "a.b", "cluster": {"insecure-skip-tls-verify": True}}
+    ]

@@ -2,19 +2,19 @@
 
 import pytest
 
-from minik8s.kubectl.connection.command_line import Flag, first_word, parse
+from minik8s.kubectl.connection.command_line import FlagDefinition, command_name_index, parse
 from minik8s.kubectl.connection.errors import CommandError
 
 FLAGS = (
-    Flag("namespace", "n"),
-    Flag("stdin", "i", kind="bool"),
-    Flag("tty", "t", kind="bool"),
-    Flag("wait", kind="bool", default=True),
-    Flag("replicas", kind="int"),
-    Flag("dry-run", default="none", bare="unchanged"),
-    Flag("image", kind="list"),
-    Flag("from-literal", kind="array"),
-    Flag("timeout", kind="duration"),
+    FlagDefinition("namespace", "n"),
+    FlagDefinition("stdin", "i", kind="bool"),
+    FlagDefinition("tty", "t", kind="bool"),
+    FlagDefinition("wait", kind="bool", default=True),
+    FlagDefinition("replicas", kind="int"),
+    FlagDefinition("dry-run", default="none", bare="unchanged"),
+    FlagDefinition("image", kind="list"),
+    FlagDefinition("from-literal", kind="array"),
+    FlagDefinition("timeout", kind="duration"),
 )
 
 
@@ -66,5 +66,5 @@ def test_usage_errors_match_kubectl(line: str, expected: str):
 
 
 def test_the_command_is_the_first_word_that_belongs_to_no_flag():
-    assert first_word(FLAGS, ["-n", "a", "-it", "get", "pods"]) == 3
-    assert first_word(FLAGS, ["--namespace=a", "--", "get"]) is None
+    assert command_name_index(FLAGS, ["-n", "a", "-it", "get", "pods"]) == 3
+    assert command_name_index(FLAGS, ["--namespace=a", "--", "get"]) is None

@@ -7,15 +7,15 @@ from pathlib import Path
 import pytest
 import yaml
 
-from minik8s.kit.crypto.tls import Authority
+from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.kubectl.connection import kubeconfig
 from minik8s.kubectl.connection.kubeconfig import KubeconfigError
 
 
 @pytest.fixture
 def added(tmp_path: Path) -> dict:
-    identity = Authority(tmp_path / "pki").issue("admin", user="kubernetes-admin", groups=["system:masters"])
-    return kubeconfig.entries("minik8s-a", "https://127.0.0.1:1", identity)
+    identity = CertificateAuthority(tmp_path / "pki").issue("admin", user="kubernetes-admin", groups=["system:masters"])
+    return kubeconfig.admin_kubeconfig("minik8s-a", "https://127.0.0.1:1", identity)
 
 
 def other(name: str) -> dict:
@@ -32,7 +32,7 @@ def other(name: str) -> dict:
 
 def test_a_new_file_is_private_and_holds_only_our_context(tmp_path: Path, added: dict) -> None:
     path = tmp_path / "new/config"
-    kubeconfig.add(path, added)
+    kubeconfig.add_entries(path, added)
     assert yaml.safe_load(path.read_text()) == added
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
 
@@ -40,34 +40,36 @@ def test_a_new_file_is_private_and_holds_only_our_context(tmp_path: Path, added:
 def test_other_contexts_stay_as_they_are(tmp_path: Path, added: dict) -> None:
     path = tmp_path / "config"
     path.write_text(yaml.dump(other("prod")))
-    kubeconfig.add(path, added)
+    kubeconfig.add_entries(path, added)
     document = yaml.safe_load(path.read_text())
     assert [entry["name"] for entry in document["contexts"]] == ["prod", "minik8s-a"]
     assert document["current-context"] == "minik8s-a"
-    kubeconfig.remove(path, "minik8s-a")
+    kubeconfig.remove_entries(path, "minik8s-a")
     assert yaml.safe_load(path.read_text()) == other("prod") | {"current-context": ""}
 
 
 def test_adding_twice_replaces(added: dict) -> None:
-    moved = kubeconfig.merged(added, added | {"current-context": "minik8s-a"})
+    moved = kubeconfig.merge_entries(added, added | {"current-context": "minik8s-a"})
     assert [len(moved[section]) for section in ("clusters", "users", "contexts")] == [1, 1, 1]
 
 
 def test_sections_that_are_null_are_taken_as_empty(added: dict) -> None:
-    assert kubeconfig.merged({"clusters": None, "users": None, "contexts": None}, added)["users"] == added["users"]
-    assert kubeconfig.without({"clusters": None}, "x")["clusters"] == []
+    assert (
+        kubeconfig.merge_entries({"clusters": None, "users": None, "contexts": None}, added)["users"] == added["users"]
+    )
+    assert kubeconfig.without_entries({"clusters": None}, "x")["clusters"] == []
 
 
 def test_removing_another_current_context_keeps_it() -> None:
-    assert kubeconfig.without(other("prod"), "minik8s-a")["current-context"] == "prod"
+    assert kubeconfig.without_entries(other("prod"), "minik8s-a")["current-context"] == "prod"
 
 
 def test_file_is_deleted_when_it_becomes_empty(tmp_path: Path, added: dict) -> None:
     path = tmp_path / "config"
-    kubeconfig.add(path, added)
-    kubeconfig.remove(path, "minik8s-a")
+    kubeconfig.add_entries(path, added)
+    kubeconfig.remove_entries(path, "minik8s-a")
     assert not path.exists()
-    kubeconfig.remove(path, "minik8s-a")
+    kubeconfig.remove_entries(path, "minik8s-a")
 
 
 @pytest.mark.parametrize("text", ["a: [", "- list\n", "just words"], ids=["broken", "list", "string"])
@@ -75,14 +77,14 @@ def test_invalid_kubeconfig_is_rejected_and_not_changed(tmp_path: Path, added: d
     path = tmp_path / "config"
     path.write_text(text)
     with pytest.raises(KubeconfigError, match="left as it is"):
-        kubeconfig.add(path, added)
+        kubeconfig.add_entries(path, added)
     assert path.read_text() == text
     assert not path.with_name("config.lock").exists()
 
 
 def test_a_symbolic_link_stays_one(tmp_path: Path, added: dict) -> None:
     (tmp_path / "link").symlink_to(tmp_path / "real")
-    kubeconfig.add(tmp_path / "link", added)
+    kubeconfig.add_entries(tmp_path / "link", added)
     assert (tmp_path / "link").is_symlink()
     assert (tmp_path / "real").exists()
 
@@ -90,7 +92,7 @@ def test_a_symbolic_link_stays_one(tmp_path: Path, added: dict) -> None:
 def test_a_directory_that_cannot_be_made_is_named(tmp_path: Path, added: dict) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(KubeconfigError, match="give --kubeconfig FILE"):
-        kubeconfig.add(tmp_path / "file/config", added)
+        kubeconfig.add_entries(tmp_path / "file/config", added)
 
 
 @pytest.mark.parametrize(
@@ -103,7 +105,7 @@ def test_the_users_file_is_chosen_as_kubectl_does(
     monkeypatch.setenv("KUBECONFIG", ":".join(str(tmp_path / part) if part else "" for part in listed.split(":")))
     for name in existing:
         (tmp_path / name).write_text("")
-    assert kubeconfig.user_file() == tmp_path / chosen
+    assert kubeconfig.user_kubeconfig_path() == tmp_path / chosen
 
 
 def test_two_writers_at_once_lose_nothing(tmp_path: Path, added: dict) -> None:
@@ -111,7 +113,7 @@ def test_two_writers_at_once_lose_nothing(tmp_path: Path, added: dict) -> None:
     names = [f"c{i}" for i in range(8)]
 
     def write(name: str) -> None:
-        kubeconfig.add(path, other(name))
+        kubeconfig.add_entries(path, other(name))
 
     threads = [threading.Thread(target=write, args=(name,)) for name in names]
     for thread in threads:

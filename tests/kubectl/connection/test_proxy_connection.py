@@ -104,7 +104,7 @@ def test_a_proxy_that_refuses_is_quoted(server: Server, tmp_path: Path, capsys: 
 @pytest.mark.parametrize("url", ["ftp://a", "nonsense", "http://"])
 def test_invalid_proxy_url_is_rejected(url: str) -> None:
     with pytest.raises(CommandError, match="invalid proxy-url"):
-        proxy_connection.find("a", 1, is_secure=True, proxy_url=url)
+        proxy_connection.find_server_route("a", 1, is_secure=True, proxy_url=url)
 
 
 def test_a_credential_plugin_sees_the_cluster(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.kubectl.describers.containers import containers
+from minik8s.kubectl.describers.containers import write_containers
 from minik8s.kubectl.describers.description_writer import DescriptionWriter
 
 
@@ -14,5 +14,5 @@ def test_a_limit_is_shown_as_the_container_sees_it(limit: str, divisor: str, sho
     source = {"resourceFieldRef": {"resource": "limits.cpu", "divisor": divisor}}
     container = {"name": "c", "resources": {"limits": {"cpu": limit}}, "env": [{"name": "A", "valueFrom": source}]}
     page = DescriptionWriter()
-    containers(page, "Containers", [container], [], None)
-    assert f"A:\t{shown} (limits.cpu)" in page.raw()
+    write_containers(page, "Containers", [container], [], None)
+    assert f"A:\t{shown} (limits.cpu)" in page.unaligned_text()

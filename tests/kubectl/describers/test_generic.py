@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.kubectl.describers.generic import title
+from minik8s.kubectl.describers.generic import field_title
 
 
 @pytest.mark.parametrize(
@@ -10,4 +10,4 @@ from minik8s.kubectl.describers.generic import title
     [("apiVersion", "API Version"), ("uid", "UID"), ("cronSpec", "Cron Spec"), ("openAPIV3Schema", "openAPIV3Schema")],
 )
 def test_field_names_are_shown_as_words(name: str, shown: str):
-    assert title(name) == shown
+    assert field_title(name) == shown

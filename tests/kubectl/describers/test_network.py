@@ -1,6 +1,6 @@
 """Services and Ingresses, as kubectl shows them."""
 
-from minik8s.kubectl.describers.network import _endpoints, ingress
+from minik8s.kubectl.describers.network import _format_endpoints, ingress
 from tests.kubectl.describers.pages import described
 
 
@@ -15,4 +15,4 @@ def test_endpoints_with_ipv6_addresses_have_brackets():
         {"ports": [{"name": "http", "port": 80}], "endpoints": [{"addresses": [address]}]}
         for address in ("10.0.0.1", "fd00::1")
     ]
-    assert _endpoints(slices, "http") == "10.0.0.1:80,[fd00::1]:80"
+    assert _format_endpoints(slices, "http") == "10.0.0.1:80,[fd00::1]:80"

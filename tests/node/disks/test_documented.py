@@ -6,7 +6,7 @@ from pathlib import Path
 
 from minik8s.kit.linux import kernel
 from minik8s.kit.time.clock import SystemClock
-from minik8s.node.kubelet.volumes.csi.registry import CsiDrivers
+from minik8s.node.kubelet.volumes.csi.registry import CsiDriverRegistry
 from minik8s.wire.csi import csi_pb2 as csi
 from tests.waiting import until
 
@@ -14,10 +14,10 @@ from tests.waiting import until
 class Nobody:
     """The API is no part of this."""
 
-    async def add(self, name, info):
+    async def add_driver(self, name, info):
         pass
 
-    remove = add
+    remove_driver = add_driver
 
 
 def test_documented_example_driver_registers_and_works(tmp_path, monkeypatch):
@@ -30,10 +30,10 @@ def test_documented_example_driver_registers_and_works(tmp_path, monkeypatch):
     async def main():
         (tmp_path / "plugins_registry").mkdir()
         running = asyncio.ensure_future(found["main"](tmp_path))
-        registry = CsiDrivers(tmp_path / "plugins_registry", Nobody(), SystemClock(), random.Random(1))
+        registry = CsiDriverRegistry(tmp_path / "plugins_registry", Nobody(), SystemClock(), random.Random(1))
 
         async def is_there():
-            await registry.look()
+            await registry.scan_plugin_sockets()
             return registry.drivers
 
         assert [*await until(is_there)] == ["scratch.example.com"]

@@ -10,7 +10,7 @@ from minik8s.node.disks import loop_devices
 
 
 def test_call_after_an_interrupted_mkfs_completes_the_mount(tmp_path):
-    if why := loop_devices.fault(tmp_path):
+    if why := loop_devices.support_error(tmp_path):
         pytest.skip(why)
     disk, place = tmp_path / "disk", tmp_path / "place"
     disk.touch()

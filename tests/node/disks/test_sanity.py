@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cluster.processes import leftovers
+from minik8s.cluster.processes import leftover_resources
 from minik8s.kit.linux import kernel
 from minik8s.node.disks import loop_devices, volume_store
 from minik8s.node.disks.controller import ControllerService
@@ -283,7 +283,7 @@ def test_snapshot_has_written_data_and_volumes_in_use_are_not_deleted(driver, tm
         for one in filter(None, (staged, copied)):
             driver.NodeUnstageVolume(**one)
     # A mount namespace that another test has created meanwhile holds the loop device until it ends.
-    wait_until(lambda: not loop_devices.find(tmp_path / "disks/volumes" / source.volume_id / "disk"))
+    wait_until(lambda: not loop_devices.find_device(tmp_path / "disks/volumes" / source.volume_id / "disk"))
     driver.DeleteVolume(volume_id=source.volume_id)
     (tmp_path / "disks/volumes/.gone-1").mkdir()
     volume_store.clear_scratch(tmp_path / "disks")
@@ -311,7 +311,7 @@ def test_two_nodes_of_a_machine_have_the_same_device(driver, tmp_path):
             node.NodeStageVolume(volume_capability=DEVICE, **staged)
         driver.NodePublishVolume(volume_capability=DEVICE, **(calls[0][1] | target))
         other.NodeUnstageVolume(**calls[1][1])
-        assert loop_devices.find(tmp_path / "disks/volumes" / id_ / "disk")
+        assert loop_devices.find_device(tmp_path / "disks/volumes" / id_ / "disk")
     finally:
         driver.NodeUnpublishVolume(**target)
         for node, staged in calls:
@@ -341,9 +341,9 @@ def test_no_device_outlives_its_cluster(driver, tmp_path):
     driver.NodeStageVolume(volume_capability=DEVICE, **staged)
     disk = tmp_path / "disks/volumes" / staged["volume_id"] / "disk"
     try:
-        leftovers.release(tmp_path / "other")
-        assert loop_devices.find(disk)
-        leftovers.release(tmp_path)
-        assert not loop_devices.find(disk)
+        leftover_resources.release_mounts_and_cgroups(tmp_path / "other")
+        assert loop_devices.find_device(disk)
+        leftover_resources.release_mounts_and_cgroups(tmp_path)
+        assert not loop_devices.find_device(disk)
     finally:
         loop_devices.detach(disk)

@@ -11,10 +11,10 @@ MIB = 1 << 20
 @pytest.fixture
 def shelf(tmp_path, monkeypatch):
     """With one disk, whose content is `data`, on a machine without loop devices."""
-    monkeypatch.setattr(loop_devices, "find", lambda disk: "")
+    monkeypatch.setattr(loop_devices, "find_device", lambda disk: "")
     found = VolumeStore(tmp_path, "volumes")
-    found.make(StoredVolume("a", "a", MIB))
-    with found.disk("a").open("r+b") as file:
+    found.create(StoredVolume("a", "a", MIB))
+    with found.disk_path("a").open("r+b") as file:
         file.write(b"data")
     return found
 
@@ -24,9 +24,9 @@ def test_a_copy_that_finds_no_room_leaves_none_of_itself(shelf, tmp_path, monkey
         target.write_bytes(b"some of it")
         raise OSError("No space left on device")
 
-    monkeypatch.setattr(loop_devices, "copy", copy)
+    monkeypatch.setattr(loop_devices, "snapshot_disk", copy)
     with pytest.raises(OSError, match="No space"):
-        shelf.make(StoredVolume("b", "b", MIB), shelf.disk("a"))
+        shelf.create(StoredVolume("b", "b", MIB), shelf.disk_path("a"))
     assert [path.name for path in (tmp_path / "volumes").iterdir()] == ["a"]
 
 
@@ -35,15 +35,15 @@ def test_a_disk_never_shrinks(shelf, monkeypatch):
         raise OSError("No space left on device")
 
     with monkeypatch.context() as full:
-        full.setattr(volume_store, "_write", write)
+        full.setattr(volume_store, "_write_metadata", write)
         with pytest.raises(OSError, match="No space"):
             shelf.grow(shelf.get("a"), 4 * MIB)
     shelf.grow(shelf.get("a"), 2 * MIB)  # Users may ask for less then.
-    assert shelf.disk("a").stat().st_size == 4 * MIB
+    assert shelf.disk_path("a").stat().st_size == 4 * MIB
 
 
 def test_frozen_copy_survives_a_driver_start_and_another_backup(shelf, tmp_path):
-    disk = shelf.disk("a")
+    disk = shelf.disk_path("a")
     with volume_store.consistent_copy(disk) as copy:
         with volume_store.consistent_copy(disk) as other:
             assert other.read_bytes() == copy.read_bytes()
@@ -53,6 +53,6 @@ def test_frozen_copy_survives_a_driver_start_and_another_backup(shelf, tmp_path)
 
 
 def test_disk_deleted_during_a_copy_is_reported_as_missing(shelf, monkeypatch):
-    monkeypatch.setattr(loop_devices, "find", lambda disk: shelf.delete("a") or "")
-    with pytest.raises(FileNotFoundError), volume_store.consistent_copy(shelf.disk("a")):
+    monkeypatch.setattr(loop_devices, "find_device", lambda disk: shelf.delete("a") or "")
+    with pytest.raises(FileNotFoundError), volume_store.consistent_copy(shelf.disk_path("a")):
         pass

@@ -9,11 +9,11 @@ from dnslib import QTYPE, RR, A, DNSRecord
 from prometheus_client import CollectorRegistry
 
 from minik8s.kit.time.clock import SystemClock
-from minik8s.node.dns.exchange import ServerAddress, exchange
 from minik8s.node.dns.handlers import HANDLERS, HandlerContext
 from minik8s.node.dns.records import ClusterRecords
 from minik8s.node.dns.resolver import Resolver
 from minik8s.node.dns.server import DnsServer
+from minik8s.node.dns.upstream_query import ServerAddress, send_query
 from tests.ports import free_port
 from tests.waiting import until
 
@@ -41,7 +41,7 @@ async def serving(
 
 async def ask(where: ServerAddress, name: str, type_: str = "A", *, is_tcp: bool = False) -> DNSRecord:
     async with asyncio.timeout(120):
-        return DNSRecord.parse(await exchange(where, DNSRecord.question(name, type_).pack(), is_tcp=is_tcp))
+        return DNSRecord.parse(await send_query(where, DNSRecord.question(name, type_).pack(), is_tcp=is_tcp))
 
 
 class Elsewhere(asyncio.DatagramProtocol):

@@ -11,7 +11,7 @@ from minik8s.api.discovery_v1 import ENDPOINTSLICES
 from minik8s.client.client import Client
 from minik8s.control.apiserver.request.users import User
 from minik8s.kit.time.clock import SystemClock
-from minik8s.node.dns.dns import Config, Dns
+from minik8s.node.dns.dns import Config, DnsComponent
 from tests.control.apiserver.harness import ADMIN, local_api
 from tests.node.dns.factories import endpoint, endpoint_slice
 from tests.node.dns.servers import ask, free_address
@@ -27,7 +27,7 @@ def test_answers_follow_services_and_their_endpoints():
             client = Client(api.as_user(ADMIN), field_manager="test")
             user = User("system:coredns", ("system:authenticated",))
             where = free_address()
-            dns = Dns(
+            dns = DnsComponent(
                 Config(address=where, pods="verified"),
                 Client(api.as_user(user), field_manager="dns"),
                 clock=SystemClock(),

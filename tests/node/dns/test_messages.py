@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from minik8s.node.dns import messages
-from minik8s.node.dns.messages import MessageError, read, write
+from minik8s.node.dns.messages import MessageError, encode_response, parse_query
 from minik8s.node.dns.records import RecordSet
 
 NAME = "Web.default.svc.cluster.local."
@@ -41,7 +41,7 @@ def changed(at: int, *values: int) -> bytes:
     ],
 )
 def test_query_sets_the_maximum_response_size(data, is_tcp, size_max):
-    query = read(data, is_tcp=is_tcp)
+    query = parse_query(data, is_tcp=is_tcp)
     assert (str(query.name), query.type, query.size_max) == (NAME, QTYPE.A, size_max)
 
 
@@ -65,33 +65,33 @@ def test_query_sets_the_maximum_response_size(data, is_tcp, size_max):
 )
 def test_invalid_query_is_refused_or_ignored(data, rcode):
     with pytest.raises(MessageError) as refusal:
-        read(data, is_tcp=False)
+        parse_query(data, is_tcp=False)
     reply = refusal.value.reply
     assert (reply and (reply[:2], RCODE.get(reply[3] & 0xF))) == (rcode and (data[:2], rcode))
 
 
 def test_unknown_edns_version_gets_the_supported_one():
     with pytest.raises(MessageError) as refusal:
-        read(with_edns(4096, version=1), is_tcp=False)
+        parse_query(with_edns(4096, version=1), is_tcp=False)
     (edns,) = DNSRecord.parse(refusal.value.reply).ar
     assert (edns.edns_rcode, edns.edns_ver) == (1, 0)
 
 
 def test_an_answer_echoes_the_question():
-    reply = DNSRecord.parse(write(read(QUESTION, is_tcp=False), addresses(2)))
+    reply = DNSRecord.parse(encode_response(parse_query(QUESTION, is_tcp=False), addresses(2)))
     assert (reply.header.id, str(reply.q.qname)) == (DNSRecord.parse(QUESTION).header.id, NAME)
     assert (reply.header.aa, reply.header.rd, reply.header.ra, reply.header.tc) == (1, 1, 1, 0)
     assert (len(reply.rr), len(reply.ar)) == (2, 1)
 
 
 def test_oversized_response_is_truncated_and_flagged():
-    query = read(QUESTION, is_tcp=False)
-    data = write(query, addresses(100))
+    query = parse_query(QUESTION, is_tcp=False)
+    data = encode_response(query, addresses(100))
     assert len(data) <= 512
     reply = DNSRecord.parse(data)
     assert reply.header.tc == 1
     assert 20 < len(reply.rr) < 100
-    whole = DNSRecord.parse(write(read(QUESTION, is_tcp=True), addresses(100)))
+    whole = DNSRecord.parse(encode_response(parse_query(QUESTION, is_tcp=True), addresses(100)))
     assert (len(whole.rr), whole.header.tc) == (100, 0)
 
 
@@ -99,15 +99,17 @@ def test_additional_records_are_dropped_first_without_the_truncation_flag():
     targets = [DNSLabel(f"web-{number}.{NAME}") for number in range(8)]
     ports = [RR(DNSLabel(NAME), QTYPE.SRV, rdata=SRV(0, 1, 80, target)) for target in targets]
     extras = [RR(target, QTYPE.A, rdata=A("10.0.0.1")) for target in targets]
-    reply = DNSRecord.parse(write(read(with_edns(620), is_tcp=False), RecordSet(records=ports, extras=extras)))
+    reply = DNSRecord.parse(
+        encode_response(parse_query(with_edns(620), is_tcp=False), RecordSet(records=ports, extras=extras))
+    )
     assert (reply.header.tc, len(reply.rr), [rr.rtype for rr in reply.ar]) == (0, 8, [QTYPE.OPT])
 
 
 def test_extended_error_is_sent_to_edns_clients():
     why = 22, "nobody replies"
-    data = write(read(with_edns(1232), is_tcp=False), RecordSet(RCODE.SERVFAIL), why=why)
+    data = encode_response(parse_query(with_edns(1232), is_tcp=False), RecordSet(RCODE.SERVFAIL), why=why)
     assert b"\x00\x16nobody replies" in data
-    assert b"nobody" not in write(read(QUESTION, is_tcp=False), RecordSet(RCODE.SERVFAIL), why=why)
+    assert b"nobody" not in encode_response(parse_query(QUESTION, is_tcp=False), RecordSet(RCODE.SERVFAIL), why=why)
 
 
 @given(st.binary(max_size=600))
@@ -128,24 +130,24 @@ def test_damaged_questions_are_read_or_refused():
 def answer_whatever(data: bytes) -> None:
     for is_tcp in (False, True):
         try:
-            query = read(data, is_tcp=is_tcp)
+            query = parse_query(data, is_tcp=is_tcp)
         except MessageError:
             continue
-        assert write(query, RecordSet(records=[RR(query.name, QTYPE.A, rdata=A("10.0.0.1"))]))[:2] == data[:2]
+        assert encode_response(query, RecordSet(records=[RR(query.name, QTYPE.A, rdata=A("10.0.0.1"))]))[:2] == data[:2]
 
 
 def test_damaged_replies_of_other_servers_have_no_records():
     reply = DNSRecord.question(NAME).reply()
     reply.add_answer(RR(NAME, QTYPE.CNAME, rdata=CNAME("example.com")), RR("example.com", QTYPE.A, rdata=A("1.2.3.4")))
     whole = bytes(reply.pack())
-    assert len(messages.records(whole)) == 2
+    assert len(messages.answer_records(whole)) == 2
     rng = random.Random(1)
     for _ in range(3000):
         data = bytearray(whole)
         for _ in range(rng.randint(1, 5)):
             data[rng.randrange(len(data))] = rng.choice([0, 1, 0xC0, 0xFF, rng.randrange(256)])
-        messages.records(bytes(data))
+        messages.answer_records(bytes(data))
     endless = b"".join((0xC000 | at).to_bytes(2, "big") for at in range(12, 16000, 2))
-    assert messages.records(whole[:4] + b"\0\0\0\1\0\0\0\0\0" + endless) == []
+    assert messages.answer_records(whole[:4] + b"\0\0\0\1\0\0\0\0\0" + endless) == []
     nsec_cut_off = b"\0\0\x2f\0\1\0\0\0\1\0\1\0"
-    assert messages.records(whole[:4] + b"\0\0\0\1\0\0\0\0" + nsec_cut_off) == []
+    assert messages.answer_records(whole[:4] + b"\0\0\0\1\0\0\0\0" + nsec_cut_off) == []

@@ -33,7 +33,7 @@ SOA = "cluster.local. 30 IN SOA ns.dns.cluster.local. hostmaster.cluster.local. 
 
 def ask(name: str, type_: str, zone=EXAMPLE) -> tuple[str, list[str], list[str]]:
     """(code, answers, the other records), as a zone file would have them, sorted."""
-    answer = zone.answer(DNSLabel(name), getattr(QTYPE, type_))
+    answer = zone.look_up(DNSLabel(name), getattr(QTYPE, type_))
     assert answer is not None, "not the cluster's to know"
     return RCODE.get(answer.rcode), lines(answer.records), lines([*answer.authority, *answer.extras])
 
@@ -161,7 +161,7 @@ def test_an_external_name_within_the_cluster_is_followed():
 
 
 def test_external_name_outside_the_cluster_returns_a_cname():
-    answer = EXAMPLE.answer(DNSLabel("www.default.svc.cluster.local"), QTYPE.A)
+    answer = EXAMPLE.look_up(DNSLabel("www.default.svc.cluster.local"), QTYPE.A)
     assert answer and answer.elsewhere == "www.example.com."
 
 
@@ -189,7 +189,7 @@ def test_pod_records_can_be_disabled_or_verified(mode, codes):
 
 @pytest.mark.parametrize("name", ["example.com", "local", "9.9.9.9.in-addr.arpa", "x.in-addr.arpa", "."])
 def test_names_outside_the_zone_are_not_answered(name):
-    assert EXAMPLE.answer(DNSLabel(name), QTYPE.PTR) is None
+    assert EXAMPLE.look_up(DNSLabel(name), QTYPE.PTR) is None
 
 
 def test_an_ipv6_address_has_its_names_however_it_is_written():

@@ -26,7 +26,7 @@ class Broken:
 
 def test_query_that_crashes_a_handler_fails_alone():
     resolver = Resolver([Broken()], where="127.0.0.1:53", clock=SystemClock(), registry=CollectorRegistry())
-    question = messages.ask(1, DNSLabel("web.default.svc.cluster.local"), QTYPE.A)
+    question = messages.encode_query(1, DNSLabel("web.default.svc.cluster.local"), QTYPE.A)
     reply = asyncio.run(resolver.resolve(question, is_tcp=False))
     assert reply is not None
     assert DNSRecord.parse(reply).header.rcode == RCODE.SERVFAIL

@@ -6,11 +6,11 @@ import gc
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
-from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse, refusal
+from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse, refusal_response
 from minik8s.node.ingress.reverse_proxy.backends import Endpoint
-from minik8s.node.ingress.reverse_proxy.forwarding import forward, request_for
-from minik8s.node.ingress.reverse_proxy.server import listen_at, serving
-from minik8s.node.ingress.reverse_proxy.upstream import Target, Upstream
+from minik8s.node.ingress.reverse_proxy.forwarding import build_backend_request, forward
+from minik8s.node.ingress.reverse_proxy.server import listening_socket, serve_on_sockets
+from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget, UpstreamClient
 
 IP = "127.79.0.1"
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
@@ -21,22 +21,22 @@ Handler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]
 @contextlib.asynccontextmanager
 async def forwarding(*endpoints: Endpoint, **options: Any) -> AsyncIterator[int]:
     """The port of a proxy that sends all requests to these endpoints. Fails if the proxy leaves an error unhandled."""
-    target, errors = Target(endpoints, **options), []
+    target, errors = BackendTarget(endpoints, **options), []
     asyncio.get_running_loop().set_exception_handler(lambda _, context: errors.append(context))
 
     async def serve(client: ClientRequest) -> ProxyResponse:
         try:
             client.authority()
         except ValueError:
-            return refusal(400)
+            return refusal_response(400)
         try:
-            return await forward(client, upstream, target, request_for(client, "h", client.target))
+            return await forward(client, upstream, target, build_backend_request(client, "h", client.target))
         except Exception as error:
             errors.append({"exception": error})
             raise
 
-    listener = listen_at((IP, 0))
-    async with contextlib.aclosing(Upstream()) as upstream, serving(serve, {listener: None}):
+    listener = listening_socket((IP, 0))
+    async with contextlib.aclosing(UpstreamClient()) as upstream, serve_on_sockets(serve, {listener: None}):
         yield listener.getsockname()[1]
     gc.collect(1)  # A task reports its error when it is freed.
     assert errors == []

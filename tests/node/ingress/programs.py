@@ -15,8 +15,8 @@ from minik8s.api.networking_v1 import Ingress
 from minik8s.node.ingress.ingresses.proxy import ReverseProxy
 from minik8s.node.ingress.ingresses.routing_table import render
 from minik8s.node.ingress.reverse_proxy.backends import Endpoint, IngressBackends
-from minik8s.node.ingress.reverse_proxy.server import listening
-from minik8s.node.ingress.reverse_proxy.upstream import Upstream
+from minik8s.node.ingress.reverse_proxy.server import serve_on_ports
+from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 from tests.node.ingress.factories import ingress, service_document, slice_document
 from tests.ports import free_port
 
@@ -81,7 +81,10 @@ async def saying(answer: bytes) -> AsyncIterator[Endpoint]:
 
 @contextlib.asynccontextmanager
 async def proxying(
-    *ingresses: Ingress, upstream: Upstream | None = None, external: Sequence[Service] = (), **services: list[Endpoint]
+    *ingresses: Ingress,
+    upstream: UpstreamClient | None = None,
+    external: Sequence[Service] = (),
+    **services: list[Endpoint],
 ) -> AsyncIterator[int]:
     """The port at `IP` of a proxy for `ingresses`, whose services have these endpoints."""
     found = IngressBackends(
@@ -94,9 +97,9 @@ async def proxying(
         ],
     )
     table, port = render(ingresses, found), free_port(IP)
-    async with contextlib.aclosing(upstream or Upstream()) as upstream:
+    async with contextlib.aclosing(upstream or UpstreamClient()) as upstream:
         proxy = ReverseProxy(lambda: table, upstream, https_port=8443)
-        async with listening(proxy.serve, IP, {port: None}):
+        async with serve_on_ports(proxy.serve, IP, {port: None}):
             yield port
 
 

@@ -45,14 +45,14 @@ def http2_frames(*heads: dict[str, str]) -> st.SearchStrategy[bytes]:
     streams, flags = st.sampled_from([1, 1, 3]), st.sampled_from([0, frames.END_STREAM])
     blocks = st.sampled_from([block(each | length) for each in (*heads, {"a": "b"}) for length in LENGTHS])
     return st.one_of(
-        st.builds(frames.header_frames, flags, streams, blocks),
-        st.builds(frames.frame, st.just(frames.DATA), flags, streams, st.sampled_from([b"", INNER])),
-        st.builds(frames.frame, st.integers(0, 10), st.integers(0, 9), st.integers(0, 3), st.binary(max_size=8)),
-        st.builds(frames.rst_stream, streams, st.sampled_from(frames.ErrorCode)),
+        st.builds(frames.encode_header_frames, flags, streams, blocks),
+        st.builds(frames.encode_frame, st.just(frames.DATA), flags, streams, st.sampled_from([b"", INNER])),
+        st.builds(frames.encode_frame, st.integers(0, 10), st.integers(0, 9), st.integers(0, 3), st.binary(max_size=8)),
+        st.builds(frames.encode_rst_stream, streams, st.sampled_from(frames.ErrorCode)),
     )
 
 
-HTTP2_REQUESTS = damaged(http2_frames(GET, POST)).map((frames.PREFACE + frames.settings({})).__add__)
+HTTP2_REQUESTS = damaged(http2_frames(GET, POST)).map((frames.PREFACE + frames.encode_settings({})).__add__)
 
 
 @FUZZING

@@ -17,7 +17,7 @@ from minik8s.api.networking_v1 import INGRESSCLASSES, INGRESSES
 from minik8s.client.client import Client
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.request.users import User
-from minik8s.kit.crypto.tls import Authority
+from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.ingress.ingress import Config, IngressController
 from minik8s.node.ingress.ingresses.classes import CONTROLLER
@@ -111,7 +111,7 @@ async def test_ingress_gets_its_address_and_error_events():
 
 @scenario
 async def test_certificates_follow_their_secrets(tmp_path: Path):
-    authority = Authority(tmp_path, "ca")
+    authority = CertificateAuthority(tmp_path, "ca")
     trusting = ssl.create_default_context(cafile=str(authority.cert_file))
 
     def secret(name: str) -> dict:

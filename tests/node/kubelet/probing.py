@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 from aiohttp import web
 
 from minik8s.api.core_v1 import Container
-from minik8s.node.kubelet.probes.handlers import Handlers, HandlerTarget
+from minik8s.node.kubelet.probes.handlers import HandlerRunner, HandlerTargetContainer
 from minik8s.node.kubelet.runtime.cri import CriClient
 from tests.ports import free_port
 
@@ -23,11 +23,11 @@ async def answer_http(request: web.Request) -> web.Response:
     return web.Response(status=int(request.path[1:]))
 
 
-def with_http(use: Callable[[Handlers, int], Awaitable[None]]) -> None:
+def with_http(use: Callable[[HandlerRunner, int], Awaitable[None]]) -> None:
     """Run `use` beside a server at a port."""
 
     async def main() -> None:
-        port, handlers = free_port(), Handlers(CriClient("unix:///nonesuch"))
+        port, handlers = free_port(), HandlerRunner(CriClient("unix:///nonesuch"))
         app = web.Application()
         app.router.add_get("/{path:.*}", answer_http)
         runner = web.AppRunner(app, shutdown_timeout=0.1)
@@ -42,4 +42,4 @@ def with_http(use: Callable[[Handlers, int], Awaitable[None]]) -> None:
     asyncio.run(main())
 
 
-TARGET = HandlerTarget(Container("c"), "c0", "127.0.0.1")
+TARGET = HandlerTargetContainer(Container("c"), "c0", "127.0.0.1")

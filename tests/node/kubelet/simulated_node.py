@@ -13,12 +13,12 @@ from minik8s.api.core_v1 import EVENTS, PODS, ContainerStatus, Pod
 from minik8s.client.client import Client
 from minik8s.client.informer import Informer
 from minik8s.control.apiserver.request.users import User
-from minik8s.kit.crypto.tls import Authority
+from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.kit.time.clock import LoopClock
 from minik8s.node.kubelet.config import Config
 from minik8s.node.kubelet.kubelet import Kubelet
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
-from minik8s.node.kubelet.node.node import HostFacts
+from minik8s.node.kubelet.node.node_object import StaticNodeInfo
 from minik8s.node.runtime import server as runtime
 from tests.control.apiserver.authn import tokens
 from tests.control.apiserver.harness import ADMIN, local_api
@@ -88,10 +88,12 @@ async def simulated_node(home: Path, *, is_short: bool = False) -> AsyncIterator
     server = runtime.RuntimeServer(beneath, clock=clock, rng=rng)
     capacity = {"cpu": "2", "memory": "1Gi", "pods": "110"}
     config = Config(
-        machine=HostFacts(name="n1", ip="127.0.0.1", port=free_port(), capacity=capacity, pod_cidr="127.77.1.0/24"),
+        machine=StaticNodeInfo(
+            name="n1", ip="127.0.0.1", port=free_port(), capacity=capacity, pod_cidr="127.77.1.0/24"
+        ),
         root=home / "kubelet",
         runtime_endpoint=f"unix://{home}/cri.sock",
-        identity=Authority(home / "pki").issue("kubelet", user="system:node:n1", hosts=["127.0.0.1"]),
+        identity=CertificateAuthority(home / "pki").issue("kubelet", user="system:node:n1", hosts=["127.0.0.1"]),
         crash_loop=CrashLoopPolicy(max_s=86400),  # Virtual time passes while the process of a hook runs.
         has_fake_runtime=True,
         has_short_lifecycle=is_short,

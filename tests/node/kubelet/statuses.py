@@ -1,13 +1,13 @@
 """A pod's status, in short."""
 
-from minik8s.node.kubelet.lifecycle.plan import PodFacts
+from minik8s.node.kubelet.lifecycle.plan import PodSyncInputs
 from minik8s.node.kubelet.pods.status import pod_status
 
 NOW_S = 100.0
 
 
 def status_of(pod, seen, *, final: bool = False, **facts):
-    found = PodFacts(now_s=NOW_S, **facts)
+    found = PodSyncInputs(now_s=NOW_S, **facts)
     return pod_status(pod, seen, found, node_ips=["10.0.0.1"], runtime_name="minik8s", is_final=final)
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from minik8s.api.core_v1 import CONFIGMAPS, EVENTS, PERSISTENTVOLUMECLAIMS, PODS, SECRETS, Pod
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
-from minik8s.node.kubelet.pods.launcher import Launcher
+from minik8s.node.kubelet.pods.launcher import PodLauncher
 from tests.node.kubelet.world import World, in_phase, is_gone, is_ready, world
 from tests.node.runtime.process import running_runtime, runtime_in_process
 from tests.waiting import until
@@ -410,14 +410,14 @@ def test_pod_that_returns_during_its_cleanup_runs_again(tmp_path, monkeypatch):
     async def main() -> None:
         async with world(tmp_path) as w:
             kubelet = w.kubelet()
-            original = Launcher.clean_up
+            original = PodLauncher.clean_up
 
-            async def clean_up(self: Launcher, pod) -> None:
+            async def clean_up(self: PodLauncher, pod) -> None:
                 monkeypatch.undo()
-                kubelet._pod_changed("ADDED", None, found)  # As the informer tells of a pod that `rewound` put back.
+                kubelet._on_pod_changed("ADDED", None, found)  # As the informer tells of a pod that `rewound` put back.
                 await original(self, pod)
 
-            monkeypatch.setattr(Launcher, "clean_up", clean_up)
+            monkeypatch.setattr(PodLauncher, "clean_up", clean_up)
             running = asyncio.ensure_future(kubelet.run())
             await w.create("again", "sleep", "1000")
             found = await w.wait("again", is_ready)
@@ -425,7 +425,7 @@ def test_pod_that_returns_during_its_cleanup_runs_again(tmp_path, monkeypatch):
             await w.client.delete(PODS, "again", namespace="default")
 
             async def has_another() -> bool:
-                containers = (await w.runtime.client.pod(found.metadata.uid)).containers
+                containers = (await w.runtime.client.pod_view(found.metadata.uid)).containers
                 return any(each.state == "running" and each.id != before for each in containers)
 
             await until(has_another)

@@ -10,12 +10,12 @@ import pytest
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Pod
-from minik8s.kit.crypto.tls import Authority, client_context, server_context
+from minik8s.kit.crypto.tls import CertificateAuthority, client_context, server_context
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.kubelet.runtime.runtime_view import PodView
 from minik8s.node.kubelet.server import http
-from minik8s.node.kubelet.server.access import KubeletAuthorizer
-from minik8s.node.kubelet.server.http import KubeletHttp
+from minik8s.node.kubelet.server.authorization import KubeletAuthorizer
+from minik8s.node.kubelet.server.http import KubeletHttpServer
 from tests.node.kubelet.factories import ended, make_pod, running, sandbox, view
 from tests.ports import free_port
 
@@ -26,20 +26,20 @@ class Runtime:
     def __init__(self, found: Mapping[str, PodView]) -> None:
         self._found = found
 
-    async def pods(self) -> Mapping[str, PodView]:
+    async def pod_views(self) -> Mapping[str, PodView]:
         return self._found
 
-    async def pod(self, uid: str) -> PodView:
+    async def pod_view(self, uid: str) -> PodView:
         return self._found.get(uid, PodView(uid))
 
 
 @pytest.fixture(scope="module")
-def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
-    return Authority(tmp_path_factory.mktemp("pki"))
+def authority(tmp_path_factory: pytest.TempPathFactory) -> CertificateAuthority:
+    return CertificateAuthority(tmp_path_factory.mktemp("pki"))
 
 
 def ask(
-    authority: Authority, path: str, *, pod: Pod | None = None, user: str = "", **found: PodView
+    authority: CertificateAuthority, path: str, *, pod: Pod | None = None, user: str = "", **found: PodView
 ) -> tuple[int, bytes]:
     """What the API server is answered, or a user whom the API allows nothing."""
 
@@ -48,7 +48,7 @@ def ask(
             return False
 
         delegation, stats = SimpleNamespace(allows=allows), SimpleNamespace(routes=list)
-        server = KubeletHttp(
+        server = KubeletHttpServer(
             cri=Runtime(found),  # type: ignore[arg-type]
             find=lambda *_: pod,
             pods=list,

@@ -13,13 +13,13 @@ from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
 from minik8s.control.apiserver.request.users import User
-from minik8s.kit.crypto.tls import Authority, client_context
+from minik8s.kit.crypto.tls import CertificateAuthority, client_context
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.kubelet.config import Config
 from minik8s.node.kubelet.kubelet import Kubelet
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
-from minik8s.node.kubelet.logs.log_rotation import LogPolicy
-from minik8s.node.kubelet.node.node import HostFacts
+from minik8s.node.kubelet.logs.log_rotation import LogRotationPolicy
+from minik8s.node.kubelet.node.node_object import StaticNodeInfo
 from minik8s.node.kubelet.pod_eviction.eviction_manager import EvictionPolicy
 from minik8s.node.kubelet.spec.dns import ClusterDns
 from tests.control.apiserver.harness import ADMIN, local_api
@@ -60,7 +60,7 @@ class World:
         self.home = home
         self.runtime = runtime
         self.client = Client(api.as_user(ADMIN), field_manager="test")
-        self.authority = Authority(home / "pki")
+        self.authority = CertificateAuthority(home / "pki")
         self.port = free_port()
         self.eviction = EvictionPolicy()
         self.more: dict[str, Any] = {}  # of the kubelet's Config
@@ -68,7 +68,7 @@ class World:
 
     def kubelet(self) -> Kubelet:
         config = Config(
-            machine=HostFacts(
+            machine=StaticNodeInfo(
                 name="n1",
                 ip="127.0.0.1",
                 port=self.port,
@@ -77,7 +77,7 @@ class World:
             ),
             root=self.home / "kubelet",
             eviction=self.eviction,
-            logs=LogPolicy(bytes_max=50_000, files_max=3, check_s=0.2),
+            logs=LogRotationPolicy(bytes_max=50_000, files_max=3, check_s=0.2),
             manifests=self.home / "manifests",
             runtime_endpoint=f"unix://{self.runtime.socket}",
             identity=self.authority.issue("kubelet", user="system:node:n1", hosts=["127.0.0.1"]),

@@ -9,7 +9,7 @@ import pytest
 
 from minik8s.api.core_v1 import Pod, PodIP
 from minik8s.api.networking_v1 import NetworkPolicy
-from minik8s.node.policy.allowances import Allowance, PolicyPeers, without
+from minik8s.node.policy.allowed_traffic import AllowedTraffic, PolicyPeerResolver, subtract_networks
 from minik8s.node.policy.nft import render
 from tests.node.networks import FIRST, OUTSIDE, SECOND, Networks, needs_networks
 
@@ -30,7 +30,7 @@ def policy(name: str = "p" * 253, **spec: Any) -> NetworkPolicy:
     return msgspec.convert({"metadata": {"name": name, "namespace": "a"}, "spec": whole}, NetworkPolicy)
 
 
-CLUSTER = PolicyPeers(
+CLUSTER = PolicyPeerResolver(
     [
         pod("10.4.0.2", app="web"),
         pod("10.4.0.5", app="db", port=99),
@@ -49,35 +49,37 @@ OWN = ("10.4.0.2/32", "10.4.0.5/32")
 @pytest.mark.parametrize(
     ("rule", "expected"),
     [
-        pytest.param({}, [Allowance()], id="everything"),
-        pytest.param({"from": [WEB]}, [Allowance(("10.4.0.2/32",))], id="pods of the same namespace"),
-        pytest.param({"from": [{"podSelector": {}}]}, [Allowance(OWN)], id="all of them"),
-        pytest.param({"from": [TEAM]}, [Allowance((*OWN, "10.4.1.2/32"))], id="all pods of some namespaces"),
-        pytest.param({"from": [TEAM | WEB]}, [Allowance(("10.4.0.2/32", "10.4.1.2/32"))], id="some pods of those"),
+        pytest.param({}, [AllowedTraffic()], id="everything"),
+        pytest.param({"from": [WEB]}, [AllowedTraffic(("10.4.0.2/32",))], id="pods of the same namespace"),
+        pytest.param({"from": [{"podSelector": {}}]}, [AllowedTraffic(OWN)], id="all of them"),
+        pytest.param({"from": [TEAM]}, [AllowedTraffic((*OWN, "10.4.1.2/32"))], id="all pods of some namespaces"),
+        pytest.param({"from": [TEAM | WEB]}, [AllowedTraffic(("10.4.0.2/32", "10.4.1.2/32"))], id="some pods of those"),
         pytest.param(
-            {"from": [WEB, {"ipBlock": {"cidr": "10.4.0.0/30"}}]}, [Allowance(("10.4.0.0/30",))], id="a pod in a block"
+            {"from": [WEB, {"ipBlock": {"cidr": "10.4.0.0/30"}}]},
+            [AllowedTraffic(("10.4.0.0/30",))],
+            id="a pod in a block",
         ),
         pytest.param({"from": [{"podSelector": {"matchLabels": {"app": "x"}}}]}, [], id="nobody"),
-        pytest.param({"from": [{"ipBlock": {"cidr": "fd00::/8"}}]}, [Allowance(("fd00::/8",))], id="IPv6"),
+        pytest.param({"from": [{"ipBlock": {"cidr": "fd00::/8"}}]}, [AllowedTraffic(("fd00::/8",))], id="IPv6"),
         pytest.param(
             {"ports": [{"port": 80}, {"port": 90, "endPort": 99, "protocol": "UDP"}, {"protocol": "SCTP"}]},
-            [Allowance(None, "TCP", 80), Allowance(None, "UDP", 90, 99), Allowance(None, "SCTP")],
+            [AllowedTraffic(None, "TCP", 80), AllowedTraffic(None, "UDP", 90, 99), AllowedTraffic(None, "SCTP")],
             id="ports",
         ),
         pytest.param(
             {"ports": [{"port": "http"}]},
-            [Allowance(None, "TCP", 8080, 0, ("10.4.0.2",)), Allowance(None, "TCP", 99, 0, ("10.4.0.5",))],
+            [AllowedTraffic(None, "TCP", 8080, 0, ("10.4.0.2",)), AllowedTraffic(None, "TCP", 99, 0, ("10.4.0.5",))],
             id="a port by its name, which differs",
         ),
     ],
 )
 def test_rule_allows_the_selected_peers_and_ports(rule, expected):
-    assert list(CLUSTER.allowances(policy(ingress=[rule]), "Ingress")) == expected
+    assert list(CLUSTER.allowed_traffic(policy(ingress=[rule]), "Ingress")) == expected
 
 
 def test_named_ports_resolve_at_the_destination_pod():
     rule = {"to": [TEAM | WEB], "ports": [{"port": "http"}]}
-    (allowed,) = CLUSTER.allowances(policy(egress=[rule]), "Egress")
+    (allowed,) = CLUSTER.allowed_traffic(policy(egress=[rule]), "Egress")
     assert (allowed.port, allowed.servers) == (8080, ("10.4.0.2", "10.4.1.2"))
 
 
@@ -93,7 +95,7 @@ def test_named_ports_resolve_at_the_destination_pod():
     ],
 )
 def test_ip_blocks_exclude_their_except_ranges(cidr, exceptions, left):
-    assert " ".join(map(str, without(cidr, exceptions))) == left
+    assert " ".join(map(str, subtract_networks(cidr, exceptions))) == left
 
 
 @pytest.fixture(scope="module")
@@ -138,7 +140,7 @@ def networks() -> Iterator[Networks]:
     ],
 )
 def test_policies_decide_which_pods_can_connect(networks: Networks, policies, allowed):
-    cluster = PolicyPeers([pod(FIRST, app="web"), pod(SECOND)], {"a": {}})
+    cluster = PolicyPeerResolver([pod(FIRST, app="web"), pod(SECOND)], {"a": {}})
     script = render(cluster, policies, "n", "10.5.0.10")
     networks.node.call(lambda: subprocess.run(["nft", "-f", "-"], input=script, text=True, check=True))
     places = {"first": networks.pods[FIRST], "second": networks.pods[SECOND]}
@@ -163,7 +165,9 @@ def test_policies_have_a_table_for_each_ip_family():
         {"from": [{"ipBlock": {"cidr": "fd00::/8"}}]},
         {"from": [{"podSelector": {}}], "ports": [{"port": "http"}]},
     ]
-    script = render(PolicyPeers([both], {"a": {}}), [policy("p", ingress=rules)], "n", "10.5.0.10", has_ipv6=True)
+    script = render(
+        PolicyPeerResolver([both], {"a": {}}), [policy("p", ingress=rules)], "n", "10.5.0.10", has_ipv6=True
+    )
     ipv4, ipv6 = script.split("add table ip6 network-policies")
     own = "ip saddr { 10.4.0.2/32 } ip daddr { 10.4.0.2 } meta l4proto tcp th dport 8080 accept;"
     assert f"chain ingress-0-a/p {{ {own} }}" in ipv4
@@ -191,7 +195,7 @@ def test_policies_have_a_table_for_each_ip_family():
     ids=["pods", "namespaces", "both", "named port", "block", "policy of other nodes"],
 )
 def test_only_peers_of_the_rendered_rules_need_new_rules(spec, peers):
-    cluster = PolicyPeers([pod("10.4.0.2")], {"a": {}, "b": {"team": "b"}})
+    cluster = PolicyPeerResolver([pod("10.4.0.2")], {"a": {}, "b": {"team": "b"}})
     render(cluster, [policy(**spec)], "n", "")
     new = {f"{namespace}/{app}": pod("10.4.1.2", namespace, app=app) for namespace in "ab" for app in ("web", "db")}
     assert {name for name, each in new.items() if cluster.is_peer(each)} == peers

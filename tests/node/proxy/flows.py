@@ -1,7 +1,7 @@
 """A Service, and two endpoints that its flows lead to."""
 
 from minik8s.node.proxy.endpoints import ServiceEndpoint
-from minik8s.node.proxy.rules import Frontend
+from minik8s.node.proxy.rules import ServiceFrontend
 
-DNS = Frontend("10.5.0.10", 53, "UDP")
+DNS = ServiceFrontend("10.5.0.10", 53, "UDP")
 A, B = ServiceEndpoint("10.4.1.2", 8080), ServiceEndpoint("10.4.2.2", 8080)

@@ -16,8 +16,8 @@ def balancer(*endpoints: ServiceEndpoint, affinity_s: int = 0) -> tuple[Endpoint
 
 
 def first(found: EndpointBalancer, client: str = "x") -> ServiceEndpoint:
-    endpoint = next(iter(found.candidates(client)))
-    found.connected(client, endpoint)
+    endpoint = next(iter(found.candidate_endpoints(client)))
+    found.record_success(client, endpoint)
     return endpoint
 
 
@@ -27,14 +27,14 @@ def test_connections_are_distributed_round_robin():
 
 
 def test_all_endpoints_are_candidates_and_an_empty_service_has_none():
-    assert set(balancer(A, B, C)[0].candidates("x")) == {A, B, C}
-    assert list(balancer()[0].candidates("x")) == []
+    assert set(balancer(A, B, C)[0].candidate_endpoints("x")) == {A, B, C}
+    assert list(balancer()[0].candidate_endpoints("x")) == []
 
 
 def test_endpoint_that_refused_is_tried_last_for_a_moment():
     found, clock = balancer(A, B, C)
-    found.refused(B)
-    assert [list(found.candidates("x"))[-1] for _ in range(3)] == [B, B, B]
+    found.record_failure(B)
+    assert [list(found.candidate_endpoints("x"))[-1] for _ in range(3)] == [B, B, B]
     clock.at_s = SHUN_S + 1
     assert {first(found) for _ in range(3)} == {A, B, C}
 
@@ -56,7 +56,7 @@ def test_a_client_keeps_its_endpoint_while_it_lasts():
 def test_client_outside_the_source_ranges_gets_no_endpoint():
     networks = (ip_network("10.0.0.0/8"), ip_network("127.0.0.2/32"))
     found = EndpointBalancer(FrontendRule("s", (A,), sources=networks), clock=HandClock(0.0))
-    assert {ip: list(found.candidates(ip)) for ip in ("10.1.2.3", "127.0.0.2", "127.0.0.1")} == {
+    assert {ip: list(found.candidate_endpoints(ip)) for ip in ("10.1.2.3", "127.0.0.2", "127.0.0.1")} == {
         "10.1.2.3": [A],
         "127.0.0.2": [A],
         "127.0.0.1": [],

@@ -2,8 +2,8 @@
 
 import pytest
 
-from minik8s.node.proxy.conntrack import stale_flows
-from minik8s.node.proxy.rules import Frontend, FrontendRule
+from minik8s.node.proxy.conntrack import stale_flow_deletions
+from minik8s.node.proxy.rules import FrontendRule, ServiceFrontend
 from tests.node.proxy.flows import DNS, A, B
 
 FLOW = "udp 17 29 src=10.4.9.9 dst={to} sport=4000 dport={port} src={by} dst=10.4.9.9 sport={by_port} dport=4000 use=1"
@@ -20,11 +20,11 @@ FLOW = "udp 17 29 src=10.4.9.9 dst={to} sport=4000 dport={port} src={by} dst=10.
     ],
 )
 def test_stale_flows_are_identified(flow, is_stale):
-    assert bool(list(stale_flows(f"{flow}\n{flow}", {DNS: FrontendRule("d/dns", (A,))}))) == is_stale
+    assert bool(list(stale_flow_deletions(f"{flow}\n{flow}", {DNS: FrontendRule("d/dns", (A,))}))) == is_stale
 
 
 def test_unanswered_connections_are_routed_again():
-    web = Frontend(DNS.ip, 80)
+    web = ServiceFrontend(DNS.ip, 80)
     flow = FLOW.format(to=web.ip, port=80, by=B.ip, by_port=8080).replace("udp 17 29", "tcp 6 117 SYN_SENT")
-    [command] = stale_flows(flow, {web: FrontendRule("d/web", (A,))}, "TCP")
+    [command] = stale_flow_deletions(flow, {web: FrontendRule("d/web", (A,))}, "TCP")
     assert command[:8] == ("conntrack", "-D", "-f", "ipv4", "-p", "tcp", "--state", "SYN_SENT")

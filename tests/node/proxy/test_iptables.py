@@ -5,16 +5,16 @@ from ipaddress import ip_network
 
 from minik8s.node.proxy import iptables
 from minik8s.node.proxy.endpoints import ServiceEndpoint
-from minik8s.node.proxy.rules import Frontend, FrontendRule
+from minik8s.node.proxy.rules import FrontendRule, ServiceFrontend
 
 PODS = "10.4.0.0/16"
-WEB = Frontend("10.5.0.1", 80)
+WEB = ServiceFrontend("10.5.0.1", 80)
 A, B = ServiceEndpoint("10.4.1.2", 8080), ServiceEndpoint("10.4.2.2", 8080)
 
 
 def lines(old, new, shown=""):
     """A script whose chains have short names."""
-    return re.sub(r"(KUBE-(?:TO|END)-\w{3})\w+", r"\1", iptables.script(old, new, shown)).splitlines()
+    return re.sub(r"(KUBE-(?:TO|END)-\w{3})\w+", r"\1", iptables.update_script(old, new, shown)).splitlines()
 
 
 def test_frontend_selects_each_endpoint_with_equal_probability():

@@ -16,9 +16,9 @@ from minik8s.kit.time.clock import SystemClock
 from minik8s.node.proxy import conntrack
 from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.kernelspace import BACKENDS, KernelProxy
-from minik8s.node.proxy.nft_changes import NftChanges
-from minik8s.node.proxy.node_liveness import NodeLiveness
-from minik8s.node.proxy.rules import Frontend, FrontendRule, Rules
+from minik8s.node.proxy.nft_changes import IncrementalNftRenderer
+from minik8s.node.proxy.node_liveness import NodeLivenessMonitor
+from minik8s.node.proxy.rules import FrontendRule, Rules, ServiceFrontend
 from minik8s.node.proxy.userspace import UserspaceProxy
 from tests.node import sctp
 from tests.node.networks import FIRST, NODE, OUTSIDE, PODS, SECOND, Networks, needs_networks
@@ -27,9 +27,9 @@ from tests.waiting import until
 pytestmark = [pytest.mark.slow, needs_networks]
 
 A, B = ServiceEndpoint(FIRST, 8080), ServiceEndpoint(SECOND, 8080)
-WEB = Frontend("10.5.0.1", 80)
-NODE_PORT = Frontend(NODE, 30080)
-BALANCED = Frontend("10.5.254.1", 80)
+WEB = ServiceFrontend("10.5.0.1", 80)
+NODE_PORT = ServiceFrontend(NODE, 30080)
+BALANCED = ServiceFrontend("10.5.254.1", 80)
 
 
 class Kernel(Networks):
@@ -43,11 +43,11 @@ class Kernel(Networks):
         """Have it follow these; gives them as the next call's `old`."""
         words: Any = BACKENDS[self.mode]
         if self.mode == "nftables":
-            changes = old or NftChanges(PODS)
-            self.run(*words.LOAD, stdin=changes.script(rules))
+            changes = old or IncrementalNftRenderer(PODS)
+            self.run(*words.LOAD, stdin=changes.update_script(rules))
             return changes
         new = words.render(rules, PODS)
-        script = words.script(old, new, self.run(*words.SHOW) if words.SHOW else "")
+        script = words.update_script(old, new, self.run(*words.SHOW) if words.SHOW else "")
         self.run(*words.LOAD, stdin=script)
         return new
 
@@ -73,16 +73,18 @@ def test_packets_reach_the_right_endpoint_with_the_right_source_address(networks
         None,
         {
             WEB: FrontendRule("d/w", (B,)),
-            Frontend("10.5.0.2", 80): FrontendRule("d/own", (A,)),
-            Frontend("10.5.0.3", 80): FrontendRule("d/none", ()),
-            Frontend("10.5.254.9", 80): FrontendRule("d/none", (), is_external=True),
+            ServiceFrontend("10.5.0.2", 80): FrontendRule("d/own", (A,)),
+            ServiceFrontend("10.5.0.3", 80): FrontendRule("d/none", ()),
+            ServiceFrontend("10.5.254.9", 80): FrontendRule("d/none", (), is_external=True),
             NODE_PORT: FrontendRule("d/w", (B,), is_external=True),
-            Frontend(NODE, 30081): local,
-            Frontend(NODE, 30082): FrontendRule("d/w", (), is_external=True, for_pods=(A,)),
+            ServiceFrontend(NODE, 30081): local,
+            ServiceFrontend(NODE, 30082): FrontendRule("d/w", (), is_external=True, for_pods=(A,)),
             BALANCED: FrontendRule(
                 "d/w", (B,), sources=(ip_network(f"{OUTSIDE}/32"), ip_network("::/0")), is_external=True
             ),
-            Frontend("10.5.254.2", 80): FrontendRule("d/w", (B,), sources=(ip_network("::/0"),), is_external=True),
+            ServiceFrontend("10.5.254.2", 80): FrontendRule(
+                "d/w", (B,), sources=(ip_network("::/0"),), is_external=True
+            ),
         },
     )
     assert networks.ask(first, "10.5.0.1", 80) == (SECOND, FIRST), "a pod is seen as itself"
@@ -105,7 +107,9 @@ def test_packets_reach_the_right_endpoint_with_the_right_source_address(networks
 
 
 def test_associations_of_sctp_are_led_to_endpoints(networks: Kernel) -> None:
-    networks.load(None, {Frontend("10.5.0.1", 7000, "SCTP"): FrontendRule("d/s", (B,)), WEB: FrontendRule("d/w", (A,))})
+    networks.load(
+        None, {ServiceFrontend("10.5.0.1", 7000, "SCTP"): FrontendRule("d/s", (B,)), WEB: FrontendRule("d/w", (A,))}
+    )
     with networks.pods[SECOND].call(sctp.raw_socket) as server, networks.pods[FIRST].call(sctp.raw_socket) as client:
         server.settimeout(10)
         client.sendto(sctp.greeting(4000, 7000), ("10.5.0.1", 0))
@@ -117,7 +121,11 @@ def test_associations_of_sctp_are_led_to_endpoints(networks: Kernel) -> None:
 def test_a_conversation_over_sctp_reaches_its_endpoint_from_pods_and_from_outside(networks: Kernel) -> None:
     outer = FrontendRule("d/s", (B,), is_external=True)
     networks.load(
-        None, {Frontend("10.5.0.1", 7000, "SCTP"): FrontendRule("d/s", (B,)), Frontend(NODE, 30700, "SCTP"): outer}
+        None,
+        {
+            ServiceFrontend("10.5.0.1", 7000, "SCTP"): FrontendRule("d/s", (B,)),
+            ServiceFrontend(NODE, 30700, "SCTP"): outer,
+        },
     )
     with networks.pods[SECOND].call(sctp.stream) as server:
         server.bind((SECOND, 8080))
@@ -153,7 +161,7 @@ def test_a_client_keeps_its_endpoint(networks: Kernel) -> None:
 @pytest.mark.parametrize("seed", range(3))
 def test_incremental_updates_equal_a_fresh_start(networks: Kernel, seed: int) -> None:
     rng = random.Random(seed)
-    frontends = [Frontend(f"10.5.0.{n}", 53, protocol) for n in range(4) for protocol in ("TCP", "UDP")]
+    frontends = [ServiceFrontend(f"10.5.0.{n}", 53, protocol) for n in range(4) for protocol in ("TCP", "UDP")]
 
     def rule() -> FrontendRule:
         some = tuple(sorted(rng.sample([A, B, ServiceEndpoint("10.4.1.4", 1)], rng.randrange(4))))
@@ -181,7 +189,7 @@ def listed(networks: Kernel) -> list[str]:
 
 
 def test_clients_of_udp_follow_changes_and_refused_rules_are_loaded_anew(networks: Kernel) -> None:
-    dns = Frontend("10.5.0.10", 53, "UDP")
+    dns = ServiceFrontend("10.5.0.10", 53, "UDP")
 
     def ask() -> str:
         try:
@@ -217,7 +225,9 @@ def test_client_of_a_silent_endpoint_is_routed_to_another(networks: Kernel) -> N
         return networks.ask(networks.outside, WEB.ip, WEB.port)[0]
 
     async def scenario(proxy: KernelProxy) -> None:
-        node_liveness = NodeLiveness(lambda *away: heard.append(frozenset().union(*away)), every_s=0.01, settles_s=0.01)
+        node_liveness = NodeLivenessMonitor(
+            lambda *away: heard.append(frozenset().union(*away)), every_s=0.01, settles_s=0.01
+        )
         node_liveness.set_nodes({FIRST: 8080, SECOND: 8080})
         asking = asyncio.ensure_future(node_liveness.run())
         proxy.apply({WEB: FrontendRule("d/w", (B,))})
@@ -240,7 +250,7 @@ def test_rules_of_another_proxy_mode_are_removed(networks: Kernel) -> None:
     [(other, words)] = [(mode, words) for mode, words in BACKENDS.items() if mode != networks.mode]
     if not shutil.which(words.LOAD[0]):
         pytest.skip(f"needs {other}")
-    networks.run(*words.LOAD, stdin=words.script(None, words.render({WEB: FrontendRule("d/w", (A,))}, PODS)))
+    networks.run(*words.LOAD, stdin=words.update_script(None, words.render({WEB: FrontendRule("d/w", (A,))}, PODS)))
 
     async def scenario(proxy: KernelProxy) -> None:
         proxy.apply({WEB: FrontendRule("d/w", (B,))})

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from minik8s.node.proxy import kernelspace
 from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.kernelspace import KernelProxy
-from minik8s.node.proxy.rules import Frontend, FrontendRule
+from minik8s.node.proxy.rules import FrontendRule, ServiceFrontend
 from tests.control.apiserver.harness import scenario
 
 
@@ -27,7 +27,7 @@ async def test_a_proxy_that_follows_constant_changes_is_not_late(monkeypatch):
 
     def change(number):
         rule = FrontendRule("d/w", (ServiceEndpoint("10.4.0.1", 8000 + number),))
-        proxy.apply({Frontend("10.5.0.1", 80): rule})
+        proxy.apply({ServiceFrontend("10.5.0.1", 80): rule})
 
     monkeypatch.setattr(kernelspace, "run", run)
     monkeypatch.setattr(kernelspace.conntrack, "TIMEOUTS", {})
@@ -36,5 +36,5 @@ async def test_a_proxy_that_follows_constant_changes_is_not_late(monkeypatch):
     change(0)
     running = asyncio.create_task(proxy.run())
     await is_enough.wait()
-    assert proxy.delay_s() <= asyncio.get_running_loop().time() - begun_s[-3]
+    assert proxy.sync_delay_s() <= asyncio.get_running_loop().time() - begun_s[-3]
     running.cancel()

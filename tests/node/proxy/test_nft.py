@@ -7,11 +7,11 @@ import pytest
 
 from minik8s.node.proxy import nft
 from minik8s.node.proxy.endpoints import ServiceEndpoint
-from minik8s.node.proxy.rules import HEALTH, Frontend, FrontendRule
+from minik8s.node.proxy.rules import HEALTH, FrontendRule, ServiceFrontend
 from tests.node.proxy.flows import DNS, A, B
 
 PODS = "10.4.0.0/16"
-WEB = Frontend("10.5.0.1", 80)
+WEB = ServiceFrontend("10.5.0.1", 80)
 
 
 @pytest.mark.parametrize(
@@ -67,8 +67,8 @@ def test_chain_of_a_frontend_is_rendered(rule, expected):
 def test_only_changed_rules_are_sent_to_nft():
     before = nft.render({WEB: FrontendRule("d/web", (A,)), DNS: FrontendRule("d/dns", ())}, PODS)
     after = nft.render({WEB: FrontendRule("d/web", (A,)), DNS: FrontendRule("d/dns", (B,))}, PODS)
-    assert nft.script(before, before) == ""
-    assert nft.script(before, after).splitlines() == [
+    assert nft.update_script(before, before) == ""
+    assert nft.update_script(before, after).splitlines() == [
         "delete element ip kube-proxy refused { 10.5.0.10 . udp . 53 }",
         "add chain ip kube-proxy to-10.5.0.10-53-udp",
         "add rule ip kube-proxy to-10.5.0.10-53-udp ip saddr != 10.4.0.0/16 jump mark-for-masquerade",
@@ -77,19 +77,19 @@ def test_only_changed_rules_are_sent_to_nft():
         "add element ip kube-proxy services { 10.5.0.10 . udp . 53 : goto to-10.5.0.10-53-udp }",
         "add element ip kube-proxy hairpins { 10.4.2.2 . 10.4.2.2 }",
     ]
-    assert nft.script(after, before).splitlines()[-1] == "delete chain ip kube-proxy to-10.5.0.10-53-udp"
+    assert nft.update_script(after, before).splitlines()[-1] == "delete chain ip kube-proxy to-10.5.0.10-53-udp"
 
 
 def test_health_checks_ipv6_and_names_are_left_out():
     rule = FrontendRule("d/web", (A,))
-    rules = {Frontend("10.5.255.1", 30001, HEALTH): rule, Frontend("fd00::1", 80): rule}
+    rules = {ServiceFrontend("10.5.255.1", 30001, HEALTH): rule, ServiceFrontend("fd00::1", 80): rule}
     assert nft.render(rules, PODS) == nft.render({}, PODS)
     odd = FrontendRule("d/web", (A, ServiceEndpoint("fd00::2", 80), ServiceEndpoint("web.example", 80)))
     assert nft.render({WEB: odd}, PODS) == nft.render({WEB: rule}, PODS)
 
 
 def test_ipv6_has_a_table_of_its_own():
-    frontend, endpoints = Frontend("fd00::a", 80), (ServiceEndpoint("fd00:1::2", 8080),)
+    frontend, endpoints = ServiceFrontend("fd00::a", 80), (ServiceEndpoint("fd00:1::2", 8080),)
     rules = {WEB: FrontendRule("d/web", (A,)), frontend: FrontendRule("d/web", (A, *endpoints), 60)}
     both = nft.render(rules, f"{PODS},fd00:1::/52")
     assert both.ipv6 is not None
@@ -100,7 +100,9 @@ def test_ipv6_has_a_table_of_its_own():
         f"ip6 saddr @{clients} update @{clients} {{ ip6 saddr }} meta l4proto tcp dnat to [fd00:1::2]:8080",
         f"numgen random mod 1 0 update @{clients} {{ ip6 saddr }} meta l4proto tcp dnat to [fd00:1::2]:8080",
     )
-    script = nft.script(None, both)
+    script = nft.update_script(None, both)
     assert f"add set ip6 kube-proxy {clients} {{ type ipv6_addr; flags dynamic,timeout; timeout 60s; }}" in script
-    assert nft.script(both, both) == ""
-    assert "delete chain ip6 kube-proxy to-fd00__a-80-tcp" in nft.script(both, nft.render({}, f"{PODS},fd00:1::/52"))
+    assert nft.update_script(both, both) == ""
+    assert "delete chain ip6 kube-proxy to-fd00__a-80-tcp" in nft.update_script(
+        both, nft.render({}, f"{PODS},fd00:1::/52")
+    )

@@ -1,32 +1,32 @@
 """A change of one Service is rendered alone. test_kernelspace.py checks the scripts against the kernel."""
 
 from minik8s.node.proxy.endpoints import ServiceEndpoint
-from minik8s.node.proxy.nft_changes import NftChanges
-from minik8s.node.proxy.rules import Frontend, FrontendRule
+from minik8s.node.proxy.nft_changes import IncrementalNftRenderer
+from minik8s.node.proxy.rules import FrontendRule, ServiceFrontend
 from tests.calls import counted_calls
 
 A, B = ServiceEndpoint("10.4.0.2", 80), ServiceEndpoint("10.4.0.3", 80)
-WEB, TLS = Frontend("10.5.0.1", 80), Frontend("10.5.0.1", 443)
+WEB, TLS = ServiceFrontend("10.5.0.1", 80), ServiceFrontend("10.5.0.1", 443)
 
 
 def test_an_element_stays_until_its_last_frontend_is_gone():
-    changes, rule = NftChanges("10.4.0.0/16"), FrontendRule("d/web", (A,))
-    assert "delete table" in changes.script({WEB: rule, TLS: rule})
-    assert changes.script({WEB: rule, TLS: FrontendRule("d/web", (A,))}) == ""
-    script = changes.script({WEB: rule})
+    changes, rule = IncrementalNftRenderer("10.4.0.0/16"), FrontendRule("d/web", (A,))
+    assert "delete table" in changes.update_script({WEB: rule, TLS: rule})
+    assert changes.update_script({WEB: rule, TLS: FrontendRule("d/web", (A,))}) == ""
+    script = changes.update_script({WEB: rule})
     assert "delete chain" in script and "hairpins" not in script and "cluster-ips" not in script
-    script = changes.script({})
+    script = changes.update_script({})
     assert "delete element ip kube-proxy hairpins { 10.4.0.2 . 10.4.0.2 }" in script
     assert "delete element ip kube-proxy cluster-ips { 10.5.0.1 }" in script
 
 
 def test_other_frontends_are_not_rendered_again():
     def calls_beside(count):
-        changes = NftChanges("10.4.0.0/16")
-        others = {Frontend("10.5.0.2", port): FrontendRule("d/other", (A, B)) for port in range(1, count + 1)}
-        changes.script(others | {WEB: FrontendRule("d/web", (A,))})
+        changes = IncrementalNftRenderer("10.4.0.0/16")
+        others = {ServiceFrontend("10.5.0.2", port): FrontendRule("d/other", (A, B)) for port in range(1, count + 1)}
+        changes.update_script(others | {WEB: FrontendRule("d/web", (A,))})
         with counted_calls() as calls:
-            assert "10.4.0.3" in changes.script(others | {WEB: FrontendRule("d/web", (B,))})
+            assert "10.4.0.3" in changes.update_script(others | {WEB: FrontendRule("d/web", (B,))})
         return calls.count
 
     assert calls_beside(200) == calls_beside(1)

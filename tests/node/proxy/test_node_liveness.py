@@ -8,21 +8,21 @@ from typing import Any
 import pytest
 
 from minik8s.node.proxy import node_liveness
-from minik8s.node.proxy.node_liveness import MISSES, MissedPings, NodeLiveness
+from minik8s.node.proxy.node_liveness import MISSES, MissedPingCounter, NodeLivenessMonitor
 from tests.node.networks import Place, needs_networks
 from tests.waiting import until
 
 
 def test_node_is_silent_after_missing_several_pings_in_a_row():
-    roll, ips = MissedPings(), {"a", "b", "behind a firewall"}
+    roll, ips = MissedPingCounter(), {"a", "b", "behind a firewall"}
     for ip in ("a", "b", "never asked"):
         roll.record_response(ip)
     for _ in range(MISSES):
-        assert roll.next(ips) == set()
+        assert roll.record_ping(ips) == set()
         roll.record_response("a")
-    assert roll.next(ips) == {"b"}
+    assert roll.record_ping(ips) == {"b"}
     roll.record_response("b")
-    assert roll.next(ips) == set()
+    assert roll.record_ping(ips) == set()
 
 
 @pytest.fixture
@@ -41,7 +41,7 @@ def pauses_s(monkeypatch: pytest.MonkeyPatch) -> list[float]:
 
     async def pause(delay_s: float) -> None:
         task = asyncio.current_task()
-        if delay_s and task and task.get_coro().__qualname__ == NodeLiveness.run.__qualname__:
+        if delay_s and task and task.get_coro().__qualname__ == NodeLivenessMonitor.run.__qualname__:
             made.append(delay_s)
         await asyncio.sleep(delay_s)
 
@@ -62,7 +62,7 @@ def test_simultaneous_replies_of_hundreds_of_nodes_are_all_received(
     heard = [frozenset[str]()]
 
     async def main() -> None:
-        asking = NodeLiveness(lambda *away: heard.append(frozenset().union(*away)), every_s=0.01)
+        asking = NodeLivenessMonitor(lambda *away: heard.append(frozenset().union(*away)), every_s=0.01)
         asking.set_nodes(dict.fromkeys(ips, 10250))
         running = asyncio.ensure_future(asking.run())
         await until(lambda: len(pauses_s) > 1)
@@ -81,7 +81,7 @@ def test_node_that_blocks_pings_but_listens_is_not_silent(play, pauses_s) -> Non
 
     async def main() -> None:
         kubelet = await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 10250)
-        asking = NodeLiveness(lambda *away: heard.append(frozenset().union(*away)), every_s=0.01, settles_s=0.01)
+        asking = NodeLivenessMonitor(lambda *away: heard.append(frozenset().union(*away)), every_s=0.01, settles_s=0.01)
         asking.set_nodes({"127.0.0.1": 10250, "127.0.0.2": 10250})
         running = asyncio.ensure_future(asking.run())
         await until(lambda: len(pauses_s) > 1)
@@ -114,7 +114,9 @@ def test_node_with_a_stopped_kubelet_is_silent_until_it_has_listened_again_for_a
 
     async def main() -> None:
         await start()
-        asking = NodeLiveness(lambda *away: heard.append(frozenset().union(*away)), every_s=0.01, settles_s=settles_s)
+        asking = NodeLivenessMonitor(
+            lambda *away: heard.append(frozenset().union(*away)), every_s=0.01, settles_s=settles_s
+        )
         asking.set_nodes({ip: 10250, "127.0.0.2": 10250})
         running = asyncio.ensure_future(asking.run())
         await until(lambda: clients)
@@ -147,7 +149,7 @@ def test_returning_node_with_a_listening_kubelet_is_preferred(play) -> None:
 
     async def main() -> None:
         kubelets = [await start(ip) for ip in ips]
-        asking = NodeLiveness(lambda *away: heard.append(away), every_s=0.01, settles_s=100)
+        asking = NodeLivenessMonitor(lambda *away: heard.append(away), every_s=0.01, settles_s=100)
         asking.set_nodes(dict.fromkeys(ips, 10250))
         running = asyncio.ensure_future(asking.run())
         await until(lambda: len(clients) == 2)
@@ -169,6 +171,6 @@ def test_without_permission_to_ping_only_the_api_decides(monkeypatch: pytest.Mon
         raise PermissionError
 
     monkeypatch.setattr(node_liveness.socket, "socket", refuse)
-    working = NodeLiveness(lambda *_: None).run()
+    working = NodeLivenessMonitor(lambda *_: None).run()
     with pytest.raises(StopIteration):
         working.send(None)

@@ -12,7 +12,7 @@ from minik8s.client.client import Client
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.request.users import User
 from minik8s.kit.time.clock import SystemClock
-from minik8s.node.proxy.proxy import Config, Proxy
+from minik8s.node.proxy.proxy import Config, ServiceProxy
 from tests.control.apiserver.harness import ADMIN, local_api, running
 from tests.node.proxy.programs import backend
 from tests.ports import free_port
@@ -32,7 +32,7 @@ def test_a_service_is_served_while_its_endpoints_come_and_go():
         ):
             client = Client(api.as_user(ADMIN), field_manager="test")
             user = User("system:kube-proxy", ("system:authenticated",))
-            proxy = Proxy(
+            proxy = ServiceProxy(
                 Config(),
                 Client(api.as_user(user), field_manager="kube-proxy"),
                 clock=SystemClock(),
@@ -73,7 +73,7 @@ def test_a_service_of_another_proxy_is_left_alone(label):
             await client.create(SERVICES, service(port), namespace="default")
             await client.create(ENDPOINTSLICES, slice_of(a), namespace="default")
             async with running(
-                Proxy(Config(), client, clock=SystemClock(), rng=random.Random(1)).run(),
+                ServiceProxy(Config(), client, clock=SystemClock(), rng=random.Random(1)).run(),
             ):
                 await answers(port, b"a")
                 await client.patch(SERVICES, "web", {"metadata": {"labels": {label: "x"}}}, namespace="default")

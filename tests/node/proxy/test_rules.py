@@ -11,9 +11,9 @@ from minik8s.api.core_v1 import Service, ServiceStatus
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.packet_rules import PacketRule, PacketSource, packet_rules
-from minik8s.node.proxy.rules import HEALTH, Frontend, FrontendRule, Renderer
+from minik8s.node.proxy.rules import HEALTH, FrontendRule, RuleRenderer, ServiceFrontend
 from minik8s.node.proxy.sockets import OWN_NETWORK
-from minik8s.node.proxy.traffic_policy import HostNodes, TrafficPolicyView
+from minik8s.node.proxy.traffic_policy import LocalNodesAndZones, ProxyNodeSets
 
 
 def service(name: str = "web", **spec) -> Service:
@@ -62,12 +62,12 @@ def endpoint(
 
 
 def render_rules(services, slices, host) -> dict:
-    return Renderer().render(services, slices, host)
+    return RuleRenderer().render(services, slices, host)
 
 
-NODE_1, NODE_2 = (TrafficPolicyView(frozenset([f"n{n}"]), frozenset([f"z{n}"])) for n in "12")
-HOST = HostNodes(
-    TrafficPolicyView(NODE_1.nodes | NODE_2.nodes, NODE_1.zones | NODE_2.zones),
+NODE_1, NODE_2 = (LocalNodesAndZones(frozenset([f"n{n}"]), frozenset([f"z{n}"])) for n in "12")
+HOST = ProxyNodeSets(
+    LocalNodesAndZones(NODE_1.nodes | NODE_2.nodes, NODE_1.zones | NODE_2.zones),
     {"127.2.255.1": NODE_1, "127.2.255.2": NODE_2},
 )
 
@@ -90,7 +90,9 @@ HOST = HostNodes(
 def test_endpoints_are_selected_by_readiness(endpoints, expected):
     rules = render_rules([service()], [endpoint_slice(*endpoints)], HOST)
     assert rules == {
-        Frontend("127.3.0.1", 80): FrontendRule("default/web:http", tuple(ServiceEndpoint(ip, 8080) for ip in expected))
+        ServiceFrontend("127.3.0.1", 80): FrontendRule(
+            "default/web:http", tuple(ServiceEndpoint(ip, 8080) for ip in expected)
+        )
     }
 
 
@@ -183,7 +185,11 @@ LOCAL = {"internalTrafficPolicy": "Local", "externalTrafficPolicy": "Local"}
 def test_policies_and_hints_choose_by_where_a_connection_is_made(spec, endpoints, inside, at_node_1, at_node_2):
     ports = [{"name": "http", "port": 80, "nodePort": 30080}]
     rules = render_rules([service(type="NodePort", ports=ports, **spec)], [endpoint_slice(*endpoints)], HOST)
-    places = [Frontend("127.3.0.1", 80), Frontend("127.2.255.1", 30080), Frontend("127.2.255.2", 30080)]
+    places = [
+        ServiceFrontend("127.3.0.1", 80),
+        ServiceFrontend("127.2.255.1", 30080),
+        ServiceFrontend("127.2.255.2", 30080),
+    ]
     chosen = ["".join(endpoint.ip for endpoint in rules[place].endpoints) for place in places]
     assert chosen == [inside, at_node_1, at_node_2]
 
@@ -192,7 +198,7 @@ def test_health_checks_count_what_is_ready_on_their_node():
     endpoints = [endpoint("a"), endpoint("b"), endpoint("c", ready=False), endpoint("d", node="n2")]
     balanced = service(type="LoadBalancer", healthCheckNodePort=30001, **LOCAL)
     rules = render_rules([balanced], [endpoint_slice(*endpoints)], HOST)
-    found = [[one.ip for one in rules[Frontend(f"127.2.255.{n}", 30001, HEALTH)].endpoints] for n in (1, 2)]
+    found = [[one.ip for one in rules[ServiceFrontend(f"127.2.255.{n}", 30001, HEALTH)].endpoints] for n in (1, 2)]
     assert found == [["a", "b"], ["d"]]
 
 
@@ -205,10 +211,10 @@ def test_health_checks_count_what_is_ready_on_their_node():
 )
 def test_health_checks_answer_at_node_addresses_of_both_families(cluster_ips, expected):
     balanced = service(type="LoadBalancer", healthCheckNodePort=30001, clusterIPs=cluster_ips, **LOCAL)
-    host = HostNodes(NODE_1, {"127.2.255.1": NODE_1, "fd00::ff": NODE_1})
+    host = ProxyNodeSets(NODE_1, {"127.2.255.1": NODE_1, "fd00::ff": NODE_1})
     rules = render_rules([balanced], [endpoint_slice(endpoint("127.2.0.2"))], host)
-    assert [one.ip for one in rules[Frontend("127.2.255.1", 30001, HEALTH)].endpoints] == ["127.2.0.2"]
-    assert [one.ip for one in rules[Frontend("fd00::ff", 30001, HEALTH)].endpoints] == expected
+    assert [one.ip for one in rules[ServiceFrontend("127.2.255.1", 30001, HEALTH)].endpoints] == ["127.2.0.2"]
+    assert [one.ip for one in rules[ServiceFrontend("fd00::ff", 30001, HEALTH)].endpoints] == expected
 
 
 def test_source_ranges_hold_at_the_addresses_of_the_load_balancer_alone():
@@ -239,7 +245,7 @@ def test_session_affinity_lasts_for_the_timeout_of_the_service(config, expected)
 
 
 def test_only_changed_services_are_recomputed():
-    renderer = Renderer()
+    renderer = RuleRenderer()
     one, other, ready = service("one"), service("other", clusterIP="127.3.0.2"), endpoint_slice(endpoint("a"))
     first = renderer.render([one, other], [], HOST)
     again = renderer.render([one, other], [], HOST)
@@ -247,23 +253,23 @@ def test_only_changed_services_are_recomputed():
     named = endpoint_slice(endpoint("a"), service_name="one")
     changed = renderer.render([one, other], [ready, named], HOST)
     assert [frontend for frontend, rule in first.items() if changed[frontend] is not rule] == [
-        Frontend("127.3.0.1", 80)
+        ServiceFrontend("127.3.0.1", 80)
     ]
     assert changed == render_rules([one, other], [ready, named], HOST)
     assert renderer.render([other], [ready, named], HOST) == render_rules([other], [], HOST)
-    assert renderer.render([other], [], HostNodes()) == render_rules([other], [], HostNodes())
+    assert renderer.render([other], [], ProxyNodeSets()) == render_rules([other], [], ProxyNodeSets())
 
 
 def test_endpoints_that_are_names_are_passed_over():
     named = msgspec.structs.replace(endpoint_slice(endpoint("db.example")), addressType="FQDN")
-    rules = render_rules([service()], [named, endpoint_slice(endpoint("127.2.0.5"))], HostNodes())
-    assert rules[Frontend("127.3.0.1", 80)].endpoints == (ServiceEndpoint("127.2.0.5", 8080),)
+    rules = render_rules([service()], [named, endpoint_slice(endpoint("127.2.0.5"))], ProxyNodeSets())
+    assert rules[ServiceFrontend("127.3.0.1", 80)].endpoints == (ServiceEndpoint("127.2.0.5", 8080),)
 
 
 def test_each_address_leads_to_endpoints_of_its_own_family():
     ipv6 = replace(endpoint_slice(endpoint("fd00::2")), addressType="IPv6")
     slices = [endpoint_slice(endpoint("127.2.0.2")), ipv6]
-    rules = render_rules([service(clusterIPs=["127.3.0.1", "fd00::1"])], slices, HostNodes())
+    rules = render_rules([service(clusterIPs=["127.3.0.1", "fd00::1"])], slices, ProxyNodeSets())
     endpoints = {frontend.ip: [each.ip for each in rule.endpoints] for frontend, rule in rules.items()}
     assert endpoints == {"127.3.0.1": ["127.2.0.2"], "fd00::1": ["fd00::2"]}
 
@@ -272,15 +278,17 @@ def test_an_ipv6_address_is_the_same_however_it_is_written():
     # nft would reject the whole table for two elements that are the same address.
     ipv6 = replace(endpoint_slice(endpoint("FD00:0::2"), endpoint("fd00::2")), addressType="IPv6")
     services = [service(clusterIPs=["127.3.0.1", "FD00::1"], externalIPs=["fd00:0::1", "FD00::8"])]
-    rules = render_rules(services, [ipv6], HostNodes())
+    rules = render_rules(services, [ipv6], ProxyNodeSets())
     assert {frontend.ip for frontend in rules} == {"127.3.0.1", "fd00::1", "fd00::8"}
-    assert rules[Frontend("fd00::1", 80)].endpoints == (ServiceEndpoint("fd00::2", 8080),)
+    assert rules[ServiceFrontend("fd00::1", 80)].endpoints == (ServiceEndpoint("fd00::2", 8080),)
 
 
 def test_pods_keep_their_address_at_a_load_balancer_whose_endpoints_are_on_other_nodes():
     balanced = service(type="LoadBalancer", **LOCAL)
     balanced.status = msgspec.convert({"loadBalancer": {"ingress": [{"ip": "127.4.0.1"}]}}, ServiceStatus)
-    rule = render_rules([balanced], [endpoint_slice(endpoint("a", node="elsewhere"))], HOST)[Frontend("127.4.0.1", 80)]
+    rule = render_rules([balanced], [endpoint_slice(endpoint("a", node="elsewhere"))], HOST)[
+        ServiceFrontend("127.4.0.1", 80)
+    ]
     there = (ServiceEndpoint("a", 8080),)
     assert [*packet_rules(rule)][:2] == [PacketRule(PacketSource.PODS, there), PacketRule(PacketSource.ALL)]
     assert rule.endpoints == there

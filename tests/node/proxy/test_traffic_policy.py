@@ -5,12 +5,12 @@ import pytest
 
 from minik8s.api.core_v1 import Node, NodeDaemonEndpoints
 from minik8s.node.proxy.traffic_policy import (
-    HostNodes,
     KubeletEndpoint,
-    TrafficPolicyView,
-    host_of,
-    neighbours,
-    node_host,
+    LocalNodesAndZones,
+    ProxyNodeSets,
+    host_of_loopback_nodes,
+    host_of_single_node,
+    other_node_kubelets,
 )
 
 
@@ -20,18 +20,18 @@ def node(name: str, ip: str, zone: str = "") -> Node:
     return msgspec.convert({"metadata": {"name": name, "labels": labels}, "status": {"addresses": addresses}}, Node)
 
 
-def place(nodes: str, zones: str = "") -> TrafficPolicyView:
-    return TrafficPolicyView(frozenset(nodes), frozenset(zones))
+def place(nodes: str, zones: str = "") -> LocalNodesAndZones:
+    return LocalNodesAndZones(frozenset(nodes), frozenset(zones))
 
 
 @pytest.mark.parametrize(
     ("nodes", "ip", "expected"),
     [
-        pytest.param([], "127.0.0.1", HostNodes(place(""), {"127.0.0.1": place("")}), id="none"),
+        pytest.param([], "127.0.0.1", ProxyNodeSets(place(""), {"127.0.0.1": place("")}), id="none"),
         pytest.param(
             [node("a", "127.2.0.1", "x"), node("b", "127.2.0.2"), node("c", "10.0.0.1", "y")],
             "127.0.0.1",
-            HostNodes(
+            ProxyNodeSets(
                 place("ab", "x"),
                 {"127.0.0.1": place("ab", "x"), "127.2.0.1": place("a", "x"), "127.2.0.2": place("b")},
             ),
@@ -40,30 +40,30 @@ def place(nodes: str, zones: str = "") -> TrafficPolicyView:
         pytest.param(
             [node("a", "127.0.0.1"), node("b", "127.0.0.1")],
             "127.0.0.1",
-            HostNodes(place("ab"), {"127.0.0.1": place("ab")}),
+            ProxyNodeSets(place("ab"), {"127.0.0.1": place("ab")}),
             id="one address for all",
         ),
-        pytest.param([node("a", "127.2.0.1")], "", HostNodes(place("a")), id="no node ports"),
+        pytest.param([node("a", "127.2.0.1")], "", ProxyNodeSets(place("a")), id="no node ports"),
     ],
 )
 def test_each_nodes_address_has_its_own_view(nodes, ip, expected):
-    assert host_of(nodes, node_ports_ip=ip) == expected
+    assert host_of_loopback_nodes(nodes, node_ports_ip=ip) == expected
 
 
 def test_node_without_a_status_is_not_a_local_node():
-    assert host_of([msgspec.convert({"metadata": {"name": "a"}}, Node)]) == HostNodes()
+    assert host_of_loopback_nodes([msgspec.convert({"metadata": {"name": "a"}}, Node)]) == ProxyNodeSets()
 
 
 def test_a_node_with_a_network_of_its_own_is_a_host():
     nodes = [node("a", "10.5.255.1", "x"), node("b", "10.5.255.2", "y")]
-    assert node_host(nodes, "b") == HostNodes(place("b", "y"), {"10.5.255.2": place("b", "y")})
-    assert node_host(nodes, "c") == HostNodes()
+    assert host_of_single_node(nodes, "b") == ProxyNodeSets(place("b", "y"), {"10.5.255.2": place("b", "y")})
+    assert host_of_single_node(nodes, "c") == ProxyNodeSets()
 
 
 def test_neighbours_are_all_other_nodes_that_have_a_kubelet():
     nodes = [node("a", "10.5.255.1"), node("b", "10.5.255.2"), msgspec.convert({"metadata": {"name": "c"}}, Node)]
     for each in nodes[:2]:
         each.status.daemonEndpoints = msgspec.convert({"kubeletEndpoint": {"Port": 10250}}, NodeDaemonEndpoints)
-    assert neighbours(nodes, "a") == {"10.5.255.2": KubeletEndpoint("b", 10250)}
+    assert other_node_kubelets(nodes, "a") == {"10.5.255.2": KubeletEndpoint("b", 10250)}
     nodes[1].status.daemonEndpoints.kubeletEndpoint.Port = 0
-    assert neighbours(nodes, "a") == {}
+    assert other_node_kubelets(nodes, "a") == {}

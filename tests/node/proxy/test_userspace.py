@@ -13,7 +13,7 @@ from prometheus_client import CollectorRegistry
 
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.proxy.endpoints import ServiceEndpoint
-from minik8s.node.proxy.rules import HEALTH, Frontend, FrontendRule
+from minik8s.node.proxy.rules import HEALTH, FrontendRule, ServiceFrontend
 from minik8s.node.proxy.userspace import NO_SCTP, UserspaceProxy
 from tests.node.proxy.programs import backend, datagram_client, echo, exchange
 from tests.ports import free_port
@@ -26,7 +26,7 @@ class Proxied:
     """A proxy for one service, and what went wrong with it."""
 
     def __init__(self, port: int) -> None:
-        self.frontend = Frontend(SERVICE_IP, port)
+        self.frontend = ServiceFrontend(SERVICE_IP, port)
         self.troubles: list[str] = []
         self.proxy = UserspaceProxy(
             clock=SystemClock(),
@@ -178,7 +178,7 @@ def test_an_address_that_is_taken_is_reported_once_and_served_when_it_is_free(ru
 def test_one_port_serves_tcp_and_udp(run):
     async def scenario():
         async with backend(b"tcp") as tcp, echo(b"udp") as udp, proxied(tcp) as service:
-            frontend = Frontend(SERVICE_IP, service.frontend.port, "UDP")
+            frontend = ServiceFrontend(SERVICE_IP, service.frontend.port, "UDP")
             service.proxy.apply({service.frontend: FrontendRule("s", (tcp,)), frontend: FrontendRule("s", (udp,))})
             await until(lambda: frontend in service.proxy._servers)
             with datagram_client((frontend.ip, frontend.port)) as client:
@@ -191,7 +191,7 @@ def test_one_port_serves_tcp_and_udp(run):
 def test_health_checks_report_the_number_of_local_endpoints(run):
     async def scenario():
         async with proxied() as service:
-            frontend = Frontend(SERVICE_IP, service.frontend.port, HEALTH)
+            frontend = ServiceFrontend(SERVICE_IP, service.frontend.port, HEALTH)
             url = f"http://{frontend.ip}:{frontend.port}/any"
             endpoints = (ServiceEndpoint("a", 1), ServiceEndpoint("a", 2), ServiceEndpoint("b", 1))
             async with aiohttp.ClientSession() as session:
@@ -213,7 +213,7 @@ def test_health_checks_report_the_number_of_local_endpoints(run):
 def test_unsupported_protocol_is_reported(run):
     async def scenario():
         async with proxied() as service:
-            frontend = Frontend(SERVICE_IP, service.frontend.port, "SCTP")
+            frontend = ServiceFrontend(SERVICE_IP, service.frontend.port, "SCTP")
             service.proxy.apply({frontend: FrontendRule("n/s", (ServiceEndpoint("a", 1),))})
             await until(lambda: service.troubles)
             assert service.troubles == [f"{frontend} {NO_SCTP}"]
@@ -271,7 +271,7 @@ def test_privileged_port_is_reported_with_a_remedy(run):
 
     async def scenario():
         async with proxied() as service:
-            service.proxy.apply({Frontend(SERVICE_IP, 80): FrontendRule("n/s", (ServiceEndpoint("a", 1),))})
+            service.proxy.apply({ServiceFrontend(SERVICE_IP, 80): FrontendRule("n/s", (ServiceEndpoint("a", 1),))})
             await until(lambda: service.troubles)
             assert "give the Service one from 1024 up" in service.troubles[0]
 

@@ -17,10 +17,16 @@ import msgspec
 import pytest
 
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.cluster.plan.network import link_cidr, outside_link, render_networks
-from minik8s.cluster.processes.namespaces import OUTSIDE, within
-from minik8s.cluster.processes.process import children, find
-from minik8s.cluster.processes.supervisor_state import Plan, Task, log_path, read_state, replan
+from minik8s.cluster.plan.network import egress_link_cidr, outside_interface_names, render_networks
+from minik8s.cluster.processes.namespaces import OUTSIDE, call_in_network_namespace
+from minik8s.cluster.processes.process_identity import child_pids, find_process
+from minik8s.cluster.processes.supervisor_state import (
+    SupervisedTask,
+    SupervisorPlan,
+    log_path,
+    read_state,
+    send_new_plan,
+)
 from minik8s.kit.rootless.userspace_network import CARRIERS
 from tests.e2e.harness import NOBODY, ROOT, granting_ids, interpreter_of_anyone
 from tests.waiting import wait_until
@@ -87,7 +93,7 @@ def _world(machine: int) -> Iterator[None]:
                 return
             datagrams.sendto(b"you said " + data, client)
 
-    streams, datagrams = within(machine, listen)
+    streams, datagrams = call_in_network_namespace(machine, listen)
     for answer in (answer_streams, answer_datagrams):
         threading.Thread(target=answer, daemon=True).start()
     yield
@@ -135,11 +141,11 @@ class Networks:
 
     def carriers(self) -> list[int]:
         """Children of the gate."""
-        return [pid for child in children(self.supervisor) for pid in children(child) if find(pid)]
+        return [pid for child in child_pids(self.supervisor) for pid in child_pids(child) if find_process(pid)]
 
     def go_by(self, way: str) -> None:
         """`kill -9` is how the last one ends."""
-        replan(self.directory, plan(self.directory, way))
+        send_new_plan(self.directory, plan(self.directory, way))
         for pid in (self.first(), *self.carriers()):
             os.kill(pid, signal.SIGKILL)
 
@@ -154,25 +160,25 @@ class Networks:
                 return client.recv(100)
             return b""
 
-        return within(pid or self.supervisor, exchange)
+        return call_in_network_namespace(pid or self.supervisor, exchange)
 
     def may_ping(self, pid: int = 0) -> bool:
         line = ["nsenter", f"--net=/proc/{pid or self.supervisor}/ns/net", "busybox", "ping", "-c1", "-W1", WORLD]
         return subprocess.run(line, capture_output=True, check=False).returncode == 0
 
 
-def plan(directory: Path, way: str) -> Plan:
+def plan(directory: Path, way: str) -> SupervisorPlan:
     ports = {"egress": 7070, "egress/health": 7071}
     cluster = Cluster(name="a", stores=1, apiservers=1, nodes=0, network=4, ports=ports, engine="oci", is_rootless=True)
     gate = directory / "run/gate.sock"
-    flags = {"gate": gate, "port": 7070, "health-port": 7071, "link-cidr": link_cidr(cluster), "way": way}
+    flags = {"gate": gate, "port": 7070, "health-port": 7071, "link-cidr": egress_link_cidr(cluster), "way": way}
     arguments = [f"--{name}={value}" for name, value in flags.items()]
-    return Plan(
+    return SupervisorPlan(
         directory=str(directory),
-        tasks=[Task(name="egress", module="minik8s.cli.egress", args=arguments, network=OUTSIDE)],
+        tasks=[SupervisedTask(name="egress", module="minik8s.cli.egress", args=arguments, network=OUTSIDE)],
         networks=render_networks(cluster),
         gate=str(gate),
-        nameserver=outside_link(cluster)[1],
+        nameserver=outside_interface_names(cluster)[1],
     )
 
 
@@ -223,7 +229,7 @@ def test_egress_works_with_each_helper_and_after_it_is_killed(
             wait_until(lambda way=way: made.may_ping() == (way in CARRIERS), f"ping to do as {way} can")
         carriers = made.carriers()
         os.kill(made.supervisor, signal.SIGKILL)
-        wait_until(lambda: not any(map(find, carriers)), "the last carrier to end with the supervisor")
+        wait_until(lambda: not any(map(find_process, carriers)), "the last carrier to end with the supervisor")
 
 
 @pytest.mark.usefixtures("_world")
@@ -233,8 +239,10 @@ def test_root_clusters_need_no_egress_helper(machine: int, directory: Path, are_
     stand_in.write_text(f'#!/bin/sh\necho "$0" >>{started}\n')
     stand_in.chmod(0o755 if are_there else 0o644)
     cluster = Cluster(name="a", stores=1, apiservers=1, nodes=1, network=4, ports={}, engine="oci")
-    node = Task(name="node", module="tests.cluster.processes.toy", args=["steady"], network=cluster.node_names[0])
-    wanted = Plan(directory=str(directory), tasks=[node], networks=render_networks(cluster))
+    node = SupervisedTask(
+        name="node", module="tests.cluster.processes.toy", args=["steady"], network=cluster.node_names[0]
+    )
+    wanted = SupervisorPlan(directory=str(directory), tasks=[node], networks=render_networks(cluster))
     line = ["nsenter", f"--target={machine}", "--net", "--mount", sys.executable, "-c", _SUPERVISE]
     with (
         programs_become(machine, stand_in),

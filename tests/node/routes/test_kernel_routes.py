@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.node.routes import links
+from minik8s.node.routes import link_watcher
 from minik8s.node.routes.kernel_routes import KernelRoutes
 from minik8s.node.routes.tunnel import Tunnel
 from tests.node.networks import Place, needs_networks
@@ -151,7 +151,7 @@ def test_routes_to_a_removed_machine_are_deleted_and_none_is_set_twice(machines:
     assert FAR not in first.call(
         lambda: _shown("route", "show", "table", "all") + _shown("neigh", "show", "nud", "all")
     )
-    for line in Tunnel(NETWORK, FIRST).down():
+    for line in Tunnel(NETWORK, FIRST).teardown_commands():
         first.call(lambda line=line: subprocess.run(["ip", *line.split()], capture_output=True, check=False))
     assert "m8s" not in first.call(lambda: _shown("link"))
 
@@ -162,16 +162,16 @@ def test_link_changes_are_reported() -> None:
 
     async def main() -> None:
         reported: list[int] = []
-        with links.followed(reported.append):
+        with link_watcher.watch_links(reported.append):
             place.ip("link add here type veth peer name there", "link set here up")
             index = place.call(lambda: socket.if_nametoindex("here"))
             await until(lambda: index in reported)
-            assert links.ANY not in reported
+            assert link_watcher.ANY not in reported
             place.ip("route add 192.0.2.0/24 dev here", "route add default via 192.0.2.1")
-            await until(lambda: links.ANY in reported)
+            await until(lambda: link_watcher.ANY in reported)
             reported.clear()
             place.ip(*(f"link set here mtu {1000 + number}" for number in range(500)))
-            await until(lambda: links.ANY in reported)  # More than the kernel keeps for who does not read.
+            await until(lambda: link_watcher.ANY in reported)  # More than the kernel keeps for who does not read.
 
     place.call(lambda: asyncio.run(main()))
     place.close()

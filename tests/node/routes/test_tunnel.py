@@ -12,10 +12,10 @@ KEY, FIRST, SECOND = b"k" * 32, "192.0.2.1", "192.0.2.65"
 
 def test_with_a_key_the_link_is_wireguard_and_needs_no_hardware_addresses() -> None:
     tunnel = Tunnel("10.4.0.0/15", FIRST, KEY)
-    made, *_ = tunnel.up(1500, None, [])
+    made, *_ = tunnel.setup_commands(1500, None, [])
     assert made == "link add m8s-secret-4 mtu 1440 type wireguard"
-    assert tunnel.up(1500, {"mtu": 1440}, [{"table": tunnel.table}]) == []
-    assert tunnel.changes([SECOND], []) == (
+    assert tunnel.setup_commands(1500, {"mtu": 1440}, [{"table": tunnel.routing_table}]) == []
+    assert tunnel.peer_change_commands([SECOND], []) == (
         ["route replace 192.0.2.65 via 192.0.2.65 dev m8s-secret-4 onlink src 192.0.2.1 table 110004 proto 110"],
         [],
     )
@@ -24,9 +24,9 @@ def test_with_a_key_the_link_is_wireguard_and_needs_no_hardware_addresses() -> N
 def test_wireguard_peers_have_each_others_keys_and_allowed_ips() -> None:
     behind = {"10.4.1.0/24": SECOND, "10.4.2.0/24": "192.0.2.9"}
     settings = configparser.ConfigParser()
-    settings.read_string(Tunnel("10.4.0.0/15", FIRST, KEY).peers(behind, [SECOND]))
+    settings.read_string(Tunnel("10.4.0.0/15", FIRST, KEY).wireguard_settings(behind, [SECOND]))
     theirs = configparser.ConfigParser()
-    theirs.read_string(Tunnel("10.4.0.0/15", SECOND, KEY).peers({}, [FIRST]))
+    theirs.read_string(Tunnel("10.4.0.0/15", SECOND, KEY).wireguard_settings({}, [FIRST]))
     own = X25519PrivateKey.from_private_bytes(base64.b64decode(theirs["Interface"]["PrivateKey"]))
     expected = base64.b64encode(own.public_key().public_bytes_raw()).decode()
     assert dict(settings["Peer"]) == {

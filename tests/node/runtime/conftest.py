@@ -64,7 +64,7 @@ def who(request):
     home = Path(tempfile.mkdtemp(prefix="m8s-"))
     try:
         if request.param == "ourselves":
-            if isinstance(why := namespace.find(home / "probe", has_view=True), str):
+            if isinstance(why := namespace.detect_namespaces(home / "probe", has_view=True), str):
                 pytest.skip(f"no mount namespaces here: {why}")
             yield home, {}
         else:

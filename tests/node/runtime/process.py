@@ -54,7 +54,7 @@ class Runtime:
         return container_id
 
     async def status(self, uid: str, container_id: str):
-        view = await self.client.pod(uid)
+        view = await self.client.pod_view(uid)
         return next(container for container in view.containers if container.id == container_id)
 
     async def ended(self, uid: str, container_id: str):

@@ -4,14 +4,14 @@ import json
 
 import pytest
 
-from minik8s.node.runtime.cdi import DeviceNode, OciEdits, oci_edits, read_specs, with_devices
-from minik8s.node.runtime.engines.engine import Bundle
+from minik8s.node.runtime.cdi import DeviceNode, OciContainerEdits, oci_edits, read_specs, with_devices
+from minik8s.node.runtime.engines.engine import ContainerBundle
 from minik8s.node.runtime.engines.oci import users
 from minik8s.node.runtime.engines.oci.devices import container_devices
-from minik8s.node.runtime.engines.oci.mounts import Mounts, render_mounts, with_edits
-from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, HostFeatures, render
+from minik8s.node.runtime.engines.oci.mounts import Mounts, render_mounts, with_cdi_edits
+from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, HostFeatures, render_spec
 from minik8s.node.runtime.engines.process import check_hooks
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images.image import ImageConfig
 from minik8s.wire.cri import api_pb2 as cri
 
@@ -65,15 +65,20 @@ def test_a_container_gets_what_its_devices_need(tmp_path):
 )
 def test_a_container_does_not_start_without_its_devices(tmp_path, device, message):
     (tmp_path / "gpu.yaml").write_text(json.dumps(SPEC))
-    with pytest.raises(RuntimeFault, match=message):
+    with pytest.raises(CriCallError, match=message):
         oci_edits(container(device), read_specs([tmp_path]))
 
 
 def test_the_engine_process_refuses_hooks(tmp_path):
-    bundle = Bundle(
-        "c1", tmp_path, container("0"), "s1", cri.PodSandboxConfig(), edits=OciEdits({"poststop": [{"path": "/a"}]})
+    bundle = ContainerBundle(
+        "c1",
+        tmp_path,
+        container("0"),
+        "s1",
+        cri.PodSandboxConfig(),
+        edits=OciContainerEdits({"poststop": [{"path": "/a"}]}),
     )
-    with pytest.raises(RuntimeFault, match="cannot run hooks"):
+    with pytest.raises(CriCallError, match="cannot run hooks"):
         check_hooks(bundle)
 
 
@@ -86,17 +91,17 @@ def test_mounts_keep_their_type_and_options(tmp_path):
     memory = {"hostPath": "tmpfs", "containerPath": "/gpu", "type": "tmpfs", "options": ["size=1m"]}
     specs = specs_with(mounts=[bind, memory])
     config, edits = with_devices(container("0"), specs), oci_edits(container("0"), specs)
-    mounts = with_edits(render_mounts(config.mounts, {}, is_privileged=False, is_readonly=False), edits)
+    mounts = with_cdi_edits(render_mounts(config.mounts, {}, is_privileged=False, is_readonly=False), edits)
     assert [(each["type"], each["options"]) for each in mounts.entries if each["destination"].startswith("/gpu")] == [
         ("tmpfs", ["size=1m"]),
         ("bind", ["rbind", "rslave", "ro", "nosuid", "nodev"]),
     ]
-    with pytest.raises(RuntimeFault, match="cannot mount a tmpfs"):
-        check_hooks(Bundle("c1", tmp_path, config, "s1", cri.PodSandboxConfig(), edits=edits))
+    with pytest.raises(CriCallError, match="cannot mount a tmpfs"):
+        check_hooks(ContainerBundle("c1", tmp_path, config, "s1", cri.PodSandboxConfig(), edits=edits))
 
 
 def test_network_devices_are_refused():
-    with pytest.raises(RuntimeFault, match="does not support netDevices"):
+    with pytest.raises(CriCallError, match="does not support netDevices"):
         with_devices(container("0"), specs_with(netDevices=[{"hostInterfaceName": "eth1", "name": "net1"}]))
 
 
@@ -121,6 +126,8 @@ def test_a_device_without_permissions_exists_but_cannot_be_opened():
     config.command.append("true")
     devices = container_devices(config.devices, is_privileged=False)
     place, host = ContainerIsolation("pod", {}, "", devices, None), HostFeatures("", (), 0)
-    linux = render(config, ImageConfig(), users.resolve("0", "", "", ()), Mounts([], ""), place, host)["linux"]
+    linux = render_spec(config, ImageConfig(), users.resolve_user("0", "", "", ()), Mounts([], ""), place, host)[
+        "linux"
+    ]
     assert [device["path"] for device in linux["devices"]] == ["/dev/null"]
     assert not any(rule["allow"] for rule in linux["resources"]["devices"])

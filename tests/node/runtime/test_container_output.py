@@ -5,7 +5,7 @@ import os
 from pathlib import Path
 
 from minik8s.kit.time.clock import LoopClock
-from minik8s.node.runtime.container_output import STALL_S, ContainerOutput
+from minik8s.node.runtime.container_output import STALL_S, ContainerOutputCopier
 from minik8s.node.runtime.engines.pipes import PipeReader
 from minik8s.node.runtime.logs import LineSplitter, LogFile
 from tests.sim.store.virtual_loop import run
@@ -13,11 +13,11 @@ from tests.sim.store.virtual_loop import run
 LINE = b"x" * 1023 + b"\n"
 
 
-def piped(path: Path) -> tuple[ContainerOutput, int]:
+def piped(path: Path) -> tuple[ContainerOutputCopier, int]:
     """An output that is logged at `path`, and the end to print to."""
     reader, writer = os.pipe()
     source = PipeReader(os.fdopen(reader, "rb", 0))
-    return ContainerOutput(source, LineSplitter("stdout"), LogFile(str(path)), LoopClock()), writer
+    return ContainerOutputCopier(source, LineSplitter("stdout"), LogFile(str(path)), LoopClock()), writer
 
 
 def log_lines(path: Path) -> int:
@@ -28,7 +28,7 @@ def test_stalled_client_blocks_the_container_for_a_minute_at_most(tmp_path):
     async def main():
         output, writer = piped(tmp_path / "log")
         os.set_blocking(writer, False)
-        with output.heard() as stalled, output.heard() as other:
+        with output.attach_listener() as stalled, output.attach_listener() as other:
             running = asyncio.ensure_future(output.run())
             begun_s, sent, heard = asyncio.get_running_loop().time(), 0, 0
             while sent < 1000:
@@ -53,10 +53,10 @@ def test_stalled_client_blocks_the_container_for_a_minute_at_most(tmp_path):
 def test_remaining_output_reaches_slow_clients(tmp_path):
     async def main():
         output, writer = piped(tmp_path / "log")
-        with output.heard() as lagging:
+        with output.attach_listener() as lagging:
             os.write(writer, LINE * 60)
             os.close(writer)
-            await output.finish()
+            await output.copy_remaining()
             output.close()
             assert await lagging.read() == LINE * 60
             assert await lagging.read() == b""

@@ -8,7 +8,7 @@ import pytest
 
 from minik8s.node.runtime import journal
 from minik8s.node.runtime.journal import RuntimeJournal
-from minik8s.node.runtime.state import ContainerRecord, NetworkRecord, SandboxRecord, State
+from minik8s.node.runtime.state import ContainerRecord, NetworkRecord, RuntimeStateStore, SandboxRecord
 
 
 def sandbox(name: str) -> SandboxRecord:
@@ -19,7 +19,7 @@ def container(name: str) -> ContainerRecord:
     return ContainerRecord(id=name, sandbox_id="s", config=b"", log_path="", created_at_ns=1)
 
 
-def fill(state: State) -> None:
+def fill(state: RuntimeStateStore) -> None:
     for name in ("s", "t"):
         state.save_sandbox(sandbox(name))
     state.save_container(container("c"))
@@ -30,9 +30,9 @@ def test_records_outlive_the_runtime(tmp_path: Path) -> None:
     fill(first := RuntimeJournal(tmp_path))
     first.drop_sandbox("t")
     second = RuntimeJournal(tmp_path)
-    assert [each.id for each in second.sandboxes()] == ["s"]
-    assert second.containers() == [container("c")]
-    assert second.network().pod_cidr == "127.1.0.0/24"
+    assert [each.id for each in second.load_sandboxes()] == ["s"]
+    assert second.load_containers() == [container("c")]
+    assert second.load_network().pod_cidr == "127.1.0.0/24"
 
 
 def test_an_incomplete_entry_costs_no_other(tmp_path: Path) -> None:
@@ -40,7 +40,7 @@ def test_an_incomplete_entry_costs_no_other(tmp_path: Path) -> None:
     with (tmp_path / "journal").open("ab") as file:
         file.write(b'\n{"sandbox":{"id":"u"')
     RuntimeJournal(tmp_path).save_sandbox(sandbox("v"))
-    assert [each.id for each in RuntimeJournal(tmp_path).sandboxes()] == ["s", "t", "v"]
+    assert [each.id for each in RuntimeJournal(tmp_path).load_sandboxes()] == ["s", "t", "v"]
 
 
 def test_the_file_does_not_grow_with_the_number_of_changes(tmp_path: Path, monkeypatch) -> None:
@@ -53,11 +53,11 @@ def test_the_file_does_not_grow_with_the_number_of_changes(tmp_path: Path, monke
 
 
 def test_the_files_of_an_earlier_version_are_taken_over(tmp_path: Path) -> None:
-    fill(State(tmp_path))
+    fill(RuntimeStateStore(tmp_path))
     state = RuntimeJournal(tmp_path)
-    assert [each.id for each in state.sandboxes()] == ["s", "t"]
-    assert [each.id for each in state.containers()] == ["c"]
-    assert state.network().pod_cidr == "127.1.0.0/24"
+    assert [each.id for each in state.load_sandboxes()] == ["s", "t"]
+    assert [each.id for each in state.load_containers()] == ["c"]
+    assert state.load_network().pod_cidr == "127.1.0.0/24"
 
 
 def test_a_full_disk_costs_no_record(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -74,6 +74,6 @@ def test_a_full_disk_costs_no_record(tmp_path: Path, monkeypatch: pytest.MonkeyP
 
     monkeypatch.setattr(os, "write", write_until_full)
     with pytest.raises(OSError, match="No space left"):
-        RuntimeJournal(tmp_path).sandboxes()
+        RuntimeJournal(tmp_path).load_sandboxes()
     monkeypatch.undo()
-    assert [each.id for each in RuntimeJournal(tmp_path).sandboxes()] == ["s", "t"]
+    assert [each.id for each in RuntimeJournal(tmp_path).load_sandboxes()] == ["s", "t"]

@@ -13,9 +13,9 @@ from minik8s.kit.time.clock import SystemClock
 from minik8s.node.runtime.engines.engine import EngineOptions
 from minik8s.node.runtime.engines.process import ProcessEngine
 from minik8s.node.runtime.engines.process_or_image import process_engine
-from minik8s.node.runtime.errors import RuntimeFault, failed
+from minik8s.node.runtime.errors import CriCallError, operation_failed
 from minik8s.node.runtime.service import RuntimeService
-from minik8s.node.runtime.state import State
+from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.node.runtime.streaming.server import StreamServer
 from minik8s.wire.cri import api_pb2 as cri
 from tests.node.runtime.images.tars import entry, image, oci_archive, tar
@@ -25,7 +25,7 @@ class PausingEngine(ProcessEngine):
     """Pauses while a sandbox or a container starts, until `may_go_on`; with an `error` the sandbox fails then."""
 
     def __init__(self, root: Path) -> None:
-        super().__init__(State(root), EngineOptions(mount_namespaces=False), SystemClock())
+        super().__init__(RuntimeStateStore(root), EngineOptions(mount_namespaces=False), SystemClock())
         self.has_begun, self.may_go_on = asyncio.Event(), asyncio.Event()
         self.error: Exception | None = None
         self.programs: list[Any] = []
@@ -53,7 +53,7 @@ class Caller:
         engine.set_pod_cidr("127.0.0.0/24")
         clock, rng = SystemClock(), random.Random(1)
         self.streams = StreamServer(clock=clock, rng=rng, idle_s=1)
-        self.service = RuntimeService(engine, State(root), self.streams, clock=clock, rng=rng)
+        self.service = RuntimeService(engine, RuntimeStateStore(root), self.streams, clock=clock, rng=rng)
         metadata = cri.PodSandboxMetadata(name="web", uid="u")
         self.pod = cri.PodSandboxConfig(metadata=metadata, log_directory=str(root / "logs"))
 
@@ -91,7 +91,7 @@ def test_sandbox_failure_after_its_caller_has_left_is_no_internal_error(tmp_path
         await engine.has_begun.wait()
         starting.cancel()
         await asyncio.wait([starting])
-        engine.error = failed("the network is gone")
+        engine.error = operation_failed("the network is gone")
         engine.may_go_on.set()
         await caller.service.stop_all(0)
 
@@ -110,7 +110,7 @@ def test_a_sandbox_that_is_stopped_while_it_starts_is_never_ready(tmp_path):
         await asyncio.sleep(0)
         engine.may_go_on.set()
         await stopping
-        with pytest.raises(RuntimeFault, match="was stopped while it started"):
+        with pytest.raises(CriCallError, match="was stopped while it started"):
             await starting
         assert caller.sandbox.state == cri.PodSandboxState.SANDBOX_NOTREADY
 
@@ -123,7 +123,7 @@ def test_a_container_that_is_removed_while_it_starts_leaves_nothing(tmp_path):
         engine.may_go_on.set()
         caller = Caller(tmp_path, engine)
         async with asyncio.timeout(120), asyncio.TaskGroup() as group:
-            await caller.service.open(group.create_task)
+            await caller.service.restore_state(group.create_task)
             container = await caller.create(await caller.run_sandbox(), "sleep", "20")
             engine.may_go_on.clear()
             engine.has_begun.clear()
@@ -135,7 +135,7 @@ def test_a_container_that_is_removed_while_it_starts_leaves_nothing(tmp_path):
             await asyncio.wait([starting, removing])
             is_running = engine.programs[0].owner.is_alive()
         assert not is_running
-        assert State(tmp_path).containers() == []
+        assert RuntimeStateStore(tmp_path).load_containers() == []
 
     asyncio.run(main())
 
@@ -148,7 +148,7 @@ def test_pod_that_cannot_be_stopped_reports_the_error(tmp_path, monkeypatch):
         engine.may_go_on.set()
         caller = Caller(tmp_path, engine)
         async with asyncio.timeout(120), asyncio.TaskGroup() as group:
-            await caller.service.open(group.create_task)
+            await caller.service.restore_state(group.create_task)
             sandbox = await caller.run_sandbox()
             await caller.start(await caller.create(sandbox, "sleep", "20"))
 
@@ -166,14 +166,16 @@ def test_pod_that_cannot_be_stopped_reports_the_error(tmp_path, monkeypatch):
 
 def test_nothing_starts_in_a_pod_that_has_ended(tmp_path):
     async def main() -> None:
-        engine = process_engine(State(tmp_path), EngineOptions(image_dir=tmp_path / "images"), SystemClock())
+        engine = process_engine(
+            RuntimeStateStore(tmp_path), EngineOptions(image_dir=tmp_path / "images"), SystemClock()
+        )
         archive = oci_archive(tmp_path / "a.tar", *image([tar(entry("a"))]))
         (loaded,) = await engine._store.load(archive)
         caller = Caller(tmp_path, engine)
         sandbox = await caller.run_sandbox()
         container = await caller.create(sandbox, "/nonesuch", image=cri.ImageSpec(image=loaded.id))
         await caller.stop_sandbox(sandbox)
-        with pytest.raises(RuntimeFault, match="is not ready"):
+        with pytest.raises(CriCallError, match="is not ready"):
             await caller.start(container)
 
     asyncio.run(main())
@@ -200,9 +202,9 @@ def test_a_forwarded_port_leads_nowhere_once_its_pod_has_ended(tmp_path):
 def test_client_that_leaves_before_its_stream_begins_is_no_internal_error(tmp_path):
     async def main() -> None:
         streams = Caller(tmp_path, PausingEngine(tmp_path)).streams
-        streams.offer("exec", SimpleNamespace(protocols=()))
+        streams.register_session("exec", SimpleNamespace(protocols=()))
         headers = SimpleNamespace(get=lambda *_: "SPDY/3.1", getall=lambda *_: ())
         (path,) = streams._offers
-        assert (await streams._serve(SimpleNamespace(path=path, headers=headers, transport=None))).status == 101
+        assert (await streams._serve_session(SimpleNamespace(path=path, headers=headers, transport=None))).status == 101
 
     asyncio.run(main())

@@ -67,7 +67,7 @@ def test_a_program_has_its_own_environment_directory_address_and_log(tmp_path):
         assert [entry for entry in text if entry.isdigit()] == ["0", "1", "2", "3"]
         assert any(line.endswith(" stderr F oops") for line in lines)
         assert lines[-1].endswith(" stdout P unfinished")
-        assert (await runtime.client.pod("uid-web")).sandboxes[0].ip == "127.77.1.2"
+        assert (await runtime.client.pod_view("uid-web")).sandboxes[0].ip == "127.77.1.2"
 
     run(tmp_path, scenario, "--no-mount-namespaces")
 
@@ -96,7 +96,7 @@ def test_a_command_that_does_not_exist_ends_the_container_with_start_error(share
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         with pytest.raises(CriError, match=r'exec: "nonesuch": executable file not found in \$PATH'):
             await runtime.launch(sandbox_id, sandbox, "m", "nonesuch")
-        (view,) = (await runtime.client.pod("uid-web")).containers
+        (view,) = (await runtime.client.pod_view("uid-web")).containers
         assert (view.state, view.exit_code, view.reason) == ("exited", 128, "StartError")
 
     shared.play(scenario)
@@ -107,7 +107,7 @@ def test_image_without_a_command_is_rejected_with_a_hint_on_engines(shared):
         with pytest.raises(CriError, match=r"cannot run the image .*--engine oci.*containerd.*--engine fake") as caught:
             await runtime.launch(sandbox_id, sandbox, "m", args=["-v"])
         assert caught.value.code == "INVALID_ARGUMENT"
-        assert (await runtime.client.pod("uid-web")).containers == ()
+        assert (await runtime.client.pod_view("uid-web")).containers == ()
         container = await runtime.launch(sandbox_id, sandbox, "m", args=["sh", "-c", "exit 3"])
         assert (await runtime.ended("uid-web", container)).exit_code == 3  # The first argument is a program.
         (shared.runtime.home / "bin").mkdir()
@@ -217,17 +217,17 @@ def test_each_pod_gets_an_address_of_its_own_and_a_removed_one_comes_back_last(t
         for name in ("a", "b"):
             other = runtime.sandbox_config(name)
             await runtime.client.run_sandbox(other)
-            addresses.append((await runtime.client.pod(f"uid-{name}")).sandboxes[0].ip)
+            addresses.append((await runtime.client.pod_view(f"uid-{name}")).sandboxes[0].ip)
         assert addresses == ["127.77.1.3", "127.77.1.4"]
-        await runtime.client.remove_sandbox((await runtime.client.pod("uid-a")).sandboxes[0].id)
+        await runtime.client.remove_sandbox((await runtime.client.pod_view("uid-a")).sandboxes[0].id)
         await runtime.kill()
         await runtime.start()
         await runtime.client.run_sandbox(runtime.sandbox_config("c"))
-        assert (await runtime.client.pod("uid-c")).sandboxes[0].ip == "127.77.1.5"
+        assert (await runtime.client.pod_view("uid-c")).sandboxes[0].ip == "127.77.1.5"
         node = runtime.sandbox_config("host")
         node.linux.security_context.namespace_options.network = cri.NamespaceMode.NODE
         await runtime.client.run_sandbox(node)
-        assert (await runtime.client.pod("uid-host")).sandboxes[0].ip == ""
+        assert (await runtime.client.pod_view("uid-host")).sandboxes[0].ip == ""
 
     run(tmp_path, scenario)
 
@@ -279,13 +279,13 @@ def test_containers_end_although_orphans_are_not_reaped(tmp_path: Path) -> None:
 
 def test_changes_are_streamed(shared):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
-        async with contextlib.aclosing(runtime.client.changes()) as changes:
+        async with contextlib.aclosing(runtime.client.watch_container_events()) as changes:
             assert await anext(changes) == ("", 0)
             await runtime.launch(sandbox_id, sandbox, "m", "true")
             events = [await anext(changes) for _ in range(3)]  # created, started, stopped
             assert [uid for uid, _ in events] == ["uid-web"] * 3
             assert events == sorted(events)
-            assert (await runtime.client.pod("uid-web")).at_s >= events[-1][1]
+            assert (await runtime.client.pod_view("uid-web")).at_s >= events[-1][1]
 
     shared.play(scenario)
 

@@ -12,9 +12,9 @@ from minik8s.node.kubelet.pods.cri_configs import sandbox_config
 from minik8s.node.runtime.engines.engine import EngineOptions
 from minik8s.node.runtime.engines.oci.sandbox import OciSandbox
 from minik8s.node.runtime.engines.process import ProcessEngine
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.service import RuntimeService
-from minik8s.node.runtime.state import State
+from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.node.runtime.streaming.server import StreamServer
 from minik8s.wire.cri import api_pb2 as cri
 from tests.node.kubelet.factories import make_pod
@@ -24,7 +24,7 @@ from tests.waiting import until
 class SlowEngine(ProcessEngine):
     """Works in threads, as the engine `oci`, and waits to be let go."""
 
-    def __init__(self, state: State) -> None:
+    def __init__(self, state: RuntimeStateStore) -> None:
         super().__init__(state, EngineOptions(mount_namespaces=False), SystemClock())
         self.calls: list[str] = []
         self.has_begun = asyncio.Event()
@@ -42,7 +42,7 @@ class SlowEngine(ProcessEngine):
     async def stop_sandbox(self, record, config):
         self.calls.append("taken down")
 
-    def discard(self, bundle):
+    def discard_container(self, bundle):
         self.calls.append("discarding")
         self.may_end.wait()
 
@@ -52,10 +52,10 @@ POD = cri.PodSandboxConfig(metadata=cri.PodSandboxMetadata(name="web", uid="u"))
 
 def make_service(root: Path) -> tuple[RuntimeService, SlowEngine]:
     clock, rng = SystemClock(), random.Random(1)
-    engine = SlowEngine(State(root))
+    engine = SlowEngine(RuntimeStateStore(root))
     engine.set_pod_cidr("127.0.0.0/24")
     streams = StreamServer(clock=clock, rng=rng, idle_s=1)
-    return RuntimeService(engine, State(root), streams, clock=clock, rng=rng), engine
+    return RuntimeService(engine, RuntimeStateStore(root), streams, clock=clock, rng=rng), engine
 
 
 def test_a_sandbox_that_is_still_being_made_is_taken_down_when_it_is_there(tmp_path):
@@ -106,7 +106,7 @@ def test_a_pod_on_the_node_s_network_has_the_node_s_name(tmp_path):
         pod = make_pod(hostNetwork=True, nodeName="node-1")
         config = sandbox_config(pod, 0, tmp_path, hostname="", dns_config=cri.DNSConfig())
         await service.run_pod_sandbox(cri.RunPodSandboxRequest(config=config))
-        (record,) = State(tmp_path).sandboxes()
+        (record,) = RuntimeStateStore(tmp_path).load_sandboxes()
         sandbox = OciSandbox(record.id, tmp_path, cri.PodSandboxConfig.FromString(record.config))
         assert sandbox.hostname == "node-1"
 
@@ -118,7 +118,7 @@ def test_stats_report_what_a_container_has_written_into_its_own_file_system(tmp_
         service, engine = make_service(tmp_path)
         engine.may_end.set()
         async with asyncio.timeout(120), asyncio.TaskGroup() as group:
-            await service.open(group.create_task)
+            await service.restore_state(group.create_task)
             pod = cri.PodSandboxConfig(metadata=POD.metadata, log_directory=str(tmp_path))
             sandbox = (await service.run_pod_sandbox(cri.RunPodSandboxRequest(config=pod))).pod_sandbox_id
             config = cri.ContainerConfig(
@@ -163,7 +163,7 @@ def test_programs_do_not_start_without_the_profile_that_they_need(tmp_path, kind
         config = cri.ContainerConfig(metadata=cri.ContainerMetadata(name="c"), command=["/bin/true"])
         profile = cri.SecurityProfile(profile_type=cri.SecurityProfile.Localhost, localhost_ref="web")
         getattr(config.linux.security_context, kind).CopyFrom(profile)
-        with pytest.raises(RuntimeFault, match='profile "web"'):
+        with pytest.raises(CriCallError, match='profile "web"'):
             await service.create_container(cri.CreateContainerRequest(pod_sandbox_id=sandbox, config=config))
 
     asyncio.run(main())

@@ -57,7 +57,7 @@ async def _tell(seed: int, chapters: int, faults: Faults) -> World:
 async def _change(made: World, rng: random.Random, name: str, event: str, chapter: int, sizes: dict[str, int]) -> None:
     """Change one Deployment, and say what must hold from now until all is calm."""
     before = made.deployments.get(f"default/{name}")
-    old = rollout.bounds_of(before)
+    old = rollout.rollout_bounds(before)
     if event in ("resize", "both"):
         sizes[name] = rng.randint(1, 8)
     image = "v1" if event == "undo" else f"v{chapter + 2}" if event != "resize" else None

@@ -71,7 +71,7 @@ async def _use(client, number, rng, calls):
         key, value, begin_s = rng.choice(KEYS), f"{number}.{count}", now()
         body = {"metadata": {"name": key}, "data": {"value": value}}
         way = rng.choice(("create", "patch", "update", "delete")) if key in known else rng.choice(("create", "patch"))
-        operation, results = h.Put(key, value), (h.Written(),)
+        operation, results = h.Put(key, value), (h.PutResult(),)
         try:
             if way == "create":
                 condition = h.Compare(key, "version", 0)
@@ -84,7 +84,7 @@ async def _use(client, number, rng, calls):
                 body["metadata"]["resourceVersion"] = str(known.pop(key))
                 await client.call("update", "configmaps", key, body)
             else:
-                condition, operation, results = h.Compare(key, "mod", known[key]), h.Delete(key), (h.Deleted(1),)
+                condition, operation, results = h.Compare(key, "mod", known[key]), h.Delete(key), (h.DeleteResult(1),)
                 await client.call(
                     "delete", "configmaps", key, {"preconditions": {"resourceVersion": str(known.pop(key))}}
                 )
@@ -96,7 +96,7 @@ async def _use(client, number, rng, calls):
             known[key] = revision
             assert json.loads(client.response.body)["data"]["value"] == value
         request, response = h.Txn((condition,), (operation,)), h.CallResponse(revision, results, True)
-        calls.append(h.Call(number, "api", begin_s, now(), request, response))
+        calls.append(h.RecordedCall(number, "api", begin_s, now(), request, response))
 
 
 async def _follow(store, replies):
@@ -127,7 +127,7 @@ async def _simulate(seed, store_class):
             for each in stores:
                 each.failure_rate = 0.0
         await asyncio.sleep(1)
-    return calls, h.Watch(0, "api", *ALL, start_revision=1, replies=tuple(replies))
+    return calls, h.RecordedWatch(0, "api", *ALL, start_revision=1, replies=tuple(replies))
 
 
 def _unacknowledged(calls, watch):
@@ -141,7 +141,7 @@ def test_every_request_is_decided_and_executed_at_most_once(seed):
     assert sorted(call.answer.revision for call in calls) == [reply.revision for reply in watch.replies]
     assert {type(call.request.success[0]) for call in calls} == {h.Put, h.Delete}
     report = verify(of_store([*calls, watch]))
-    assert report.is_good, report.violations
+    assert report.has_passed, report.violations
 
 
 def test_the_simulation_notices_a_missing_fence():

@@ -8,7 +8,7 @@ from minik8s.api.apps_v1 import DEPLOYMENTS
 from minik8s.api.core_v1 import EVENTS, NODES, PODS
 from minik8s.api.policy_v1 import PODDISRUPTIONBUDGETS
 from minik8s.api.scheduling_v1 import PRIORITYCLASSES
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from tests.sim.control.faulty import Faults
 from tests.sim.control.world import deployment, world
 from tests.sim.store.virtual_loop import run
@@ -118,7 +118,7 @@ def test_higher_priority_pod_preempts_and_its_victim_gets_the_reason():
             assert made.pods.get("default/urgent").status.nominatedNodeName is None, "it has what it was promised"
             [victim] = left
             assert victim.metadata.name == "b"
-            why = pod_rules.condition(victim, "DisruptionTarget")
+            why = pod_rules.find_condition(victim, "DisruptionTarget")
             assert (why.reason, why.message) == (
                 "PreemptionByScheduler",
                 "default-scheduler: preempting to accommodate a higher priority pod",

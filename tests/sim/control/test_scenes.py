@@ -9,7 +9,7 @@ from minik8s.api.batch_v1 import JOBS
 from minik8s.api.core_v1 import NAMESPACES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, SERVICES
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
 from minik8s.api.errors import StatusError
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from tests.sim.control.world import deployment, world
 from tests.sim.store.virtual_loop import run
 from tests.waiting import until
@@ -159,7 +159,7 @@ async def test_a_pod_too_large_waits_with_a_reason_and_starts_when_there_is_room
 
         def reason():
             late = made.pods.get("default/late")
-            found = pod_rules.condition(late, "PodScheduled") if late else None
+            found = pod_rules.find_condition(late, "PodScheduled") if late else None
             return found.message if found else None
 
         await made.until(
@@ -181,7 +181,7 @@ async def test_a_pod_waits_until_its_claim_is_bound():
 
         def reason():
             pod = made.pods.get("default/p")
-            found = pod_rules.condition(pod, "PodScheduled") if pod else None
+            found = pod_rules.find_condition(pod, "PodScheduled") if pod else None
             return found.message.partition(" preemption: ")[0] if found else None
 
         await made.until(lambda: reason() == '0/2 nodes are available: persistentvolumeclaim "data" not found.')

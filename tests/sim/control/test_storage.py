@@ -11,7 +11,7 @@ from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS
 from minik8s.api.storage_v1 import STORAGECLASSES
 from minik8s.api.volumes import volume_matching
 from minik8s.client.informer import Informer
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.volumes.local_volumes import PROVISIONER
 from tests.api.storage import on_node
 from tests.sim.control.faulty import CALM, Faults
@@ -49,7 +49,7 @@ class Pairs:
             claim.spec.volumeName: claim for claim in self.claims.items.values() if volume_matching.is_bound(claim)
         }
         return len(bound) == len(self.claims.items) and all(
-            (volume.status.phase, volume_matching.holds(volume, bound[name])) == ("Bound", True)
+            (volume.status.phase, volume_matching.is_reserved_for_claim(volume, bound[name])) == ("Bound", True)
             if name in bound
             else volume.status.phase == "Available" and volume.spec.claimRef is None
             for name, volume in self.volumes.items.items()
@@ -108,7 +108,7 @@ def test_claims_and_volumes_stay_bound_one_to_one_under_faults(seed):
 
             await made.until(lambda: all_run() and pairs.settled(), within_s=400)
             for pod in made.pods.items.values():
-                for one in volume_matching.of_pod(pod):
+                for one in volume_matching.pod_volume_claims(pod):
                     claim = pairs.claims.get(f"default/{one.name}")
                     terms = pairs.volumes.get(claim.spec.volumeName).spec.nodeAffinity
                     where = terms and terms.required.nodeSelectorTerms[0].matchExpressions[0].values

@@ -11,7 +11,7 @@ from minik8s.api.batch_v1 import CRONJOBS, JOBS
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import controller_of
 from minik8s.client.informer import Informer
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.workloads import daemon_pods
 from tests.sim.control.faulty import CALM, Faults
 from tests.sim.control.world import world
@@ -105,7 +105,7 @@ def test_a_daemon_set_has_one_pod_on_each_node_through_rollouts(seed):
 
             def watch(type_, old, new):
                 pods = of(made, "DaemonSet", "agent")
-                most.append(max(Counter(map(daemon_pods.node_of, pods)).values(), default=0))
+                most.append(max(Counter(map(daemon_pods.target_node_name, pods)).values(), default=0))
                 served.append(sum(pod_rules.is_active(pod) and pod_rules.is_ready(pod) for pod in pods))
 
             async def is_settled():

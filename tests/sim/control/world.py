@@ -19,7 +19,7 @@ from minik8s.client.leader import LeaderElectionTiming
 from minik8s.client.manager import Manager
 from minik8s.control.apiserver.cel.device_selectors import compile_selector
 from minik8s.control.controllers.manager import make_manager
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Config as ControllersConfig
 from minik8s.control.scheduler.scheduler import Config as SchedulerConfig
 from minik8s.control.scheduler.scheduler import Scheduler
@@ -40,7 +40,7 @@ class Directories:
     def path(self, name: str) -> str:
         return f"/volumes/{name}"
 
-    async def make(self, name: str) -> None:
+    async def create(self, name: str) -> None:
         self.names.add(name)
 
     async def remove(self, name: str) -> None:

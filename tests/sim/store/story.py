@@ -157,7 +157,7 @@ async def change_members(world: World) -> None:
         learners = [name for name in names if configuration[name][1]]
         try:
             if learners and rng.random() < 0.7:
-                await seat.node.promote(learners[0])
+                await seat.node.promote_learner(learners[0])
             elif len(names) >= 5 or (len(voters) > 2 and rng.random() < 0.5):
                 name = leader.name if rng.random() < 0.3 else rng.choice(names)
                 await seat.node.remove_member(name)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 import pytest
 
 from minik8s.store.raft.errors import ProposalTimeout
-from minik8s.store.raft.messages import Changed, Message, TimeoutNow
+from minik8s.store.raft.messages import MembershipChangeReply, Message, TimeoutNow
 from minik8s.store.raft.node import RaftNode
 from tests.sim.store.virtual_loop import run
 from tests.sim.store.world import CALM, World
@@ -68,7 +68,7 @@ def test_leader_removal_without_a_successor_times_out():
 
 def test_change_whose_response_was_lost_is_not_reported_as_failed():
     async def main() -> None:
-        world = Losing(1, 3, CALM, kind=Changed)
+        world = Losing(1, 3, CALM, kind=MembershipChangeReply)
         leader = await started(world)
         asked = next(seat.node for seat in world.live() if seat.node and seat.node is not leader)
         change = asyncio.ensure_future(asked.add_member("m3", ("m3", 1), learner=True))

@@ -12,7 +12,7 @@ import pytest
 from minik8s.store.raft.core import RaftCore
 from minik8s.store.raft.durability_gate import DurabilityGate
 from minik8s.store.raft.journal import Journal
-from minik8s.store.raft.messages import Append
+from minik8s.store.raft.messages import AppendEntries
 from minik8s.store.raft.proposer import Proposer
 from minik8s.store.raft.read_index import ReadIndex
 from tests.sim.store.story import Clients, simulate
@@ -57,7 +57,7 @@ def commits_what_no_message_verified(patch):
 
     def on_append(self, peer, message):
         original(self, peer, message)
-        if message.term == self.term() and isinstance(message, Append):
+        if message.term == self.term() and isinstance(message, AppendEntries):
             commit = min(message.commit_index, self.journal.last_index)
             self._SyncObj__raftCommitIndex = max(self.commit_index(), commit)
 
@@ -65,20 +65,20 @@ def commits_what_no_message_verified(patch):
 
 
 def proposes_again_as_soon_as_a_later_term_is_seen(patch):
-    original = Proposer.pump
+    original = Proposer.send_batches
 
     def pump(self, *, term, leader, connection):
-        self.passed_term(term)
+        self.requeue_before_term(term)
         return original(self, term=term, leader=leader, connection=connection)
 
-    patch.setattr(Proposer, "pump", pump)
+    patch.setattr(Proposer, "send_batches", pump)
 
 
 def reads_without_confirming_that_it_leads(patch):
     def ask_peers(self, round_, view, *, everyone=False):
-        round_.confirmed.update(self.config.members)
+        round_.confirmed.update(self.config.member_names)
 
-    patch.setattr(ReadIndex, "_ask_peers", ask_peers)
+    patch.setattr(ReadIndex, "_request_confirmations", ask_peers)
 
 
 @pytest.mark.slow

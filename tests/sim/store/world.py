@@ -17,13 +17,13 @@ from typing import Any
 from minik8s.kit.time.clock import LoopClock
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.errors import LogWriteFailed, MemberRemoved
-from minik8s.store.raft.frames import frame
-from minik8s.store.raft.journal import State
-from minik8s.store.raft.messages import Append, Message, decode_message, encode
-from minik8s.store.raft.network import Receiver
+from minik8s.store.raft.frames import encode_frame
+from minik8s.store.raft.journal import RecoveredLogState
+from minik8s.store.raft.messages import AppendEntries, Message, decode_message, encode
+from minik8s.store.raft.network import MessageReceiver
 from minik8s.store.raft.node import RaftNode
-from minik8s.store.raft.snapshots import Header, payloads, read_header
-from minik8s.store.raft.wal import scan
+from minik8s.store.raft.snapshots import SnapshotHeader, read_header, read_payloads
+from minik8s.store.raft.wal import scan_segment
 
 _PATH = Path("sim")
 _SEGMENT_BYTES = 4000
@@ -66,7 +66,7 @@ class Disk:
         self._segments = [Segment()]
         self._writing = b""
         self._number = 1
-        self._snapshot: tuple[Header, bytes] | None = None
+        self._snapshot: tuple[SnapshotHeader, bytes] | None = None
         self.stalled_until_s = 0.0
         self._is_dead = False
 
@@ -77,11 +77,11 @@ class Disk:
         disk._snapshot, disk.stalled_until_s = self._snapshot, self.stalled_until_s
         return disk
 
-    async def open(self) -> State:
-        state = State()
+    async def open(self) -> RecoveredLogState:
+        state = RecoveredLogState()
         for segment in self._segments:
             is_last = segment is self._segments[-1]
-            frames, good = scan(_PATH, bytes(segment.data), expected=segment.first_number, is_last=is_last)
+            frames, good = scan_segment(_PATH, bytes(segment.data), expected=segment.first_number, is_last=is_last)
             del segment.data[good:]
             self._number = segment.first_number + len(frames)
             for _, payload in frames:
@@ -96,7 +96,7 @@ class Disk:
         await self._write(group, last_index)
 
     async def _write(self, group: bytes, last_index: int) -> None:
-        self._writing = frame(self._number, group)
+        self._writing = encode_frame(self._number, group)
         await self.sync()
         self._segments[-1].data += self._writing
         self._segments[-1].highest = max(self._segments[-1].highest, last_index)
@@ -115,27 +115,27 @@ class Disk:
             # What the dead began never ends.
             await asyncio.Event().wait()
 
-    async def drop(self, index: int) -> None:
+    async def drop_before(self, index: int) -> None:
         while len(self._segments) > 1 and self._segments[0].highest < index:
             del self._segments[0]
 
-    def chunks(self) -> Iterator[bytes]:
+    def snapshot_chunks(self) -> Iterator[bytes]:
         assert self._snapshot
-        found = payloads(_PATH, iter([self._snapshot[1]]))
+        found = read_payloads(_PATH, iter([self._snapshot[1]]))
         next(found)
         return found
 
-    def draft(self, name: str) -> "Draft":
+    def new_snapshot_draft(self, name: str) -> "Draft":
         return Draft(self)
 
-    def keep(self, header: Header, data: bytes) -> bool:
+    def keep(self, header: SnapshotHeader, data: bytes) -> bool:
         if self._snapshot and self._snapshot[0].index >= header.index:
             return False
         self._world.tally.snapshots += 1
         self._snapshot = (header, data)
         return True
 
-    def reader(self) -> "Reader | None":
+    def open_snapshot(self) -> "Reader | None":
         return Reader(*self._snapshot) if self._snapshot else None
 
     def crash(self) -> None:
@@ -159,14 +159,14 @@ class Draft:
         await self._disk.sync()
         self._data += data
 
-    async def check(self) -> Header:
-        found = payloads(_PATH, iter([bytes(self._data)]))
+    async def verify(self) -> SnapshotHeader:
+        found = read_payloads(_PATH, iter([bytes(self._data)]))
         header = read_header(_PATH, next(found))
         for _ in found:
             pass
         return header
 
-    async def keep(self, header: Header) -> bool:
+    async def make_current(self, header: SnapshotHeader) -> bool:
         await self._disk.sync()
         return self._disk.keep(header, bytes(self._data))
 
@@ -177,7 +177,7 @@ class Draft:
 class Reader:
     """A snapshot's bytes."""
 
-    def __init__(self, header: Header, data: bytes) -> None:
+    def __init__(self, header: SnapshotHeader, data: bytes) -> None:
         self.header = header
         self._data = data
 
@@ -195,11 +195,11 @@ class Links:
     def __init__(self, world: "World", name: str) -> None:
         self._world = world
         self.name = name
-        self.receiver: Receiver | None = None
+        self.receiver: MessageReceiver | None = None
         self.up: dict[str, int] = {}
         """Peer → number of the connection to it."""
 
-    async def run(self, receiver: Receiver) -> None:
+    async def run(self, receiver: MessageReceiver) -> None:
         self.receiver = receiver
         for peer in self._world.names:
             self._world.connect_soon(self.name, peer)
@@ -253,8 +253,8 @@ class Node(RaftNode):
 
     def __init__(self, *args: Any, **more: Any) -> None:
         super().__init__(*args, **more)
-        take = self._turns._run
-        self._turns._run = lambda: take() if self.seat.held is None else self.seat.held.append(take)
+        take = self._turns._run_scheduled_work
+        self._turns._run_scheduled_work = lambda: take() if self.seat.held is None else self.seat.held.append(take)
 
 
 @dataclass
@@ -451,7 +451,7 @@ class World:
         self.connect_soon(one, other)
 
     def carry(self, sender: str, receiver: str, connection: int, message: Message) -> None:
-        if isinstance(message, Append):
+        if isinstance(message, AppendEntries):
             leader = self.leaders.setdefault(message.term, sender)
             self.check(leader == sender, f"{leader} and {sender} both lead term {message.term}")
         if (sender, receiver) in self.cut or self.rng.random() < self.faults.loss:

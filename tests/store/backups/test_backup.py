@@ -12,8 +12,8 @@ from minik8s.kit.time.clock import SystemClock
 from minik8s.store.backups import backup
 from minik8s.store.backups.backup import BackupUnreadable
 from minik8s.store.consensus import SingleMemberConsensus
-from minik8s.store.services.maintenance import Maintenance
-from minik8s.store.services.service import Service, ServiceConfig
+from minik8s.store.services.maintenance import MaintenanceService
+from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
 from minik8s.store.state import commands
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
@@ -26,37 +26,37 @@ def machine(value: bytes = b"v") -> StoreStateMachine:
         put = rpc.PutRequest(key=b"k%d" % (number % 7), value=value, lease=5 * (number % 2))
         filled.apply(commands.PUT + put.SerializeToString())
     filled.apply(commands.COMPACT + rpc.CompactionRequest(revision=9).SerializeToString())
-    filled.apply(commands.take_over(12))
-    filled.apply(commands.found_cluster(4))
+    filled.apply(commands.take_over_command(12))
+    filled.apply(commands.set_cluster_id_command(4))
     filled.apply(commands.PUBLISH + rpc.Member(ID=1, name="s1").SerializeToString())
     return filled
 
 
 def test_a_backup_holds_the_whole_state_and_its_digest():
-    data = b"".join(backup.pieces(machine()))
+    data = b"".join(backup.encode_backup(machine()))
     assert data[-32:] == hashlib.sha256(data[:-32]).digest()
     restored = backup.read(io.BytesIO(data))
-    assert b"".join(backup.pieces(restored)) == data
-    summary = backup.summary(restored, len(data))
+    assert b"".join(backup.encode_backup(restored)) == data
+    summary = backup.snapshot_summary(restored, len(data))
     assert (summary.revision, summary.keys, summary.size_bytes) == (21, 7, len(data))
     assert summary.hash == machine().space.mvcc.hash_kv()[0]
 
 
 def test_a_restored_cluster_is_a_new_one_whose_leases_still_end():
-    restored = backup.read(io.BytesIO(b"".join(backup.pieces(machine()))))
+    restored = backup.read(io.BytesIO(b"".join(backup.encode_backup(machine()))))
     backup.for_new_cluster(restored)
     assert (restored.members, restored.cluster_id) == ({}, 0)
-    restored.apply(commands.take_over(1))
-    restored.apply(commands.expire(commands.LeaseExpiration(1, 5, 0)))
+    restored.apply(commands.take_over_command(1))
+    restored.apply(commands.expire_lease_command(commands.LeaseExpiration(1, 5, 0)))
     assert not len(restored.space.leases)
 
 
 def test_pieces_are_small_whatever_the_values():
-    assert max(map(len, backup.pieces(machine(b"x" * 100_000)))) <= 32 << 10
+    assert max(map(len, backup.encode_backup(machine(b"x" * 100_000)))) <= 32 << 10
 
 
 def test_every_cut_and_every_flipped_bit_is_refused_by_its_place():
-    data = b"".join(backup.pieces(machine()))
+    data = b"".join(backup.encode_backup(machine()))
     for length in range(len(data)):
         with pytest.raises(BackupUnreadable, match="corrupt at byte") as caught:
             backup.read(io.BytesIO(data[:length]))
@@ -80,12 +80,12 @@ def test_a_newer_format_is_refused_by_name(number):
 def test_a_snapshot_is_of_one_moment_however_long_it_is_read():
     async def main() -> None:
         filled = machine(b"x" * 50_000)
-        store = Service(
+        store = KvWatchLeaseService(
             ServiceConfig(1, 1), filled, SingleMemberConsensus(filled), clock=SystemClock(), rng=random.Random(1)
         )
-        expected = b"".join(backup.pieces(filled))
+        expected = b"".join(backup.encode_backup(filled))
         responses = []
-        async for response in Maintenance(store).snapshot(rpc.SnapshotRequest()):
+        async for response in MaintenanceService(store).snapshot(rpc.SnapshotRequest()):
             responses.append(response)
             await store.put(rpc.PutRequest(key=b"late").SerializeToString())
             await store.compact(rpc.CompactionRequest(revision=store.mvcc.revision))

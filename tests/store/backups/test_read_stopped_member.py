@@ -3,10 +3,10 @@
 import pytest
 
 from minik8s.kit.process.run import StartError
-from minik8s.store.backups import new_store
+from minik8s.store.backups import restore_member_data
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration, MemberAddress, encode_entry
 from minik8s.store.raft.journal import Journal
-from minik8s.store.raft.messages import Batch, encode_batch
+from minik8s.store.raft.messages import CommandBatch, encode_batch
 from minik8s.store.raft.wal import LogSegments
 from minik8s.store.state import commands
 from minik8s.store.state.state_machine import StoreStateMachine
@@ -20,29 +20,29 @@ def put(key: str) -> bytes:
 def test_the_snapshot_and_all_entries_after_it_count_committed_or_not(tmp_path):
     machine = StoreStateMachine()
     machine.apply(put("from the snapshot"))
-    new_store.write_member_data(machine, tmp_path / "s1")
+    restore_member_data.write_member_data(machine, tmp_path / "s1")
     segments = LogSegments(tmp_path / "s1/wal", member="s1", segment_bytes=1 << 20)
     state = segments.open()
-    state.snapshot = new_store.Snapshots(tmp_path / "s1/snap").open()
+    state.snapshot = restore_member_data.SnapshotDirectory(tmp_path / "s1/snap").open()
     journal = Journal(state)
     journal.add(b"\1", journal.last_index + 1, 2)  # a new leader's
-    journal.add(encode_batch(Batch("s2", 1, 1, [put("a"), put("b")])), journal.last_index + 1, 2)
+    journal.add(encode_batch(CommandBatch("s2", 1, 1, [put("a"), put("b")])), journal.last_index + 1, 2)
     both = ClusterConfiguration({"s1": MemberAddress("192.0.2.1", 1), "s2": MemberAddress("192.0.2.2", 1)})
     journal.add(encode_entry(both), journal.last_index + 1, 3)
-    segments.append(journal.take(), journal.state_records(), journal.last_index)
+    segments.append(journal.take_new_records(), journal.state_records(), journal.last_index)
     segments.close()
 
     for _ in range(2):  # It changes nothing.
-        found = new_store.read_stopped_member(tmp_path / "s1", "s1")
+        found = restore_member_data.read_stopped_member(tmp_path / "s1", "s1")
         assert (found.position, found.members) == ((3, 1003), {"s1": "192.0.2.1", "s2": "192.0.2.2"})
         assert {record.key for record in found.machine.space.mvcc.live_records()} == {b"from the snapshot", b"a", b"b"}
     with pytest.raises(StartError, match="belongs to member 's1'"):
-        new_store.read_stopped_member(tmp_path / "s1", "s2")
+        restore_member_data.read_stopped_member(tmp_path / "s1", "s2")
 
 
 def test_a_member_without_data_is_no_start_for_a_cluster(tmp_path):
     with pytest.raises(StartError, match="has no data"):
-        new_store.read_stopped_member(tmp_path / "s1", "s1")
+        restore_member_data.read_stopped_member(tmp_path / "s1", "s1")
     (tmp_path / "s2").mkdir()
     with pytest.raises(StartError, match="has no data"):
-        new_store.read_stopped_member(tmp_path / "s2", "s2")
+        restore_member_data.read_stopped_member(tmp_path / "s2", "s2")

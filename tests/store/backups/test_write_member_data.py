@@ -8,8 +8,8 @@ import grpc
 import pytest
 
 from minik8s.cli import store_snapshot
-from minik8s.store.backups import backup, new_store
-from minik8s.store.raft.snapshots import Snapshots
+from minik8s.store.backups import backup, restore_member_data
+from minik8s.store.raft.snapshots import SnapshotDirectory
 from minik8s.store.state import commands
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
@@ -21,27 +21,27 @@ def test_member_starts_from_restored_data(tmp_path):
     machine = StoreStateMachine()
     for number in range(30):
         machine.apply(commands.PUT + rpc.PutRequest(key=b"%d" % number, value=b"x").SerializeToString())
-    read = backup.read(io.BytesIO(b"".join(backup.pieces(machine))))
-    new_store.write_member_data(read, tmp_path / "s1")
-    snapshots = Snapshots(tmp_path / "s1" / "snap")
+    read = backup.read(io.BytesIO(b"".join(backup.encode_backup(machine))))
+    restore_member_data.write_member_data(read, tmp_path / "s1")
+    snapshots = SnapshotDirectory(tmp_path / "s1" / "snap")
     header = snapshots.open()
     assert header is not None
     assert header.configuration is None
     started = StoreStateMachine()
-    started.restore(snapshots.chunks())
+    started.restore(snapshots.read_chunks())
     assert list(started.snapshot()) == list(machine.snapshot())
 
 
 def test_data_is_not_overwritten(tmp_path):
     (tmp_path / "something").touch()
     with pytest.raises(FileExistsError):
-        new_store.write_member_data(StoreStateMachine(), tmp_path)
+        restore_member_data.write_member_data(StoreStateMachine(), tmp_path)
 
 
 def test_revisions_can_be_bumped_and_earlier_ones_are_compacted(tmp_path):
     machine, file = StoreStateMachine(), tmp_path / "backup"
     machine.apply(commands.PUT + rpc.PutRequest(key=b"a").SerializeToString())
-    file.write_bytes(b"".join(backup.pieces(machine)))
+    file.write_bytes(b"".join(backup.encode_backup(machine)))
 
     def restore(*flags: str) -> None:
         store_snapshot.command.main(["restore", str(file), "--data-dir", str(tmp_path / "s1"), *flags], "", None, False)
@@ -49,9 +49,9 @@ def test_revisions_can_be_bumped_and_earlier_ones_are_compacted(tmp_path):
     with pytest.raises(click.UsageError, match="must be used together"):
         restore("--bump-revision", "5")
     restore("--bump-revision", "5", "--mark-compacted")
-    snapshots, started = Snapshots(tmp_path / "s1" / "snap"), StoreStateMachine()
+    snapshots, started = SnapshotDirectory(tmp_path / "s1" / "snap"), StoreStateMachine()
     snapshots.open()
-    started.restore(snapshots.chunks())
+    started.restore(snapshots.read_chunks())
     assert (started.space.mvcc.revision, started.space.mvcc.compact_revision) == (7, 7)
 
 
@@ -61,11 +61,11 @@ def test_a_cluster_starts_from_a_backup_and_a_member_that_was_given_none_is_sent
         machine, file = StoreStateMachine(), tmp_path / "backup"
         grant = rpc.LeaseGrantRequest(ID=7, TTL=2)
         machine.apply(commands.LEASE_GRANT + grant.SerializeToString())
-        machine.apply(commands.take_over(3))
+        machine.apply(commands.take_over_command(3))
         for number in range(200):
             put = rpc.PutRequest(key=b"%d" % number, value=b"x" * 500, lease=0 if number else 7)
             machine.apply(commands.PUT + put.SerializeToString())
-        file.write_bytes(b"".join(backup.pieces(machine)))
+        file.write_bytes(b"".join(backup.encode_backup(machine)))
         for name in ("s0", "s1"):
             await snapshot("restore", file, "--data-dir", tmp_path / name)
         async with Replicas(tmp_path) as replicas:
@@ -87,7 +87,7 @@ def test_a_cluster_starts_from_a_backup_and_a_member_that_was_given_none_is_sent
             flags = ["--cacert", identity.ca_file, "--cert", identity.cert_file, "--key", identity.key_file]
             await snapshot("save", file, "--endpoints", replicas.address["s2"], *flags)
             with file.open("rb") as saved:
-                assert backup.summary(backup.read(saved), 0)[:2] == (crc, revision)
+                assert backup.snapshot_summary(backup.read(saved), 0)[:2] == (crc, revision)
 
     asyncio.run(main())
 

@@ -8,10 +8,10 @@ from hypothesis import strategies as st
 
 from minik8s.store.raft import cluster_configuration
 from minik8s.store.raft.errors import LogCorrupt
-from minik8s.store.raft.frames import frame
-from minik8s.store.raft.journal import Journal, State
-from minik8s.store.raft.snapshots import Framer, Header
-from minik8s.store.raft.wal import scan
+from minik8s.store.raft.frames import encode_frame
+from minik8s.store.raft.journal import Journal, RecoveredLogState
+from minik8s.store.raft.snapshots import SnapshotFrameEncoder, SnapshotHeader
+from minik8s.store.raft.wal import scan_segment
 
 PATH = Path("fuzzed")
 
@@ -23,20 +23,25 @@ def whole_log() -> bytes:
     for index in range(1, 6):
         journal.add(b"\0command %d" % index, index, 1)
         journal.setCurrentTerm(index, "a")
-        groups.append(journal.take())
+        groups.append(journal.take_new_records())
     journal.add(b"\0other", 4, 9)
     journal.setRaftCommitIndex(3)
-    groups.append(journal.take())
-    return b"".join(frame(number, group) for number, group in enumerate(groups, 1))
+    groups.append(journal.take_new_records())
+    return b"".join(encode_frame(number, group) for number, group in enumerate(groups, 1))
 
 
 def whole_snapshot() -> bytes:
-    framer = Framer()
+    framer = SnapshotFrameEncoder()
     members = cluster_configuration.ClusterConfiguration(
         {"a": cluster_configuration.MemberAddress("h", 1), "b": cluster_configuration.MemberAddress("h", 2, True)}
     )
     return b"".join(
-        [framer.header(Header(9, 2, members)), framer.chunk(b"x" * 50), framer.chunk(b"y" * 50), framer.end()]
+        [
+            framer.encode_header(SnapshotHeader(9, 2, members)),
+            framer.encode_chunk(b"x" * 50),
+            framer.encode_chunk(b"y" * 50),
+            framer.encode_end(),
+        ]
     )
 
 
@@ -61,10 +66,10 @@ def damaged(draw, data: bytes):
     return bytes(result)
 
 
-def recover(data: bytes) -> State:
+def recover(data: bytes) -> RecoveredLogState:
     """What a member does with a segment."""
-    frames, _ = scan(PATH, data, expected=1, is_last=True)
-    state = State()
+    frames, _ = scan_segment(PATH, data, expected=1, is_last=True)
+    state = RecoveredLogState()
     for _, payload in frames:
         state.replay(payload)
     Journal(state)

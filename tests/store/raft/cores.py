@@ -7,7 +7,7 @@ from pathlib import Path
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.core import make_core
 from minik8s.store.raft.durability_gate import DurabilityGate
-from minik8s.store.raft.election import Elections
+from minik8s.store.raft.election import ElectionState
 from minik8s.store.raft.journal import Journal
 from minik8s.store.raft.messages import decode_message, encode
 from tests.clocks import HandClock
@@ -26,14 +26,14 @@ class HandCluster:
         peers = {name: (name, 1) for name in names}
         for place, name in enumerate(names):
             config = RaftConfig(name, Path("none"), peers, peers[name], **knobs)
-            journal = self.journals[name] = Journal(None, config.bootstrap)
+            journal = self.journals[name] = Journal(None, config.initial_configuration)
             gate = self.gates[name] = DurabilityGate(
                 journal, lambda peer, message, name=name: self._send(name, peer, message)
             )
             self.cores[name] = make_core(
                 config,
                 journal,
-                Elections(config, self.clock, random.Random(10 * seed + place)),
+                ElectionState(config, self.clock, random.Random(10 * seed + place)),
                 self.clock,
                 send=gate.send,
                 apply=lambda index, term, command, name=name: self.applied[name].append(command),
@@ -51,9 +51,9 @@ class HandCluster:
 
     def sync(self, name: str) -> None:
         """The disk has everything."""
-        self.journals[name].take()
-        self.journals[name].synced()
-        self.gates[name].release()
+        self.journals[name].take_new_records()
+        self.journals[name].mark_durable()
+        self.gates[name].release_messages()
 
     def tick(self, name: str) -> None:
         self.cores[name].tick()

@@ -18,7 +18,7 @@ from tests.waiting import until
 def configs(directory: Path, names, *, secure=True, **knobs) -> dict[str, RaftConfig]:
     """A configuration per member, with certificates of one authority."""
     peers = {name: ("127.0.0.1", free_port()) for name in names}
-    authority = tls.Authority(directory / "ca") if secure else None
+    authority = tls.CertificateAuthority(directory / "ca") if secure else None
     return {
         name: RaftConfig(
             name,

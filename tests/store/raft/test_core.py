@@ -2,17 +2,17 @@
 
 import pytest
 
-from minik8s.store.raft.journal import TruncatesCommitted
-from minik8s.store.raft.messages import Ack, Append, StaleTerm
+from minik8s.store.raft.journal import CommittedEntryOverwritten
+from minik8s.store.raft.messages import AppendEntries, AppendEntriesReply, StaleTerm
 from tests.store.raft.cores import HandCluster
 
 
 def test_an_ack_leaves_only_when_the_entries_are_durable():
     cluster = HandCluster(syncs=False)
-    cluster.cores["F"].step("L", Append(1, 0, 1, 1, 0, [(1, b"\0x")]))
+    cluster.cores["F"].step("L", AppendEntries(1, 0, 1, 1, 0, [(1, b"\0x")]))
     assert cluster.waiting("F", "L") == []
     cluster.sync("F")
-    assert cluster.waiting("F", "L") == [Ack(1, 0, 3, True)]
+    assert cluster.waiting("F", "L") == [AppendEntriesReply(1, 0, 3, True)]
 
 
 def test_a_leader_counts_itself_only_up_to_what_it_has_on_disk():
@@ -31,8 +31,8 @@ def test_a_leader_counts_itself_only_up_to_what_it_has_on_disk():
 def test_leader_of_an_old_term_steps_down():
     cluster = HandCluster()
     cluster.elect("L", "F")
-    cluster.cores["F"].step("G", Append(9, 0, 1, 1, 0, []))
-    cluster.cores["F"].step("L", Append(1, 0, 1, 1, 0, []))
+    cluster.cores["F"].step("G", AppendEntries(9, 0, 1, 1, 0, []))
+    cluster.cores["F"].step("L", AppendEntries(1, 0, 1, 1, 0, []))
     assert StaleTerm(9) in cluster.waiting("F", "L")
     cluster.cores["L"].step("F", StaleTerm(9))
     assert not cluster.cores["L"].is_leader()
@@ -53,7 +53,7 @@ def test_an_ack_of_another_term_is_ignored():
     core = cluster.cores["L"]
     core.append(b"\0x")
     cluster.tick("L")
-    core.step("G", Ack(core.term() - 1, 0, core.journal.last_index + 1, True))
+    core.step("G", AppendEntriesReply(core.term() - 1, 0, core.journal.last_index + 1, True))
     cluster.tick("L")
     assert core.commit_index() == core.journal.last_index - 1
 
@@ -61,9 +61,9 @@ def test_an_ack_of_another_term_is_ignored():
 def test_the_commit_index_stops_at_what_the_message_verified():
     cluster = HandCluster()
     core = cluster.cores["F"]
-    core.step("L", Append(1, 0, 1, 1, 0, [(1, b"\0a"), (1, b"\0b"), (1, b"\0c")]))
+    core.step("L", AppendEntries(1, 0, 1, 1, 0, [(1, b"\0a"), (1, b"\0b"), (1, b"\0c")]))
     # A leader of term 2 knows entry 4 to be committed, but this message speaks of entry 2 alone.
-    core.step("G", Append(2, 0, 4, 2, 1, []))
+    core.step("G", AppendEntries(2, 0, 4, 2, 1, []))
     assert core.commit_index() == 2
     assert core.journal.last_index == 4
 
@@ -71,22 +71,22 @@ def test_the_commit_index_stops_at_what_the_message_verified():
 def test_a_conflict_truncates_and_what_matches_stays():
     cluster = HandCluster()
     core = cluster.cores["F"]
-    core.step("L", Append(1, 0, 1, 1, 0, [(1, b"\0a"), (1, b"\0b"), (1, b"\0c")]))
-    core.step("G", Append(2, 0, 1, 1, 0, [(1, b"\0a"), (2, b"\0B")]))
+    core.step("L", AppendEntries(1, 0, 1, 1, 0, [(1, b"\0a"), (1, b"\0b"), (1, b"\0c")]))
+    core.step("G", AppendEntries(2, 0, 1, 1, 0, [(1, b"\0a"), (2, b"\0B")]))
     assert [command for command, _, _ in core.journal[1:]] == [b"\0a", b"\0B"]
 
 
 def test_replacing_a_committed_entry_stops_the_member():
     cluster = HandCluster()
     core = cluster.cores["F"]
-    core.step("L", Append(1, 0, 2, 1, 0, [(1, b"\0a")]))
-    with pytest.raises(TruncatesCommitted):
-        core.step("G", Append(2, 0, 2, 1, 0, [(2, b"\0b")]))
+    core.step("L", AppendEntries(1, 0, 2, 1, 0, [(1, b"\0a")]))
+    with pytest.raises(CommittedEntryOverwritten):
+        core.step("G", AppendEntries(2, 0, 2, 1, 0, [(2, b"\0b")]))
 
 
 def test_a_stale_tail_of_a_thousand_entries_is_replaced_in_a_few_rounds():
     cluster = HandCluster(max_batch_bytes=1000)
-    cluster.cores["G"].step("L", Append(1, 0, 1, 1, 0, [(1, b"\0stale")] * 1000))
+    cluster.cores["G"].step("L", AppendEntries(1, 0, 1, 1, 0, [(1, b"\0stale")] * 1000))
     cluster.queues.clear()
     cluster.cores["L"].step("F", StaleTerm(1))
     cluster.elect("L", "F")
@@ -103,7 +103,7 @@ def test_invalid_messages_from_a_follower_are_ignored():
     core = cluster.cores["L"]
     for next_index in (-5, 0, 1, 10**9):
         for success in (True, False):
-            core.step("F", Ack(core.term(), core._progress["F"].epoch, next_index, success))
+            core.step("F", AppendEntriesReply(core.term(), core._progress["F"].epoch, next_index, success))
     core.append(b"\0x")
     cluster.settle("L", "F")
     assert cluster.applied["F"][-1] == b"\0x"

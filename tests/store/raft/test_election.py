@@ -4,7 +4,7 @@ from itertools import permutations
 
 import pytest
 
-from minik8s.store.raft.messages import PreVote, PreVoteReply, RequestVote, Vote
+from minik8s.store.raft.messages import PreVote, PreVoteReply, RequestVote, VoteGranted
 from tests.store.raft.cores import HandCluster
 
 
@@ -29,7 +29,7 @@ def test_a_vote_leaves_only_when_it_is_durable():
     cluster.cores["F"].step("L", RequestVote(1, 1, 0))
     assert cluster.waiting("F", "L") == []
     cluster.sync("F")
-    assert cluster.waiting("F", "L") == [Vote(1)]
+    assert cluster.waiting("F", "L") == [VoteGranted(1)]
 
 
 def test_a_vote_is_given_once_in_a_term_and_survives_a_restart():
@@ -37,7 +37,7 @@ def test_a_vote_is_given_once_in_a_term_and_survives_a_restart():
     cluster.cores["F"].step("L", RequestVote(1, 1, 0))
     cluster.cores["F"].step("G", RequestVote(1, 1, 0))
     cluster.sync("F")
-    assert cluster.waiting("F", "L") == [Vote(1)]
+    assert cluster.waiting("F", "L") == [VoteGranted(1)]
     assert cluster.waiting("F", "G") == []
     assert (cluster.journals["F"].getCurrentTerm(), cluster.journals["F"].getVotedForNodeId()) == (1, "L")
 
@@ -51,10 +51,10 @@ def test_a_repeated_vote_counts_once():
         cluster.deliver(peer, "L")
     core = cluster.cores["L"]
     assert core.term() == 1
-    core.step("F", Vote(1))
-    core.step("F", Vote(1))
+    core.step("F", VoteGranted(1))
+    core.step("F", VoteGranted(1))
     assert not core.is_leader()
-    core.step("G", Vote(1))
+    core.step("G", VoteGranted(1))
     assert core.is_leader()
 
 
@@ -65,7 +65,9 @@ def test_member_with_a_live_leader_grants_no_votes():
     for member in "FL":
         cluster.cores[member].step("G", PreVote(term, 1, 99, 99))
         cluster.cores[member].step("G", RequestVote(term + 1, 99, 99))
-        assert not [message for message in cluster.waiting(member, "G") if isinstance(message, PreVoteReply | Vote)]
+        assert not [
+            message for message in cluster.waiting(member, "G") if isinstance(message, PreVoteReply | VoteGranted)
+        ]
         assert cluster.cores[member].term() == term
     cluster.clock.at_s += 2
     cluster.cores["F"].step("G", PreVote(term, 1, 99, 99))

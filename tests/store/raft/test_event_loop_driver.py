@@ -12,14 +12,14 @@ def test_all_input_of_one_loop_pass_is_handled_in_one_turn():
     async def main():
         taken, came = [], []
         turns = EventLoopDriver(lambda: taken.append(len(came)))
-        turns.soon()
-        turns.begin()
+        turns.schedule_soon()
+        turns.start()
         for number in range(3):
-            turns.after(came.append, number)
+            turns.call_and_schedule(came.append, number)
         await asyncio.sleep(0)
         assert taken == [3]
-        turns.within(5)
-        turns.within(9)  # The earlier one looks again by itself.
+        turns.schedule_within(5)
+        turns.schedule_within(9)  # The earlier one looks again by itself.
         await asyncio.sleep(10)
         assert taken == [3, 3]
 
@@ -40,12 +40,12 @@ def test_driver_does_nothing_after_an_error(at):
             raise ValueError(at)
 
         turns = EventLoopDriver(take)
-        end = turns.begin()
-        turns.after(work if at == "callback" else lambda: None)
+        end = turns.start()
+        turns.call_and_schedule(work if at == "callback" else lambda: None)
         with pytest.raises(ValueError, match=at):
             await end
-        turns.after(taken.append, "late")
-        turns.soon()
+        turns.call_and_schedule(taken.append, "late")
+        turns.schedule_soon()
         await asyncio.sleep(0)
         assert taken == ([] if at == "callback" else [at])
 

@@ -4,7 +4,7 @@ import msgspec
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from minik8s.store.raft.frames import frame
+from minik8s.store.raft.frames import encode_frame
 from tests.store.raft.bytes import check_log
 
 records = st.lists(
@@ -22,4 +22,4 @@ records = st.lists(
 @settings(max_examples=600, deadline=None)
 @given(records)
 def test_any_records_give_a_state_or_a_named_error(found):
-    check_log(frame(1, msgspec.msgpack.encode(found)))
+    check_log(encode_frame(1, msgspec.msgpack.encode(found)))

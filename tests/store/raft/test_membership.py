@@ -58,7 +58,7 @@ async def follower(cluster):
 
 async def promoted(node, name):
     async def is_promoted():
-        await node.promote(name)
+        await node.promote_learner(name)
         return True
 
     await until(is_promoted, failures=LearnerNotReady)
@@ -73,7 +73,7 @@ def test_a_learner_follows_is_promoted_and_counts(tmp_path):
             await node.add_member("d", address, learner=True)
             assert node.configuration["d"] == (address, True)
             with pytest.raises(LearnerNotReady):
-                await node.promote("d")
+                await node.promote_learner("d")
             joined = await cluster.start("d")
             await joined.read_index()
             assert cluster.ledgers["d"].commands == [b"before"]
@@ -83,7 +83,7 @@ def test_a_learner_follows_is_promoted_and_counts(tmp_path):
             await promoted(node, "d")
             await until(lambda: joined.configuration["d"] == (address, False))
             with pytest.raises(MemberNotLearner):
-                await node.promote("d")
+                await node.promote_learner("d")
             # Of four, three make a majority: with one founder away the newcomer is needed.
             await cluster.stop(node.name)
             await cluster.leader()
@@ -101,9 +101,9 @@ def test_reused_name_is_a_new_member_at_its_own_address(tmp_path):
             await leader.remove_member("d")
             address = cluster.configs["d"].listen
             await leader.add_member("d", address, learner=True)
-            assert leader._core.linked()["d"] == address
+            assert leader._core.peer_addresses()["d"] == address
             with pytest.raises(LearnerNotReady):
-                await leader.promote("d")
+                await leader.promote_learner("d")
             await cluster.start("d")
             await promoted(leader, "d")
             await until(lambda: cluster.ledgers["d"].commands == [b"before"])
@@ -212,7 +212,7 @@ def test_a_leader_can_be_removed_from_anywhere(tmp_path):
             await node.propose(b"x")
             last = await cluster.leader()
             [left] = cluster.nodes.keys() - {gone, last.name}
-            await until(lambda: left in last._core.connected())
+            await until(lambda: left in last._core.connected_peers())
             await last.remove_member(last.name)
             await cluster.ended(last.name)
             await cluster.nodes[left].propose(b"y")
@@ -229,7 +229,7 @@ def test_a_removal_that_would_cost_the_majority_is_refused(tmp_path):
             leader = await cluster.leader()
             away, here = [name for name in "abc" if name != leader.name]
             await cluster.stop(away)
-            await until(lambda: away not in leader._core.connected())
+            await until(lambda: away not in leader._core.connected_peers())
             with pytest.raises(QuorumAtRisk):
                 await leader.remove_member(here)
             await leader.remove_member(away)

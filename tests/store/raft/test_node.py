@@ -8,7 +8,7 @@ import uvloop
 
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import SystemClock
-from minik8s.store.raft.disk import FileDisk
+from minik8s.store.raft.disk import FileRaftStorage
 from minik8s.store.raft.errors import (
     CommandTooLarge,
     LogCorrupt,
@@ -202,7 +202,7 @@ def test_a_member_that_was_away_catches_up(tmp_path):
     run(scenario())
 
 
-class FailingDisk(FileDisk):
+class FailingDisk(FileRaftStorage):
     """Works until told otherwise."""
 
     is_full = False

@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.errors import NoLeader, NotStarted, ProposalTimeout
-from minik8s.store.raft.messages import Batch, Propose, Refused, decode_batch
+from minik8s.store.raft.messages import CommandBatch, ProposalRefused, ProposeBatch, decode_batch
 from minik8s.store.raft.proposer import Proposer
 from tests.clocks import HandClock
 
@@ -29,22 +29,22 @@ class Desk:
         )
 
     def pump(self, *, term=1, leader="b", connection=1):
-        return self.proposer.pump(term=term, leader=leader, connection=connection)
+        return self.proposer.send_batches(term=term, leader=leader, connection=connection)
 
     def apply(self, entry, *results):
-        self.proposer.applied(decode_batch(entry), results)
+        self.proposer.on_batch_applied(decode_batch(entry), results)
 
 
 def test_commands_wait_for_a_leader_and_leave_as_one_batch():
     async def scenario():
         desk = Desk()
-        outcomes = [desk.proposer.add(command) for command in (b"x", b"y")]
+        outcomes = [desk.proposer.queue_command(command) for command in (b"x", b"y")]
         desk.pump(leader=None)
         assert not desk.sent
         desk.pump()
         [(peer, message)] = desk.sent
         assert (peer, message.term) == ("b", 1)
-        assert decode_batch(message.command) == Batch("a", 7, 1, [b"x", b"y"])
+        assert decode_batch(message.command) == CommandBatch("a", 7, 1, [b"x", b"y"])
         desk.apply(message.command, "first", "second")
         assert [await outcome for outcome in outcomes] == ["first", "second"]
         assert not desk.proposer.has_work
@@ -55,7 +55,7 @@ def test_commands_wait_for_a_leader_and_leave_as_one_batch():
 def test_a_leader_logs_its_own_batches():
     async def scenario():
         desk = Desk()
-        desk.proposer.add(b"x")
+        desk.proposer.queue_command(b"x")
         desk.pump(leader="a")
         assert len(desk.logged) == 1
         assert not desk.sent
@@ -66,10 +66,10 @@ def test_a_leader_logs_its_own_batches():
 def test_proposals_of_an_earlier_process_of_this_member_are_ignored():
     async def scenario():
         desk = Desk()
-        outcome = desk.proposer.add(b"x")
+        outcome = desk.proposer.queue_command(b"x")
         desk.pump()
-        desk.proposer.applied(Batch("a", 8, 1, [b"x"]), ["wrong"])
-        desk.proposer.applied(Batch("b", 7, 1, [b"x"]), ["wrong"])
+        desk.proposer.on_batch_applied(CommandBatch("a", 8, 1, [b"x"]), ["wrong"])
+        desk.proposer.on_batch_applied(CommandBatch("b", 7, 1, [b"x"]), ["wrong"])
         assert not outcome.done()
 
     asyncio.run(scenario())
@@ -79,12 +79,12 @@ def test_proposals_of_an_earlier_process_of_this_member_are_ignored():
 def test_a_batch_that_surely_failed_is_proposed_again(how):
     async def scenario():
         desk = Desk()
-        outcome = desk.proposer.add(b"x")
+        outcome = desk.proposer.queue_command(b"x")
         desk.pump()
         if how == "refused":
-            desk.proposer.on_refused(Refused(7, 1))
+            desk.proposer.on_refused(ProposalRefused(7, 1))
         else:
-            desk.proposer.passed_term(2)
+            desk.proposer.requeue_before_term(2)
         desk.pump(term=2, leader="c")
         assert [(peer, message.sequence) for peer, message in desk.sent] == [("b", 1), ("c", 2)]
         desk.apply(desk.sent[1][1].command, "done")
@@ -96,10 +96,10 @@ def test_a_batch_that_surely_failed_is_proposed_again(how):
 def test_a_batch_is_not_proposed_again_while_its_term_may_still_commit_it():
     async def scenario():
         desk = Desk()
-        desk.proposer.add(b"x")
+        desk.proposer.queue_command(b"x")
         desk.pump()
-        desk.proposer.passed_term(1)
-        desk.proposer.on_refused(Refused(8, 1))
+        desk.proposer.requeue_before_term(1)
+        desk.proposer.on_refused(ProposalRefused(8, 1))
         desk.pump(term=2, leader="c")
         desk.pump(term=2, leader="b", connection=2)
         assert len(desk.sent) == 1
@@ -110,7 +110,7 @@ def test_a_batch_is_not_proposed_again_while_its_term_may_still_commit_it():
 def test_batch_is_resent_to_the_same_leader_in_the_same_term_after_a_broken_connection():
     async def scenario():
         desk = Desk()
-        desk.proposer.add(b"x")
+        desk.proposer.queue_command(b"x")
         desk.pump()
         desk.pump(connection=2)
         desk.pump(connection=2)
@@ -121,15 +121,15 @@ def test_batch_is_resent_to_the_same_leader_in_the_same_term_after_a_broken_conn
 
 def test_a_leader_logs_a_batch_once_and_refuses_those_of_other_terms():
     desk = Desk()
-    desk.proposer.on_propose("b", Propose(1, 5, 1, b"one"), term=1, is_leader=True)
-    desk.proposer.on_propose("b", Propose(1, 5, 1, b"one"), term=1, is_leader=True)
+    desk.proposer.on_propose("b", ProposeBatch(1, 5, 1, b"one"), term=1, is_leader=True)
+    desk.proposer.on_propose("b", ProposeBatch(1, 5, 1, b"one"), term=1, is_leader=True)
     # It was logged in term 1: a refusal now would make the peer propose it again.
-    desk.proposer.on_propose("b", Propose(1, 5, 1, b"one"), term=2, is_leader=False)
+    desk.proposer.on_propose("b", ProposeBatch(1, 5, 1, b"one"), term=2, is_leader=False)
     assert (desk.logged, desk.sent) == ([b"one"], [])
-    desk.proposer.on_propose("b", Propose(1, 5, 2, b"two"), term=2, is_leader=True)
-    desk.proposer.on_propose("b", Propose(2, 5, 3, b"three"), term=2, is_leader=False)
-    assert desk.sent == [("b", Refused(5, 2)), ("b", Refused(5, 3))]
-    desk.proposer.on_propose("b", Propose(2, 6, 1, b"new life"), term=2, is_leader=True)
+    desk.proposer.on_propose("b", ProposeBatch(1, 5, 2, b"two"), term=2, is_leader=True)
+    desk.proposer.on_propose("b", ProposeBatch(2, 5, 3, b"three"), term=2, is_leader=False)
+    assert desk.sent == [("b", ProposalRefused(5, 2)), ("b", ProposalRefused(5, 3))]
+    desk.proposer.on_propose("b", ProposeBatch(2, 6, 1, b"new life"), term=2, is_leader=True)
     assert desk.logged == [b"one", b"new life"]
 
 
@@ -137,7 +137,7 @@ def test_at_most_two_batches_are_under_way_and_they_do_not_outgrow_an_entry():
     async def scenario():
         desk = Desk(max_batch_bytes=100)
         for _ in range(10):
-            desk.proposer.add(b"x" * 60)
+            desk.proposer.queue_command(b"x" * 60)
         desk.pump()
         assert [len(decode_batch(message.command).commands) for _, message in desk.sent] == [2, 2]
 
@@ -148,9 +148,9 @@ def test_under_load_a_batch_waits_a_little_to_grow():
     async def scenario():
         desk = Desk(max_batch_bytes=64)
         for _ in range(64):
-            desk.proposer.add(b"x")
+            desk.proposer.queue_command(b"x")
         desk.pump()
-        desk.proposer.add(b"y")
+        desk.proposer.queue_command(b"y")
         until_s = desk.pump()
         assert 0 < until_s - desk.clock.at_s <= desk.proposer.config.linger_max_s + 1e-9
         assert len(desk.sent) == 1
@@ -164,11 +164,11 @@ def test_under_load_a_batch_waits_a_little_to_grow():
 def test_timeout_reports_whether_the_outcome_is_certain():
     async def scenario():
         desk = Desk()
-        sent = desk.proposer.add(b"x")
+        sent = desk.proposer.queue_command(b"x")
         desk.pump()
-        waiting = desk.proposer.add(b"y")
+        waiting = desk.proposer.queue_command(b"y")
         desk.clock.at_s += 8
-        desk.proposer.expire()
+        desk.proposer.fail_timed_out()
         with pytest.raises(ProposalTimeout):
             await sent
         with pytest.raises(NoLeader):
@@ -181,16 +181,16 @@ def test_timeout_reports_whether_the_outcome_is_certain():
 def test_stopping_fails_all_waiting_callers():
     async def scenario():
         desk = Desk()
-        sent = desk.proposer.add(b"x")
+        sent = desk.proposer.queue_command(b"x")
         desk.pump()
-        waiting = desk.proposer.add(b"y")
+        waiting = desk.proposer.queue_command(b"y")
         desk.proposer.close()
         with pytest.raises(ProposalTimeout):
             await sent
         with pytest.raises(NotStarted):
             await waiting
         with pytest.raises(NotStarted):
-            desk.proposer.add(b"z")
+            desk.proposer.queue_command(b"z")
 
     asyncio.run(scenario())
 
@@ -198,8 +198,8 @@ def test_stopping_fails_all_waiting_callers():
 def test_command_of_a_cancelled_caller_is_not_proposed():
     async def scenario():
         desk = Desk()
-        desk.proposer.add(b"x").cancel()
-        desk.proposer.add(b"y")
+        desk.proposer.queue_command(b"x").cancel()
+        desk.proposer.queue_command(b"y")
         desk.pump()
         assert decode_batch(desk.sent[0][1].command).commands == [b"y"]
 

@@ -13,11 +13,17 @@ from minik8s.kit.process.format_versions import NewerFormat
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration, MemberAddress
-from minik8s.store.raft.disk import FileDisk
+from minik8s.store.raft.disk import FileRaftStorage
 from minik8s.store.raft.errors import LogCorrupt, LogWriteFailed, ProposalTimeout
-from minik8s.store.raft.journal import Journal, State
+from minik8s.store.raft.journal import Journal, RecoveredLogState
 from minik8s.store.raft.node import RaftNode
-from minik8s.store.raft.snapshots import Framer, Header, Snapshots, payloads, read_header
+from minik8s.store.raft.snapshots import (
+    SnapshotDirectory,
+    SnapshotFrameEncoder,
+    SnapshotHeader,
+    read_header,
+    read_payloads,
+)
 from tests.store.raft.bytes import PATH, SNAPSHOT, damaged
 from tests.store.raft.members import Ledger, Members, configs
 from tests.waiting import until
@@ -90,24 +96,24 @@ def test_a_member_too_far_behind_is_sent_a_snapshot_while_writes_go_on(tmp_path,
     run(scenario())
 
 
-HEADER = Header(7, 3, ClusterConfiguration({"a": MemberAddress("h", 1)}))
+HEADER = SnapshotHeader(7, 3, ClusterConfiguration({"a": MemberAddress("h", 1)}))
 
 
 def snapshot_file(directory, chunks=(b"one", b"two" * 100)):
-    framer = Framer()
-    store = Snapshots(directory)
+    framer = SnapshotFrameEncoder()
+    store = SnapshotDirectory(directory)
     store.open()
-    draft = store.draft("own")
-    for data in [framer.header(HEADER), *map(framer.chunk, chunks), framer.end()]:
+    draft = store.new_draft("own")
+    for data in [framer.encode_header(HEADER), *map(framer.encode_chunk, chunks), framer.encode_end()]:
         draft.write(data)
-    assert draft.check() == HEADER
-    assert draft.keep(HEADER)
+    assert draft.verify() == HEADER
+    assert draft.make_current(HEADER)
     return directory / f"{7:016x}.snap"
 
 
 def read(directory):
-    store = Snapshots(directory)
-    return store.open(), list(store.chunks())
+    store = SnapshotDirectory(directory)
+    return store.open(), list(store.read_chunks())
 
 
 def test_a_snapshot_file_is_read_back(tmp_path):
@@ -132,11 +138,11 @@ def test_any_damage_to_a_snapshot_is_refused_with_file_and_offset(tmp_path):
 
 
 def test_a_newer_format_is_refused_before_anything_is_written(tmp_path):
-    framer = Framer()
-    header = framer.chunk(msgspec.msgpack.encode([9, 3, "members as later releases tell them", 2, "more"]))
+    framer = SnapshotFrameEncoder()
+    header = framer.encode_chunk(msgspec.msgpack.encode([9, 3, "members as later releases tell them", 2, "more"]))
     (tmp_path / f"{9:016x}.snap").write_bytes(header + b"chunks as later releases frame them")
     (tmp_path / "own.tmp").write_bytes(b"half")
-    for look in (Snapshots(tmp_path).look, Snapshots(tmp_path).open):
+    for look in (SnapshotDirectory(tmp_path).read_newest_header, SnapshotDirectory(tmp_path).open):
         with pytest.raises(NewerFormat, match=f"{9:016x}.snap has format 2, and this minik8s reads up to 1: install"):
             look()
     assert (tmp_path / "own.tmp").exists()
@@ -151,34 +157,34 @@ def test_partial_snapshot_of_a_crash_is_removed(tmp_path):
 
 def test_an_older_snapshot_never_replaces_a_newer_one(tmp_path):
     snapshot_file(tmp_path)
-    store = Snapshots(tmp_path)
+    store = SnapshotDirectory(tmp_path)
     store.open()
-    draft = store.draft("own")
+    draft = store.new_draft("own")
     draft.write(b"")
-    assert not draft.keep(Header(6, 3, None))
+    assert not draft.make_current(SnapshotHeader(6, 3, None))
     assert store.current == HEADER
 
 
 def test_a_log_that_does_not_reach_its_snapshot_is_refused():
     with pytest.raises(ValueError, match="the log begins with entry 9, the snapshot ends with 7"):
-        Journal(State(entries=[(b"x", 9, 3)], snapshot=HEADER))
+        Journal(RecoveredLogState(entries=[(b"x", 9, 3)], snapshot=HEADER))
     with pytest.raises(ValueError, match="the log begins with entry 9, but there is no snapshot"):
-        Journal(State(entries=[(b"x", 9, 3)]))
+        Journal(RecoveredLogState(entries=[(b"x", 9, 3)]))
 
 
 def test_crash_between_snapshot_and_log_of_an_install_is_recovered():
-    state = State(entries=[(b"x", index, 1) for index in range(1, 10)], snapshot=HEADER, term=3)
+    state = RecoveredLogState(entries=[(b"x", index, 1) for index in range(1, 10)], snapshot=HEADER, term=3)
     journal = Journal(state)
     assert (journal.first_index, journal.last_index, journal.is_dirty) == (7, 7, True)
-    again = State(entries=[(b"x", index, 1) for index in range(1, 10)])
-    again.replay(journal.take())
+    again = RecoveredLogState(entries=[(b"x", index, 1) for index in range(1, 10)])
+    again.replay(journal.take_new_records())
     assert again.entries == [(b"", 7, 3)]
 
 
-class FullDisk(FileDisk):
+class FullDisk(FileRaftStorage):
     """No snapshot fits."""
 
-    def draft(self, name):
+    def new_snapshot_draft(self, name):
         class Draft:
             async def write(self, data):
                 raise LogWriteFailed("cannot write or read a snapshot: No space left on device")
@@ -210,7 +216,7 @@ def test_a_member_that_cannot_write_its_snapshot_stops_loudly(tmp_path):
 def check_snapshot(data: bytes, piece: int) -> list[bytes] | None:
     pieces = (data[first : first + piece] for first in range(0, len(data), piece))
     try:
-        found = payloads(PATH, iter(pieces))
+        found = read_payloads(PATH, iter(pieces))
         read_header(PATH, next(found, b""))
         return list(found)
     except (LogCorrupt, NewerFormat):

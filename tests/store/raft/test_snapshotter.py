@@ -6,7 +6,7 @@ from pathlib import Path
 from minik8s.kit.time.clock import LoopClock, SystemClock
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration, MemberAddress
 from minik8s.store.raft.config import RaftConfig
-from minik8s.store.raft.journal import Journal, State
+from minik8s.store.raft.journal import Journal, RecoveredLogState
 from minik8s.store.raft.snapshotter import RaftSnapshotter
 from tests.sim.store.virtual_loop import run
 from tests.sim.store.world import CALM, Disk, Machine, World
@@ -17,12 +17,12 @@ def test_no_two_members_take_snapshots_at_the_same_place(tmp_path):
     members = ClusterConfiguration({name: MemberAddress("h", port) for port, name in enumerate("abc")})
     turns = {}
     for name, config in configs(tmp_path, "abc", secure=False, snapshot_entries=3000).items():
-        journal = Journal(State(), members)
+        journal = Journal(RecoveredLogState(), members)
         keeper = RaftSnapshotter(config, journal, None, None, SystemClock(), snapshot_index=0, sending=lambda: None)
         turns[name] = []
         while len(turns[name]) < 5:
-            turns[name].append(keeper._next_index())
-            keeper.installed(turns[name][-1] + 17)
+            turns[name].append(keeper._next_snapshot_index())
+            keeper.on_snapshot_installed(turns[name][-1] + 17)
     assert turns == {
         "a": [3000, 6000, 9000, 12000, 15000],
         "b": [1000, 4000, 7000, 10000, 13000],
@@ -40,7 +40,7 @@ def test_entries_that_are_applied_during_a_snapshot_do_not_start_another_one():
         task = asyncio.ensure_future(keeper.run(lambda: journal.last_index))
         for index in range(1, 390):
             journal.add(b"x", index, 1)
-            keeper.applied(index, 1)
+            keeper.on_entry_applied(index, 1)
             await asyncio.sleep(0.002)
         task.cancel()
         return world.tally.snapshots

@@ -23,7 +23,7 @@ from pysyncobj.transport import Transport
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.errors import CommandTooLarge
 from minik8s.store.raft.journal import Journal
-from minik8s.store.raft.messages import Ack, Append, RequestVote, decode_message
+from minik8s.store.raft.messages import AppendEntries, AppendEntriesReply, RequestVote, decode_message
 from minik8s.store.raft.proposer import Proposer
 from tests.store.raft.cores import HandCluster
 
@@ -128,10 +128,10 @@ def test_s2_stock_acknowledges_without_fsync(tmp_path):
 
 def test_s2_ours_acknowledges_when_the_disk_has_it():
     cluster = HandCluster(syncs=False)
-    cluster.cores["F"].step("L", Append(1, 0, 1, 1, 0, [(1, b"\0x")]))
+    cluster.cores["F"].step("L", AppendEntries(1, 0, 1, 1, 0, [(1, b"\0x")]))
     assert cluster.waiting("F", "L") == []
     cluster.sync("F")
-    assert cluster.waiting("F", "L") == [Ack(1, 0, 3, True)]
+    assert cluster.waiting("F", "L") == [AppendEntriesReply(1, 0, 3, True)]
 
 
 # S3: a journal without checksums. Ours: test_wal.
@@ -206,7 +206,7 @@ def test_s5_ours_ignores_an_ack_of_another_term():
     cluster.elect("L", "F")
     core = cluster.cores["L"]
     core.append(b"\0x")
-    core.step("G", Ack(core.term() - 1, 0, core.journal.last_index + 1, True))
+    core.step("G", AppendEntriesReply(core.term() - 1, 0, core.journal.last_index + 1, True))
     cluster.tick("L")
     assert core.commit_index() < core.journal.last_index
 
@@ -279,8 +279,8 @@ def test_s8_stock_goes_back_one_entry_a_round():
 def test_s8_ours_goes_back_a_whole_term():
     cluster = HandCluster()
     core = cluster.cores["F"]
-    core.step("L", Append(1, 0, 1, 1, 0, [(1, b"\0stale")] * 1000))
-    core.step("G", Append(5, 0, 1, 1001, 5, []))
+    core.step("L", AppendEntries(1, 0, 1, 1, 0, [(1, b"\0stale")] * 1000))
+    core.step("G", AppendEntries(5, 0, 1, 1001, 5, []))
     cluster.sync("F")
     assert cluster.waiting("F", "G")[-1].next_index <= 2
 
@@ -350,7 +350,7 @@ def test_s11_ours_limits_a_command_where_it_is_proposed_and_sends_entries_whole(
     config = RaftConfig("L", Path("none"), {"L": ("L", 1)}, ("L", 1), max_command_bytes=100)
     proposer = Proposer(config, cluster.clock, 1, append=lambda entry: None, send=lambda *_: None, is_open=True)
     with pytest.raises(CommandTooLarge):
-        proposer.add(b"x" * 101)
+        proposer.queue_command(b"x" * 101)
     big = HandCluster(max_batch_bytes=10)
     big.elect("L", "F")
     big.cores["L"].append(b"\0" + b"x" * 10_000)

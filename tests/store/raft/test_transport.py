@@ -15,8 +15,8 @@ from minik8s.kit.crypto import tls
 from minik8s.kit.process.run import StartError
 from minik8s.store.raft import messages
 from minik8s.store.raft.config import RaftConfig
-from minik8s.store.raft.messages import Confirm, Hello, encode
-from minik8s.store.raft.transport import UNNAMED, Link, SocketNetwork
+from minik8s.store.raft.messages import ConfirmLeadership, PeerHandshake, encode
+from minik8s.store.raft.transport import UNNAMED, PeerLink, SocketNetwork
 from tests.node.networks import Place, needs_networks
 from tests.store.raft.bytes import PATH
 from tests.store.raft.members import configs
@@ -41,10 +41,10 @@ class Inbox:
     def on_message(self, peer, message):
         self.messages.append((peer, message))
 
-    def is_blank(self):
+    def has_no_state(self):
         return self.blank
 
-    def has_run(self, peer):
+    def was_in_cluster(self, peer):
         return peer in self.ran
 
     def on_data_lost(self, peer):
@@ -98,11 +98,11 @@ def test_members_connect_and_exchange_messages(tmp_path):
         both = configs(tmp_path, "ab")
         async with Net(both["a"]) as a, Net(both["b"]) as b:
             await until(lambda: a.inbox.peers and b.inbox.peers)
-            a.network.send("b", Confirm(1, 2))
-            b.network.send("a", Confirm(3, 4))
+            a.network.send("b", ConfirmLeadership(1, 2))
+            b.network.send("a", ConfirmLeadership(3, 4))
             await until(lambda: a.inbox.messages and b.inbox.messages)
-            assert b.inbox.messages == [("a", Confirm(1, 2))]
-            assert a.inbox.messages == [("b", Confirm(3, 4))]
+            assert b.inbox.messages == [("a", ConfirmLeadership(1, 2))]
+            assert a.inbox.messages == [("b", ConfirmLeadership(3, 4))]
 
     run(scenario())
 
@@ -127,10 +127,10 @@ def test_unknown_peer_is_rejected(tmp_path, wrong):
         stranger = both["a"]
         match wrong:
             case "authority":
-                other = tls.Authority(tmp_path / "other").issue("a", user="a")
+                other = tls.CertificateAuthority(tmp_path / "other").issue("a", user="a")
                 stranger = msgspec.structs.replace(stranger, identity=other)
             case "name":
-                other = tls.Authority(tmp_path / "ca").issue("mallory", user="mallory")
+                other = tls.CertificateAuthority(tmp_path / "ca").issue("mallory", user="mallory")
                 stranger = msgspec.structs.replace(stranger, identity=other)
             case "token":
                 stranger = msgspec.structs.replace(stranger, cluster_token="another")
@@ -189,7 +189,7 @@ def test_member_that_lost_its_data_is_rejected_with_a_reason(tmp_path, blank):
     run(scenario())
 
 
-HELLO = Hello(UNNAMED, "", "a", "b")
+HELLO = PeerHandshake(UNNAMED, "", "a", "b")
 
 
 @pytest.mark.parametrize(
@@ -197,11 +197,11 @@ HELLO = Hello(UNNAMED, "", "a", "b")
     [
         (b"\xff\xff\xff\xff", "a frame larger than a Hello may be, before its bytes"),
         (frame(b"\xc1garbage"), "not msgpack"),
-        (frame(encode(Confirm(1, 1))), "no Hello first"),
-        (frame(encode(Hello(UNNAMED + 1, "", "a", "b"))), "another version"),
-        (frame(encode(Hello(UNNAMED, "", "x", "b"))), "not a member"),
-        (frame(encode(Hello(UNNAMED, "", "a", "c"))), "meant for another"),
-        (frame(encode(Hello(UNNAMED, "", "b", "b"))), "our own name"),
+        (frame(encode(ConfirmLeadership(1, 1))), "no Hello first"),
+        (frame(encode(PeerHandshake(UNNAMED + 1, "", "a", "b"))), "another version"),
+        (frame(encode(PeerHandshake(UNNAMED, "", "x", "b"))), "not a member"),
+        (frame(encode(PeerHandshake(UNNAMED, "", "a", "c"))), "meant for another"),
+        (frame(encode(PeerHandshake(UNNAMED, "", "b", "b"))), "our own name"),
         (frame(encode(HELLO)) + frame(encode(HELLO)), "two Hellos"),
         (frame(encode(HELLO)) + (1 << 30).to_bytes(4, "little"), "a frame above the limit"),
         (frame(encode(HELLO)) + frame(b"\x92\x63\x01"), "an unknown message"),
@@ -318,29 +318,29 @@ class Listener:
         self.config = RaftConfig("a", PATH, {"a": ("h", 1), "b": ("h", 2)}, ("h", 1))
         self.received_from = []
 
-    def met(self, link):
+    def register_link(self, link):
         return True
 
     def is_removed(self, name):
         return False
 
-    def is_known(self, name):
+    def is_known_peer(self, name):
         return name in self.config.peers
 
-    def established(self, link, peer):
+    def on_link_established(self, link, peer):
         pass
 
-    def hello(self, receiver, protocol):
-        return messages.Hello(protocol, "", "a", receiver)
+    def build_hello(self, receiver, protocol):
+        return messages.PeerHandshake(protocol, "", "a", receiver)
 
-    def are_members(self, hello):
+    def neither_lost_data(self, hello):
         return True
 
-    def received(self, peer, message):
+    def deliver_message(self, peer, message):
         self.received_from.append((peer, message))
 
 
-GREETING = messages.encode(messages.Hello(3, "", "b", "a"))
+GREETING = messages.encode(messages.PeerHandshake(3, "", "b", "a"))
 
 
 @settings(max_examples=500, deadline=None)
@@ -353,7 +353,7 @@ GREETING = messages.encode(messages.Hello(3, "", "b", "a"))
 def test_any_bytes_on_a_connection_give_messages_or_its_end(frames, says_hello, are_framed, piece):
     async def scenario():
         network = Listener()
-        link, wire = Link(network, None), Wire()
+        link, wire = PeerLink(network, None), Wire()
         link.connection_made(wire)
         parts = [GREETING, *frames] if says_hello else frames
         data = b"".join((struct.pack("<I", len(part)) if are_framed else b"") + part for part in parts)
@@ -374,7 +374,7 @@ def test_dead_link_is_closed_and_reconnected(tmp_path):
         async with Net(made["a"]) as one, Net(made["b"]) as other:
             await until(lambda: one.inbox.peers and other.inbox.peers)
             place.ip("link set lo down")
-            one.network.send("b", Confirm(1, 1))
+            one.network.send("b", ConfirmLeadership(1, 1))
             await until(lambda: not one.inbox.peers, "the link to be given up")
             place.ip("link set lo up")
             await until(lambda: one.inbox.peers, "the next one")

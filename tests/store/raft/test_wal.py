@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 from minik8s.kit.process.format_versions import NewerFormat
 from minik8s.kit.process.run import StartError
 from minik8s.store.raft.errors import LogCorrupt, LogWriteFailed
-from minik8s.store.raft.frames import frame
-from minik8s.store.raft.journal import Journal, State
+from minik8s.store.raft.frames import encode_frame
+from minik8s.store.raft.journal import Journal, RecoveredLogState
 from minik8s.store.raft.wal import LogSegments
 from tests.store.raft.bytes import LOG, check_log, damaged, recover
 
@@ -35,8 +35,8 @@ def write(path, groups, **options):
 
 
 def append(disk, journal):
-    disk.append(journal.take(), journal.state_records(), journal.last_index)
-    journal.synced()
+    disk.append(journal.take_new_records(), journal.state_records(), journal.last_index)
+    journal.mark_durable()
 
 
 def read(path, **options):
@@ -300,7 +300,7 @@ def test_another_members_directory_is_refused(tmp_path):
 def test_a_newer_format_is_refused_before_anything_is_written(tmp_path):
     write(tmp_path, [[b"one"]])
     newest = tmp_path / "wal" / f"{2:016x}.wal"
-    newest.write_bytes(frame(5, b"a\x002") + b"what only a later release can know")
+    newest.write_bytes(encode_frame(5, b"a\x002") + b"what only a later release can know")
     before = [(path, path.read_bytes()) for path in files(tmp_path)]
     with pytest.raises(NewerFormat, match=f"{newest} has format 2, and this minik8s reads up to 1: install"):
         read(tmp_path)
@@ -339,7 +339,7 @@ def test_files_are_for_their_owner_only(tmp_path):
 
 
 def test_commit_index_beyond_the_log_is_not_trusted():
-    journal = Journal(State(entries=[(b"one", 1, 1)], commit_index=9))
+    journal = Journal(RecoveredLogState(entries=[(b"one", 1, 1)], commit_index=9))
     assert journal.getRaftCommitIndex() == 1
 
 
@@ -363,4 +363,4 @@ def test_a_damaged_log_gives_a_prefix_of_it_or_a_named_error(data):
 @settings(max_examples=400, deadline=None)
 @given(st.lists(st.binary(max_size=60), max_size=5))
 def test_whole_frames_of_any_bytes_give_a_state_or_a_named_error(groups):
-    check_log(b"".join(frame(number, group) for number, group in enumerate(groups, 1)))
+    check_log(b"".join(encode_frame(number, group) for number, group in enumerate(groups, 1)))

@@ -7,12 +7,12 @@ import grpc
 import pytest
 from google.protobuf.descriptor_pool import DescriptorPool
 
-from minik8s.kit.crypto.tls import Authority, Identity
+from minik8s.kit.crypto.tls import CertificateAuthority, Identity
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.consensus import SingleMemberConsensus
 from minik8s.store.servers.grpc_server import Server, ServerConfig
-from minik8s.store.services.service import Service, ServiceConfig
+from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from minik8s.wire.grpc import health_pb2, reflection_pb2
@@ -228,7 +228,7 @@ def test_reflection_describes_every_service(version):
 
 @pytest.mark.parametrize("shown", ["none", "of another authority"])
 def test_client_without_a_trusted_certificate_is_rejected(shown, tmp_path):
-    ours, theirs = Authority(tmp_path / "ours"), Authority(tmp_path / "theirs")
+    ours, theirs = CertificateAuthority(tmp_path / "ours"), CertificateAuthority(tmp_path / "theirs")
     identity = ours.issue("server", user="s1", hosts=["127.0.0.1"])
     stranger = theirs.issue("stranger", user="root")
 
@@ -254,12 +254,14 @@ def _credentials(identity: Identity) -> tuple[bytes, bytes, bytes]:
 def server(port: int, identity: Identity | None = None) -> Server:
     machine = StoreStateMachine()
     config = ServiceConfig(1, 1)
-    service = Service(config, machine, SingleMemberConsensus(machine), clock=SystemClock(), rng=random.Random(1))
+    service = KvWatchLeaseService(
+        config, machine, SingleMemberConsensus(machine), clock=SystemClock(), rng=random.Random(1)
+    )
     return Server(ServerConfig([("127.0.0.1", port)], identity), service)
 
 
 def test_port_in_use_and_a_bad_certificate_are_reported_at_start(tmp_path):
-    broken = Authority(tmp_path).issue("server", user="s1")
+    broken = CertificateAuthority(tmp_path).issue("server", user="s1")
     broken.cert_file.write_text("not a certificate")
     missing = Identity(tmp_path / "a.crt", tmp_path / "a.key", tmp_path / "ca.crt")
 

@@ -7,19 +7,19 @@ from prometheus_client import CollectorRegistry, generate_latest
 
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.consensus import SingleMemberConsensus
-from minik8s.store.servers.metrics import StoreCollector
-from minik8s.store.services.service import Service, ServiceConfig
+from minik8s.store.servers.metrics import StoreMetricsCollector
+from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 
 def test_a_member_shows_its_state_under_etcds_names():
     machine = StoreStateMachine()
-    service = Service(
+    service = KvWatchLeaseService(
         ServiceConfig(0xA1, 1), machine, SingleMemberConsensus(machine), clock=SystemClock(), rng=random.Random(1)
     )
     registry = CollectorRegistry()
-    registry.register(StoreCollector(service))
+    registry.register(StoreMetricsCollector(service))
     asyncio.run(service.put(rpc.PutRequest(key=b"a").SerializeToString()))
     shown = dict(
         line.rsplit(" ", 1) for line in generate_latest(registry).decode().splitlines() if not line.startswith("#")

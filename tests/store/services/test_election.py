@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from minik8s.store.errors import EtcdError
-from minik8s.store.services.concurrency import Election
+from minik8s.store.services.concurrency import ElectionService
 from minik8s.wire.etcd import election_pb2
 from tests.store.sessions import leased, service
 
@@ -13,7 +13,7 @@ from tests.store.sessions import leased, service
 def test_an_election_has_one_leader_that_observers_see():
     async def main() -> None:
         store = service()
-        election = Election(store)
+        election = ElectionService(store)
         name = election_pb2.LeaderRequest(name=b"e")
         async with leased(store, 1, 2):
             with pytest.raises(EtcdError, match="election: no leader"):

@@ -10,10 +10,10 @@ def test_expired_leases_are_returned_in_bounded_batches():
     expiry = LeaseTimers(clock)
     for lease_id in range(10):
         expiry.lease_renewed(Lease(lease_id, ttl_s=lease_id + 1))
-    assert expiry.run_out(100) == []
+    assert expiry.expired_leases(100) == []
     clock.at_s += 5
-    assert sorted(expiry.run_out(3)) == [0, 1, 2]
-    assert sorted(expiry.run_out(100)) == [0, 1, 2, 3, 4], "named again until they have ended"
+    assert sorted(expiry.expired_leases(3)) == [0, 1, 2]
+    assert sorted(expiry.expired_leases(100)) == [0, 1, 2, 3, 4], "named again until they have ended"
     expiry.lease_ended(0)
     expiry.lease_renewed(Lease(1, ttl_s=60))
-    assert sorted(expiry.run_out(100)) == [2, 3, 4]
+    assert sorted(expiry.expired_leases(100)) == [2, 3, 4]

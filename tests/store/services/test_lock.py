@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from minik8s.store.errors import EtcdError
-from minik8s.store.services.concurrency import Lock
+from minik8s.store.services.concurrency import LockService
 from minik8s.wire.etcd import lock_pb2
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.store.sessions import leased, service
@@ -19,7 +19,7 @@ async def settle() -> None:
 def test_lock_is_granted_in_order_of_arrival():
     async def main() -> None:
         store = service()
-        lock = Lock(store)
+        lock = LockService(store)
         async with leased(store, 1, 2, 3):
             first = await lock.lock(lock_pb2.LockRequest(name=b"l", lease=1))
             assert first.key == b"l/1"
@@ -39,7 +39,7 @@ def test_lock_is_granted_in_order_of_arrival():
 def test_a_lock_without_a_lease_gets_one():
     async def main() -> None:
         store = service()
-        answer = await Lock(store).lock(lock_pb2.LockRequest(name=b"l"))
+        answer = await LockService(store).lock(lock_pb2.LockRequest(name=b"l"))
         lease = store.mvcc.get(answer.key).lease
         assert answer.key == b"l/%x" % lease
         assert store.machine.space.leases.get(lease).ttl_s == 60
@@ -50,7 +50,7 @@ def test_a_lock_without_a_lease_gets_one():
 def test_cancelled_waiter_leaves_the_queue():
     async def main() -> None:
         store = service()
-        lock = Lock(store)
+        lock = LockService(store)
         async with leased(store, 1, 2):
             await lock.lock(lock_pb2.LockRequest(name=b"l", lease=1))
             waiting = asyncio.ensure_future(lock.lock(lock_pb2.LockRequest(name=b"l", lease=2)))
@@ -68,7 +68,7 @@ def test_cancelled_waiter_leaves_the_queue():
 def test_session_that_expires_while_waiting_gets_an_error():
     async def main() -> None:
         store = service()
-        lock = Lock(store)
+        lock = LockService(store)
         async with leased(store, 1, 2):
             await lock.lock(lock_pb2.LockRequest(name=b"l", lease=1))
             waiting = asyncio.ensure_future(lock.lock(lock_pb2.LockRequest(name=b"l", lease=2)))

@@ -8,28 +8,30 @@ import pytest
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.consensus import SingleMemberConsensus
 from minik8s.store.errors import EtcdError
-from minik8s.store.services.maintenance import Maintenance
-from minik8s.store.services.service import Service, ServiceConfig
+from minik8s.store.services.maintenance import MaintenanceService
+from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 Action = rpc.AlarmRequest
 
 
-def service(quota_bytes: int = 0) -> Service:
+def service(quota_bytes: int = 0) -> KvWatchLeaseService:
     machine = StoreStateMachine()
     config = ServiceConfig(7, 1, quota_bytes=quota_bytes)
-    return Service(config, machine, SingleMemberConsensus(machine), clock=SystemClock(), rng=random.Random(1))
+    return KvWatchLeaseService(
+        config, machine, SingleMemberConsensus(machine), clock=SystemClock(), rng=random.Random(1)
+    )
 
 
-async def put(store: Service, value: bytes = b"") -> None:
+async def put(store: KvWatchLeaseService, value: bytes = b"") -> None:
     await store.put(rpc.PutRequest(key=b"a", value=value).SerializeToString())
 
 
 def test_full_quota_rejects_writes_until_space_is_freed_and_the_alarm_disarmed():
     async def main() -> None:
         store = service(quota_bytes=3000)
-        maintenance = Maintenance(store)
+        maintenance = MaintenanceService(store)
         await put(store, b"x" * 1000)
         await put(store, b"x" * 1000)
         for _ in range(2):
@@ -56,7 +58,7 @@ def test_full_quota_rejects_writes_until_space_is_freed_and_the_alarm_disarmed()
 def test_a_corrupt_cluster_is_not_read_from():
     async def main() -> None:
         store = service()
-        await Maintenance(store).alarm(Action(action=Action.ACTIVATE, memberID=7, alarm=rpc.CORRUPT))
+        await MaintenanceService(store).alarm(Action(action=Action.ACTIVATE, memberID=7, alarm=rpc.CORRUPT))
         for serializable in (False, True):
             with pytest.raises(EtcdError, match="corrupt cluster"):
                 await store.range(rpc.RangeRequest(key=b"a", serializable=serializable).SerializeToString())
@@ -73,13 +75,13 @@ def test_different_states_have_different_hashes():
         for store in (one, other):
             await put(store)
             await store.lease_grant(rpc.LeaseGrantRequest(ID=1, TTL=5))
-            hashes.append((await Maintenance(store).hash(rpc.HashRequest())).hash)
+            hashes.append((await MaintenanceService(store).hash(rpc.HashRequest())).hash)
         assert hashes[0] == hashes[1]
         await other.lease_grant(rpc.LeaseGrantRequest(ID=2, TTL=5))
-        assert (await Maintenance(other).hash(rpc.HashRequest())).hash != hashes[0]
+        assert (await MaintenanceService(other).hash(rpc.HashRequest())).hash != hashes[0]
         await put(one)
-        assert (await Maintenance(one).hash_kv(rpc.HashKVRequest(revision=2))).hash == (
-            await Maintenance(other).hash_kv(rpc.HashKVRequest(revision=2))
+        assert (await MaintenanceService(one).hash_kv(rpc.HashKVRequest(revision=2))).hash == (
+            await MaintenanceService(other).hash_kv(rpc.HashKVRequest(revision=2))
         ).hash
 
     asyncio.run(main())

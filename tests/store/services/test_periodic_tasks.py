@@ -20,7 +20,7 @@ def test_a_lease_ends_after_its_time_with_its_keys_in_one_revision():
             await world.pass_s(0.1)
             assert world.keys() == [b"c"]
             assert world.service.mvcc.revision == revision + 1
-            assert [record.key for record in world.service.mvcc.batch(revision + 1)] == [b"a", b"b"]
+            assert [record.key for record in world.service.mvcc.changes_at(revision + 1)] == [b"a", b"b"]
             assert await world.remaining_s(7) == -1
             assert await world.renew(7) == 0
 

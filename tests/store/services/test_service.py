@@ -17,10 +17,10 @@ from minik8s.store.errors import (
     TOO_MANY_REQUESTS,
     EtcdError,
 )
-from minik8s.store.local import LocalStore
+from minik8s.store.in_process_store import LocalStore
 from minik8s.store.raft import errors as raft
-from minik8s.store.services.maintenance import Maintenance
-from minik8s.store.services.service import Service, ServiceConfig
+from minik8s.store.services.maintenance import MaintenanceService
+from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
@@ -41,11 +41,11 @@ class Failing(SingleMemberConsensus):
         raise self.error
 
 
-def failing_service(error: Exception) -> Service:
+def failing_service(error: Exception) -> KvWatchLeaseService:
     machine = StoreStateMachine()
     consensus = Failing(machine)
     consensus.error = error
-    return Service(ServiceConfig(1, 1), machine, consensus, clock=SystemClock(), rng=random.Random(1))
+    return KvWatchLeaseService(ServiceConfig(1, 1), machine, consensus, clock=SystemClock(), rng=random.Random(1))
 
 
 def test_response_headers_have_member_id_and_revision():
@@ -126,7 +126,7 @@ def test_member_without_a_leader_reports_it():
     async def main() -> None:
         service = failing_service(raft.NoLeader())
         service.consensus.leader, service.consensus.is_leader = None, False
-        status = await Maintenance(service).status(rpc.StatusRequest())
+        status = await MaintenanceService(service).status(rpc.StatusRequest())
         assert (status.leader, list(status.errors)) == (0, ["etcdserver: no leader"])
         with pytest.raises(EtcdError):
             service.require_leader()

@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from minik8s.store import encoding
+from minik8s.store import protobuf_encoding
 from minik8s.store.errors import NO_LEADER, EtcdError
 from minik8s.store.services.watch import WatchHub
 from minik8s.store.services.watch_stream import WatchStream
@@ -22,7 +22,7 @@ class World:
         self.stream = self.open(fragment_bytes)
 
     def open(self, fragment_bytes: int = 1 << 20) -> WatchStream:
-        header = lambda revision: encoding.message(1, encoding.integer(3, revision))  # noqa: E731
+        header = lambda revision: protobuf_encoding.message_field(1, protobuf_encoding.integer_field(3, revision))  # noqa: E731
         return WatchStream(self.hub, header, fragment_bytes=fragment_bytes)
 
     def put(self, *keys: str, value: str = "v") -> None:
@@ -41,10 +41,10 @@ class World:
 
     def watch(self, key: str = "a", end: str = "", stream: WatchStream | None = None, **options) -> None:
         request = rpc.WatchCreateRequest(key=key.encode(), range_end=end.encode(), **options)
-        (stream or self.stream).create(request)
+        (stream or self.stream).create_watcher(request)
 
     def take(self, stream: WatchStream | None = None) -> list[rpc.WatchResponse]:
-        return [rpc.WatchResponse.FromString(response) for response in (stream or self.stream).take()]
+        return [rpc.WatchResponse.FromString(response) for response in (stream or self.stream).take_responses()]
 
 
 def events(responses) -> list[tuple[str, str, int]]:
@@ -162,10 +162,10 @@ def test_a_cancelled_watch_is_silent_after_the_answer():
     world = World()
     world.watch()
     world.put("a")
-    world.stream.cancel(0)
+    world.stream.cancel_watcher(0)
     world.put("a")
     assert [response.canceled for response in world.take()] == [False, True]
-    world.stream.cancel(7)
+    world.stream.cancel_watcher(7)
     assert world.take() == []
     assert world.hub.watcher_count == 0
 
@@ -230,13 +230,13 @@ def test_idle_watchers_that_asked_are_notified_at_the_second_tick():
     world.watch("a", progress_notify=True)
     world.watch("b")
     world.take()
-    world.stream.tick()
+    world.stream.notify_idle_watchers()
     world.put("a")
-    world.stream.tick()
+    world.stream.notify_idle_watchers()
     assert [len(response.events) for response in world.take()] == [1]
     world.put("c")
-    world.stream.tick()
-    world.stream.tick()
+    world.stream.notify_idle_watchers()
+    world.stream.notify_idle_watchers()
     (progress,) = world.take()
     assert (progress.watch_id, progress.header.revision, len(progress.events)) == (0, 3, 0)
 
@@ -355,7 +355,7 @@ def test_replies_left_unread_hold_up_further_requests():
         for _ in range(128):
             world.watch()
         assert world.stream.is_full
-        waiting = asyncio.ensure_future(world.stream.drained())
+        waiting = asyncio.ensure_future(world.stream.wait_until_drained())
         await asyncio.sleep(0)
         assert not waiting.done()
         world.take()

@@ -57,8 +57,8 @@ def test_corrupt_alarm_rejects_all_requests(command):
 def test_an_alarm_stays_until_each_member_that_raised_it_is_disarmed():
     machine = machine_with(rpc.NOSPACE)
     machine.apply(alarm(rpc.AlarmRequest.ACTIVATE, member=8))
-    assert [(m.memberID, m.alarm) for m in machine.alarms.members()] == [(7, rpc.NOSPACE), (8, rpc.NOSPACE)]
-    assert machine.alarms.members(rpc.CORRUPT) == []
+    assert [(m.memberID, m.alarm) for m in machine.alarms.list_alarms()] == [(7, rpc.NOSPACE), (8, rpc.NOSPACE)]
+    assert machine.alarms.list_alarms(rpc.CORRUPT) == []
     machine.apply(alarm(rpc.AlarmRequest.DEACTIVATE))
     assert isinstance(machine.apply(PUT), EtcdError)
     machine.apply(alarm(rpc.AlarmRequest.DEACTIVATE, member=8))

@@ -43,7 +43,7 @@ def test_changes_of_one_commit_share_a_revision_and_keep_their_order():
     mvcc.put(b"a", b"1", 0)
     assert mvcc.read_revision == 2
     assert mvcc.commit()
-    assert [record.key for record in mvcc.batch(2)] == [b"b", b"a"]
+    assert [record.key for record in mvcc.changes_at(2)] == [b"b", b"a"]
 
 
 def test_every_past_revision_can_be_read():
@@ -92,7 +92,9 @@ def test_compaction_keeps_what_reads_from_its_revision_on_can_see():
         mvcc.compact(compacted)
         for revision in range(compacted, 9):
             assert values(mvcc, revision) == values(plain, revision), (compacted, revision)
-            assert mvcc.batch(revision) == plain.batch(revision), "events from the compact revision on are kept"
+            assert mvcc.changes_at(revision) == plain.changes_at(revision), (
+                "events from the compact revision on are kept"
+            )
         for revision in range(1, compacted):
             with pytest.raises(EtcdError) as caught:
                 mvcc.range(b"a", b"", revision=revision)
@@ -102,7 +104,7 @@ def test_compaction_keeps_what_reads_from_its_revision_on_can_see():
 def test_compaction_drops_older_versions():
     mvcc = written(("a", "1"), ("a", "2"), ("a", None), ("b", "1"))
     mvcc.compact(4)
-    assert mvcc.batch(4)[0].key == b"a", "a tombstone at the compact revision stays for watches that start there"
+    assert mvcc.changes_at(4)[0].key == b"a", "a tombstone at the compact revision stays for watches that start there"
     mvcc.compact(5)
     only = written(("b", "1"))
     assert mvcc.size_bytes == only.size_bytes
@@ -134,11 +136,11 @@ def test_revision_bump_keeps_all_keys_and_compacts_earlier_revisions(compacted):
     assert (mvcc.revision, mvcc.compact_revision, values(mvcc)) == (1005, 1005, {"a": "2"})
     assert mvcc.size_bytes == len(mvcc.range(b"a", b"")[0][0].framed), "a tombstone would stay for ever"
     with pytest.raises(EtcdError) as caught:
-        mvcc.held_revision(5)
+        mvcc.resolve_revision(5)
     assert caught.value.kind == COMPACTED
     mvcc.put(b"a", b"3", 0)
     mvcc.commit()
-    assert [record.mod_revision for record in mvcc.batch(1006)] == [1006]
+    assert [record.mod_revision for record in mvcc.changes_at(1006)] == [1006]
     mvcc.compact(1006)
     assert values(mvcc) == {"a": "3"}
 
@@ -233,11 +235,11 @@ def test_a_large_compaction_goes_in_steps_that_neither_reads_nor_snapshots_nor_h
     swept, unswept = (churned(random.Random(2), revisions, 3000, changes) for _ in range(2))
     for mvcc in (swept, unswept):
         mvcc.compact(revisions)
-    while swept.sweep():
+    while swept.purge_compacted():
         pass
     assert unswept.size_bytes > swept.size_bytes
     assert values(unswept, revisions) == values(swept, revisions)
-    pin = unswept.pin()
-    restored = Mvcc.restored(pin, pin.old())
+    pin = unswept.snapshot()
+    restored = Mvcc.from_snapshot(pin, pin.older_versions())
     assert restored.hash_kv() == unswept.hash_kv() == swept.hash_kv()
     assert restored.size_bytes == unswept.size_bytes == swept.size_bytes

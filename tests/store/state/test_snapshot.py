@@ -77,7 +77,7 @@ def random_commands(rng, count):
 
 def summary(machine):
     mvcc = machine.space.mvcc
-    history = [mvcc.batch(revision) for revision in range(max(2, mvcc.compact_revision), mvcc.revision + 1)]
+    history = [mvcc.changes_at(revision) for revision in range(max(2, mvcc.compact_revision), mvcc.revision + 1)]
     leases = sorted(
         (lease.id, lease.ttl_s, lease.renewals, tuple(sorted(lease.keys))) for lease in machine.space.leases
     )
@@ -106,7 +106,7 @@ def restored(stream):
 def test_restored_state_equals_the_pinned_one_and_behaves_like_it(seed):
     rng = random.Random(seed)
     machine = StoreStateMachine()
-    machine.apply(commands.found_cluster(7))
+    machine.apply(commands.set_cluster_id_command(7))
     machine.apply(commands.PUBLISH + rpc_pb2.Member(ID=5, name="a", clientURLs=["http://a"]).SerializeToString())
     for command in random_commands(rng, 300):
         machine.apply(command)
@@ -138,7 +138,7 @@ class Stream:
     def __init__(self):
         self.lagging = []
 
-    def lag(self, watcher):
+    def mark_unsynced(self, watcher):
         self.lagging.append(watcher)
 
     def revision_committed(self, revision):
@@ -157,7 +157,7 @@ def test_watcher_gets_no_repeated_events_after_a_snapshot_is_restored():
     up_to_date.next_revision = behind.space.mvcc.revision + 1
     other = Watcher(3, b"unrelated", b"", 12)
     for watcher in (up_to_date, future, other):
-        hub.add(watcher, stream)
+        hub.add_watcher(watcher, stream)
     behind.apply(put(b"a"))
     ahead.apply(put(b"a"))
     stream.lagging.clear()

@@ -7,8 +7,8 @@ from minik8s.wire.etcd import rpc_pb2 as rpc
 
 def test_the_cluster_keeps_its_first_id():
     machine = StoreStateMachine()
-    machine.apply(commands.found_cluster(5))
-    machine.apply(commands.found_cluster(6))
+    machine.apply(commands.set_cluster_id_command(5))
+    machine.apply(commands.set_cluster_id_command(6))
     assert machine.cluster_id == 5
 
 

@@ -131,7 +131,7 @@ def test_key_is_attached_only_to_its_last_lease():
     run(space, rpc.TxnRequest(success=[put("a", lease=8)]))
     run(space, rpc.TxnRequest(success=[delete("b")]))
     assert (space.leases.get(7).keys, space.leases.get(8).keys) == (set(), {b"a"})
-    txn.revoke(space, 8)
+    txn.revoke_lease(space, 8)
     assert space.mvcc.commit()
     assert space.mvcc.get(b"a") is None
 

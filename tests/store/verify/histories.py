@@ -4,40 +4,40 @@ import random
 
 import msgspec
 
+from minik8s.store.verify.etcd_model import ModelState, execute_request
 from minik8s.store.verify.history import (
-    Call,
     CallResponse,
     Compare,
     Delete,
-    EpisodeEnd,
-    Hash,
+    HashKvResponse,
     KeyValue,
     Put,
+    QuiescentPoint,
     Range,
-    Ranged,
+    RangeResult,
+    RecordedCall,
+    RecordedWatch,
     Request,
     Txn,
-    Watch,
     WatchResponse,
 )
-from minik8s.store.verify.model import State, step
 
 ALL = ("\0", "\0")
 A1 = KeyValue("a", "1", 2, 2, 1)
 
 
-def call(request: Request, answer: CallResponse | None, begin_s: float, end_s: float) -> Call:
-    return Call(1, "s0", begin_s, end_s, request, answer)
+def call(request: Request, answer: CallResponse | None, begin_s: float, end_s: float) -> RecordedCall:
+    return RecordedCall(1, "s0", begin_s, end_s, request, answer)
 
 
 def ranged(revision: int, *kvs: KeyValue) -> CallResponse:
-    return CallResponse(revision, (Ranged(kvs),))
+    return CallResponse(revision, (RangeResult(kvs),))
 
 
 def history(seed: int, *, count: int = 300, episode: int = 100) -> list:
     """What clients of a correct store may have seen: calls that overlap, some answers lost, and two watches."""
     rng = random.Random(seed)
-    state, now_s, replies, records = State(), 0.0, [WatchResponse(0.0, 1, is_created=True)], []
+    state, now_s, replies, records = ModelState(), 0.0, [WatchResponse(0.0, 1, is_created=True)], []
     for number in range(1, count + 1):
         key = rng.choice("abcd")
         request: Request = rng.choice(
@@ -52,7 +52,7 @@ def history(seed: int, *, count: int = 300, episode: int = 100) -> list:
         )
         if not number % episode:
             request = Put("guard", str(number))
-        taken = step(state, request)
+        taken = execute_request(state, request)
         state, now_s = taken.state, now_s + 1
         is_lost = rng.random() < 0.05 and number % episode and not isinstance(request, Range)
         # A call takes effect at `now_s`; it began up to two others before, and ended up to two after.
@@ -60,21 +60,21 @@ def history(seed: int, *, count: int = 300, episode: int = 100) -> list:
         begin_s, end_s = now_s - before, now_s + after
         if number % episode in (1, 2, episode - 1, episode - 2):
             begin_s, end_s = now_s - 0.1, now_s + 0.1
-        records.append(Call(number % 3, "s0", begin_s, end_s, request, None if is_lost else taken.answer))
+        records.append(RecordedCall(number % 3, "s0", begin_s, end_s, request, None if is_lost else taken.answer))
         if taken.events:
             replies.append(WatchResponse(now_s, state.revision, taken.events))
         if not number % 10:
             replies.append(WatchResponse(now_s, state.revision))
         if not number % episode:
-            records.append(EpisodeEnd(number))
-    records.append(Watch(1, "s0", *ALL, start_revision=1, has_previous=True, replies=tuple(replies)))
-    records.append(Watch(2, "s1", *ALL, start_revision=1, has_previous=True, replies=tuple(replies)))
-    return records + [Hash(name, state.revision, -1, 7) for name in ("s0", "s1")]
+            records.append(QuiescentPoint(number))
+    records.append(RecordedWatch(1, "s0", *ALL, start_revision=1, has_previous=True, replies=tuple(replies)))
+    records.append(RecordedWatch(2, "s1", *ALL, start_revision=1, has_previous=True, replies=tuple(replies)))
+    return records + [HashKvResponse(name, state.revision, -1, 7) for name in ("s0", "s1")]
 
 
 def spoiled(records: list, change) -> list:
     """With one watch's messages changed."""
-    watch = next(record for record in records if isinstance(record, Watch))
+    watch = next(record for record in records if isinstance(record, RecordedWatch))
     place = records.index(watch)
     return [
         *records[:place],

@@ -2,12 +2,22 @@
 
 import pytest
 
-from minik8s.store.verify.history import Call, CallResponse, Delete, Deleted, Grant, Put, Range, Ranged, Written
+from minik8s.store.verify.etcd_model import LEASE_NOT_FOUND, ModelState
+from minik8s.store.verify.history import (
+    CallResponse,
+    Delete,
+    DeleteResult,
+    LeaseGrant,
+    Put,
+    PutResult,
+    Range,
+    RangeResult,
+    RecordedCall,
+)
 from minik8s.store.verify.linearize import linearize
-from minik8s.store.verify.model import LEASE_NOT_FOUND, State
 from tests.store.verify.histories import A1, call, ranged
 
-PUT_1 = CallResponse(2, (Written(),))
+PUT_1 = CallResponse(2, (PutResult(),))
 
 
 @pytest.mark.parametrize(
@@ -40,34 +50,37 @@ PUT_1 = CallResponse(2, (Written(),))
         pytest.param(
             [call(Put("a", "1"), PUT_1, 0, 1), call(Put("b", "2"), PUT_1, 0, 1)], False, id="one revision twice"
         ),
-        pytest.param([call(Put("a", "1"), CallResponse(3, (Written(),)), 0, 1)], False, id="a revision nobody made"),
+        pytest.param([call(Put("a", "1"), CallResponse(3, (PutResult(),)), 0, 1)], False, id="a revision nobody made"),
         pytest.param([call(Put("a", "1", 7), CallResponse(error=LEASE_NOT_FOUND), 0, 1)], True, id="no such lease"),
         pytest.param(
-            [call(Grant(7), CallResponse(1), 0, 1), call(Put("a", "1", 7), CallResponse(error=LEASE_NOT_FOUND), 2, 3)],
+            [
+                call(LeaseGrant(7), CallResponse(1), 0, 1),
+                call(Put("a", "1", 7), CallResponse(error=LEASE_NOT_FOUND), 2, 3),
+            ],
             False,
             id="a granted lease forgotten",
         ),
         pytest.param(
-            [call(Put("a", "1"), PUT_1, 0, 1), call(Delete("a"), CallResponse(2, (Deleted(0),)), 2, 3)],
+            [call(Put("a", "1"), PUT_1, 0, 1), call(Delete("a"), CallResponse(2, (DeleteResult(0),)), 2, 3)],
             False,
             id="a deletion that misses",
         ),
     ],
 )
 def test_linearization_is_found_exactly_when_one_exists(calls, expected):
-    assert linearize(calls, State()).is_linearizable is expected
+    assert linearize(calls, ModelState()).is_linearizable is expected
 
 
 def test_undecidable_outcomes_are_left_open():
     """An unknown grant that explains nothing is not taken for done: a later episode may tell."""
     calls = [
-        Call(1, "s", 0.0, 0.1, Grant(3)),
-        Call(2, "s", 0.1, 0.2, Put("a", "1")),
-        Call(3, "s", 0.3, 0.4, Range("a"), CallResponse(2, (Ranged((A1,)),))),
+        RecordedCall(1, "s", 0.0, 0.1, LeaseGrant(3)),
+        RecordedCall(2, "s", 0.1, 0.2, Put("a", "1")),
+        RecordedCall(3, "s", 0.3, 0.4, Range("a"), CallResponse(2, (RangeResult((A1,)),))),
     ]
-    outcome = linearize(calls, State())
+    outcome = linearize(calls, ModelState())
     assert outcome.is_linearizable
     assert [placed.call.client for placed in outcome.order] == [2, 3]
     assert [call.client for call in outcome.left] == [1]
-    later = [*outcome.left, Call(4, "s", 0.5, 0.6, Grant(3), CallResponse(2))]
+    later = [*outcome.left, RecordedCall(4, "s", 0.5, 0.6, LeaseGrant(3), CallResponse(2))]
     assert linearize(later, outcome.state).is_linearizable

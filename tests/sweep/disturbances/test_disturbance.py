@@ -4,9 +4,9 @@ import pytest
 from msgspec.structs import replace
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.disturbances.classes import parse
-from minik8s.sweep.disturbances.disturbance import USER, is_repeated, plan
-from minik8s.sweep.observation.objects import Names
+from minik8s.sweep.disturbances.catalog import parse_disturbance
+from minik8s.sweep.disturbances.disturbance import USER, is_write_repeated, plan_disturbances
+from minik8s.sweep.observation.comparable_objects import NamePatterns
 
 
 def request(verb: str, resource: str, name: str = "", *, has_changed: bool = True) -> LoggedRequest:
@@ -20,8 +20,8 @@ START = [
 
 
 def planned(*runs: list[LoggedRequest]) -> list[str]:
-    names = Names([[each.name for each in run] for run in runs])
-    return [each.id for each in plan([(START, run) for run in runs], names, ["pods"])]
+    names = NamePatterns([[each.name for each in run] for run in runs])
+    return [each.id for each in plan_disturbances([(START, run) for run in runs], names, ["pods"])]
 
 
 def test_each_effective_write_is_disturbed() -> None:
@@ -58,7 +58,7 @@ def test_writes_that_make_no_difference_are_left_out() -> None:
 
 def test_only_watches_with_events_and_only_cached_reads_are_disturbed() -> None:
     start = [LoggedRequest("watch", resource, user=f"{USER}:0") for resource in ("pods", "nodes")]
-    found = plan([(start, [request("create", "pods", "a")])] * 2, Names([["a"]] * 2), ["pods"])
+    found = plan_disturbances([(start, [request("create", "pods", "a")])] * 2, NamePatterns([["a"]] * 2), ["pods"])
     assert {each.moment.resource for each in found} == {"pods"}
     assert {each.kind for each in found if each.moment.verb == "watch"} == {
         "late",
@@ -84,31 +84,33 @@ def test_later_writes_are_counted_as_the_api_server_counts_them() -> None:
 
 
 def test_a_program_has_reacted_when_it_repeats_a_failed_write() -> None:
-    disturbed = parse("lost:create:pods:default/a:1").moment.filter
+    disturbed = parse_disturbance("lost:create:pods:default/a:1").moment.request_filter
     failed, other = replace(request("create", "pods", "a"), fault="cut-answer"), request("create", "pods", "b")
-    assert not is_repeated([request("create", "pods", "a")], disturbed)  # The failure is not in the log yet.
-    assert not is_repeated([request("create", "pods", "a"), failed, other], disturbed)
-    assert is_repeated([failed, other, request("create", "pods", "a")], disturbed)
-    assert not is_repeated([failed, request("create", "pods", "a"), failed], disturbed)
+    assert not is_write_repeated([request("create", "pods", "a")], disturbed)  # The failure is not in the log yet.
+    assert not is_write_repeated([request("create", "pods", "a"), failed, other], disturbed)
+    assert is_write_repeated([failed, other, request("create", "pods", "a")], disturbed)
+    assert not is_write_repeated([failed, request("create", "pods", "a"), failed], disturbed)
 
 
 def test_programs_with_distorted_watches_do_not_serve_for_another_run() -> None:
     write, watch = "create:configmaps:default/:1", "watch:configmaps:/:1"
     distorting = [f"late:start/{watch}", f"repeated:start/{watch}", f"stale:{write}"]
-    assert all(parse(text).distorts_watches for text in distorting)
-    assert not any(parse(text).distorts_watches for text in (f"lost:{write}", f"killed:{write}", f"restarted:{watch}"))
+    assert all(parse_disturbance(text).distorts_watches for text in distorting)
+    assert not any(
+        parse_disturbance(text).distorts_watches for text in (f"lost:{write}", f"killed:{write}", f"restarted:{watch}")
+    )
 
 
 def test_a_disturbance_can_be_given_by_its_id() -> None:
     for text in ("lost:create:services:default/web:1", "killed:start/create:customresourcedefinitions:/a.b:2"):
-        assert parse(text).id == text
-    changed = parse("changed:websites.example.com:default/home:spec.replicas=3")
+        assert parse_disturbance(text).id == text
+    changed = parse_disturbance("changed:websites.example.com:default/home:spec.replicas=3")
     assert (changed.id, changed.change) == (
         "changed:websites.example.com:default/home:spec.replicas=3",
         "spec.replicas=3",
     )
-    assert parse("slow:create:services:default/web:3").fault.skip == 2
-    assert parse("restarted:watch:pods:/:1").fault.meant.verbs == ("list", "watch")
+    assert parse_disturbance("slow:create:services:default/web:3").fault.skip == 2
+    assert parse_disturbance("restarted:watch:pods:/:1").fault.meant.verbs == ("list", "watch")
     for wrong in ("lost:create", "gone:create:services:default/web:1", "lost:mend:services:default/web:1"):
         with pytest.raises(ValueError, match=wrong.split(":")[0]):
-            parse(wrong)
+            parse_disturbance(wrong)

@@ -4,9 +4,9 @@ import pytest
 
 from minik8s.sweep.disturbances.schema_changes import (
     all_changes,
+    alternative_values,
+    apply_change,
     broken_images,
-    changed,
-    changes,
     likely_change,
     merge_patch,
     patch_between,
@@ -33,7 +33,7 @@ SCHEMA = {
 
 def test_numbers_booleans_and_enumerations_get_another_value() -> None:
     spec = {"replicas": 3, "size": 1, "debug": True, "mode": "fast", "image": "a", "nested": {"on": False}, "free": 1}
-    assert [*changes({"spec": spec}, SCHEMA)] == [
+    assert [*alternative_values({"spec": spec}, SCHEMA)] == [
         (("spec", "replicas"), 2),
         (("spec", "size"), 2),
         (("spec", "debug"), False),
@@ -44,19 +44,19 @@ def test_numbers_booleans_and_enumerations_get_another_value() -> None:
 
 def test_items_of_lists_and_maps_get_another_value() -> None:
     spec = {"replicas": 1, "debug": True, "mode": "fast", "pools": [{"count": 1}], "limits": {"a": 1, "b.c": 1}}
-    assert [*changes({"spec": spec}, SCHEMA)][3:] == [
+    assert [*alternative_values({"spec": spec}, SCHEMA)][3:] == [
         (("spec", "pools", "0", "count"), 2),
         (("spec", "limits", "a"), 2),
     ]
 
 
 def test_optional_fields_are_set_but_not_those_of_pods() -> None:
-    assert [*changes({"spec": {"nested": {}}}, SCHEMA)] == [
+    assert [*alternative_values({"spec": {"nested": {}}}, SCHEMA)] == [
         (("spec", "nested", "on"), True),
         (("spec", "debug"), True),
         (("spec", "mode"), "fast"),
     ]
-    assert [*changes({"spec": {"containers": []}}, SCHEMA)] == []
+    assert [*alternative_values({"spec": {"containers": []}}, SCHEMA)] == []
 
 
 def test_a_change_is_a_patch() -> None:
@@ -115,7 +115,7 @@ def test_each_field_is_changed_added_to_and_left_out_as_far_as_its_schema_allows
     ],
 )
 def test_a_change_as_text_is_applied(change: str, spec: object) -> None:
-    assert changed({"spec": {"ports": [1], "labels": {"a": "1"}}}, change) == {"spec": spec}
+    assert apply_change({"spec": {"ports": [1], "labels": {"a": "1"}}}, change) == {"spec": spec}
 
 
 def test_a_patch_leads_from_one_version_to_another() -> None:

@@ -19,4 +19,4 @@ def test_late_deletions_of_the_run_before_are_no_changes_of_this_one() -> None:
     watch = ChangeLog()
     objects = ChangedObjects(watch, {})
     watch.changes += [StoreChange("secrets/a", value, bool(value), 1, 0.0) for value in (b"", b"{}", b"")]
-    assert objects.all() == watch.changes[1:]
+    assert objects.all_changes() == watch.changes[1:]

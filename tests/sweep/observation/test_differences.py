@@ -2,8 +2,8 @@
 
 import pytest
 
+from minik8s.sweep.observation.comparable_objects import ObjectId, comparable_fields
 from minik8s.sweep.observation.differences import Difference, Exemptions, is_harmful, main_difference
-from minik8s.sweep.observation.objects import ObjectId, fields
 
 WEB = ObjectId(("Website", "default", "web"))
 
@@ -50,7 +50,7 @@ def test_different_progress_records_are_harmless(difference: Difference) -> None
 
 def test_a_condition_that_is_false_equals_one_that_is_absent() -> None:
     available, progressing = {"type": "Available", "status": "True"}, {"type": "Progressing", "status": "False"}
-    assert fields({"status": {"conditions": [progressing, available]}}) == fields(
+    assert comparable_fields({"status": {"conditions": [progressing, available]}}) == comparable_fields(
         {"status": {"conditions": [available]}}
     )
 

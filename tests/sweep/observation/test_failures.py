@@ -34,9 +34,9 @@ def test_an_error_that_began_long_before_the_last_change_goes_on_during_its_long
     for now_s in (1, 2, 4, 8):
         failures.add(now_s, [], ["ERROR no label"], has_changed=True)
     failures.add(11, [], [], has_changed=False)
-    assert failures.errors
+    assert failures.logged_errors
     failures.add(17, [], [], has_changed=False)
-    assert not failures.errors
+    assert not failures.logged_errors
 
 
 def test_an_error_goes_on_although_its_times_and_ids_differ() -> None:
@@ -44,23 +44,23 @@ def test_an_error_goes_on_although_its_times_and_ids_differ() -> None:
     lines = [f'{{"level":"error","ts":{n},"reconcileID":"{n}f3a-b{n}c","error":"no label"}}' for n in (1, 2)]
     for number, line in enumerate(lines, 1):
         failures.add(number, [], [line, "INFO no error"], has_changed=False)
-    assert failures.errors == lines[1:]
+    assert failures.logged_errors == lines[1:]
 
 
 def test_an_exception_is_an_error_at_any_level() -> None:
     failures = RepeatedFailures()
     for now_s in (1, 2):
         failures.add(now_s, [], ["WARNING cannot reconcile", "Traceback:", "KeyError: 'image'"], has_changed=False)
-    assert failures.errors == ["KeyError: 'image'"]
+    assert failures.logged_errors == ["KeyError: 'image'"]
 
 
 def test_a_single_error_goes_on_until_its_announced_retry() -> None:
     failures, line = RepeatedFailures(), "[ERROR] Handler failed with an exception and will try again in 60 seconds"
     failures.add(1, [], [line], has_changed=True)
     failures.add(60, [], [], has_changed=False)
-    assert failures.errors == [line]
+    assert failures.logged_errors == [line]
     failures.add(70, [], [], has_changed=False)
-    assert not failures.errors
+    assert not failures.logged_errors
 
 
 def test_a_report_shows_each_new_error_once_without_its_stack() -> None:

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from minik8s.sweep.observation.changes import StoreChange
+from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.differences import Difference, Exemptions
-from minik8s.sweep.observation.objects import ObjectId
-from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, recreations
-from minik8s.sweep.verdict.findings import effect
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, count_recreations
+from minik8s.sweep.verdict.findings import describe_effect
 
 
 def thing(name: str, kind: str = "ConfigMap", **data: Any) -> dict[str, Any]:
@@ -80,7 +80,7 @@ def test_an_additional_object_explains_a_number_although_it_is_deleted() -> None
     baseline = Baseline([job(3)] * 3)
     differences = baseline.differences(job(4))
     assert {each.kind for each in differences} == {"changed", "created"}
-    assert effect(differences) == "4 Pod job-* are created instead of 3"
+    assert describe_effect(differences) == "4 Pod job-* are created instead of 3"
     assert baseline.differences(job(3)) == []
 
 
@@ -110,7 +110,7 @@ def test_an_object_that_is_created_again_for_a_deleted_owner_is_no_loss(is_owner
         StoreChange(key, json.dumps(document).encode() if document else b"", bool(document), revision, 0.0)
         for revision, (key, document) in enumerate(writes)
     ]
-    assert recreations(changes, Baseline([run()]).names).total() == expected
+    assert count_recreations(changes, Baseline([run()]).names).total() == expected
 
 
 def test_an_accepted_forbidden_request_hides_no_harm() -> None:

@@ -2,19 +2,23 @@
 
 from xml.etree.ElementTree import fromstring
 
-from minik8s.sweep.disturbances.classes import parse
+from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.reports.junit import junit
+from minik8s.sweep.reports.junit import render_junit
 from minik8s.sweep.verdict.findings import Finding
-from minik8s.sweep.verdict.results import NotTried, SweepResult
+from minik8s.sweep.verdict.results import SkippedSweepPart, SweepResult
 
-LOST, SLOW, ERROR, KILLED = (parse(f"{kind}:create:pods:default/a:1") for kind in ("lost", "slow", "error", "killed"))
+LOST, SLOW, ERROR, KILLED = (
+    parse_disturbance(f"{kind}:create:pods:default/a:1") for kind in ("lost", "slow", "error", "killed")
+)
 
 
 def test_each_disturbance_is_a_test_case() -> None:
     found = Finding(LOST, [Difference("crashed", actual="1")], [], 3, 3, errors=["<b>\x00 hunter22"])
-    result = SweepResult([found], judged={LOST, SLOW}, not_tried=[NotTried(ERROR.id, "busy")], over_budget=[KILLED])
-    document = junit(result, ["minik8s", "sweep"], lambda text: text.replace("hunter22", "[hidden]"))
+    result = SweepResult(
+        [found], judged={LOST, SLOW}, not_tried=[SkippedSweepPart(ERROR.id, "busy")], over_budget=[KILLED]
+    )
+    document = render_junit(result, ["minik8s", "sweep"], lambda text: text.replace("hunter22", "[hidden]"))
     (suite,) = fromstring(document)
     cases = {each.get("name"): [child.tag for child in each] for each in suite.iter("testcase")}
     assert cases == {LOST.id: ["failure"], SLOW.id: [], ERROR.id: ["error"], KILLED.id: ["skipped"]}

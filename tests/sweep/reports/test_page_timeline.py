@@ -1,9 +1,9 @@
 """The timeline of a disturbed run shows each event once: the disturbance, and the ends and starts of the program."""
 
-from minik8s.sweep.disturbances.classes import parse
+from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.sweep.observation.outcomes import ProgramEvent
-from minik8s.sweep.reports.page_timeline import with_program
-from minik8s.timeline.document import ApiRequest, Change, Mark, Timeline
+from minik8s.sweep.reports.page_timeline import with_program_marks
+from minik8s.timeline.document import ApiRequest, Timeline, TimelineMarker, TimelineObjectChange
 
 KILLED = ProgramEvent(1.05, "fault", "the program was killed")
 RESTARTED = ProgramEvent(1.06, "restart", "the program was started again")
@@ -19,17 +19,19 @@ def run(fault: str, *, requests: bool = True) -> Timeline:
         cluster="c",
         start_ms=0,
         end_ms=9000,
-        changes=[Change(at_ms=1070.5, revision=5, object=7, type="update", request=1)],
+        changes=[TimelineObjectChange(at_ms=1070.5, revision=5, object=7, type="update", request=1)],
         requests=made if requests else [],
         marks=[
-            Mark(at_ms=100, type="fault", component="apiserver", text=f"injected the API fault {fault}; hit 1 request"),
-            Mark(at_ms=200, type="fault", component="store-0", text="killed store-0"),
+            TimelineMarker(
+                at_ms=100, type="fault", component="apiserver", text=f"injected the API fault {fault}; hit 1 request"
+            ),
+            TimelineMarker(at_ms=200, type="fault", component="store-0", text="killed store-0"),
         ],
     )
 
 
 def test_a_killed_program_has_marks_for_its_end_and_start() -> None:
-    shown = with_program(run("slow-answer"), parse("killed:patch:a:default/b:1"), [KILLED, RESTARTED])
+    shown = with_program_marks(run("slow-answer"), parse_disturbance("killed:patch:a:default/b:1"), [KILLED, RESTARTED])
     assert [(mark.text, mark.type, mark.at_ms, mark.object) for mark in shown.marks] == [
         ("killed store-0", "fault", 200, None),
         ("the program was killed", "fault", 1070.5, 7),  # The change of the object is visible then.
@@ -39,16 +41,16 @@ def test_a_killed_program_has_marks_for_its_end_and_start() -> None:
 
 
 def test_a_disturbed_request_is_not_also_a_mark() -> None:
-    shown = with_program(run("error"), parse("error:patch:a:default/b:1"), [])
+    shown = with_program_marks(run("error"), parse_disturbance("error:patch:a:default/b:1"), [])
     assert [mark.text for mark in shown.marks] == ["killed store-0"]
     assert [request.fault for request in shown.requests] == ["", "error"]
 
 
 def test_a_disturbed_watch_has_a_mark_in_the_words_of_the_report() -> None:
-    shown = with_program(run("watch-repeated", requests=False), parse("repeated:watch:pods:/:1"), [])
+    shown = with_program_marks(run("watch-repeated", requests=False), parse_disturbance("repeated:watch:pods:/:1"), [])
     assert [mark.text for mark in shown.marks] == ["each event of watch pods comes twice", "killed store-0"]
 
 
 def test_a_run_without_a_disturbance_keeps_its_marks() -> None:
     ended = ProgramEvent(2.0, "exit", "the program ended with the exit code 3")
-    assert [mark.type for mark in with_program(run("error"), None, [ended]).marks] == ["fault", "fault", "exit"]
+    assert [mark.type for mark in with_program_marks(run("error"), None, [ended]).marks] == ["fault", "fault", "exit"]

@@ -6,16 +6,16 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.disturbances.classes import parse
+from minik8s.sweep.disturbances.catalog import parse_disturbance
+from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.objects import ObjectId
 from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.reports.pages import write_pages
-from minik8s.sweep.verdict.findings import finding
+from minik8s.sweep.verdict.findings import build_finding
 from minik8s.sweep.verdict.results import SweepResult
-from minik8s.timeline.document import ApiRequest, Change, ObjectIdentity, Timeline, encode
+from minik8s.timeline.document import ApiRequest, ObjectIdentity, Timeline, TimelineObjectChange, encode
 
-LOST = parse("lost:create:configmaps:default/:1")
+LOST = parse_disturbance("lost:create:configmaps:default/:1")
 EXTRA = [Difference("extra", 0, ObjectId(("ConfigMap", "default", "web-*")), expected="1", actual="2")]
 CREATE = LoggedRequest("create", "configmaps", "default", code=201)
 TIMELINE = Timeline(
@@ -27,8 +27,8 @@ TIMELINE = Timeline(
         for number, kind in enumerate(("Lease", "ConfigMap"))
     ],
     changes=[
-        Change(at_ms=600, revision=1, object=1, type="create"),
-        Change(at_ms=80_000, revision=2, object=0, type="update"),
+        TimelineObjectChange(at_ms=600, revision=1, object=1, type="create"),
+        TimelineObjectChange(at_ms=80_000, revision=2, object=0, type="update"),
     ],
     requests=[ApiRequest(at_ms=500, user="a", verb="create", path="/a", fault="lost")],
 )
@@ -40,7 +40,7 @@ def data_of(page: Path) -> Any:
 
 def test_a_page_opens_at_the_cause_beside_an_undisturbed_run(tmp_path: Path) -> None:
     outcome = RunOutcome(requests=[CREATE, CREATE], log=["password <hunter22>"], timeline=encode(TIMELINE))
-    result = SweepResult([finding(LOST, EXTRA, each, 3, 3) for each in (outcome, RunOutcome(), outcome)])
+    result = SweepResult([build_finding(LOST, EXTRA, each, 3, 3) for each in (outcome, RunOutcome(), outcome)])
     result.usual_run = RunOutcome(requests=[CREATE], timeline=encode(TIMELINE))
     command = ["minik8s", "sweep", "--", "python", "web.py"]
     written = write_pages(tmp_path / "new/a.html", result, command, lambda text: text.replace("hunter22", "hidden"))

@@ -1,17 +1,17 @@
 """How a sweep explains what it has found."""
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.disturbances.classes import parse
+from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.sweep.disturbances.disturbance import USER
+from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.objects import ObjectId
 from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.reports.json_document import finding_as_json as as_json
-from minik8s.sweep.reports.text import progress, summary, text
-from minik8s.sweep.verdict.findings import finding
-from minik8s.sweep.verdict.results import NotTried, SweepResult
+from minik8s.sweep.reports.text import format_finding, progress_line, summary_lines
+from minik8s.sweep.verdict.findings import build_finding
+from minik8s.sweep.verdict.results import SkippedSweepPart, SweepResult
 
-LOST = parse("lost:create:services:default/web:1")
+LOST = parse_disturbance("lost:create:services:default/web:1")
 GROUP = ObjectId(("WorkerGroup", "default", "web"))
 
 
@@ -28,9 +28,11 @@ def test_a_report_begins_with_cause_and_effect_and_ends_with_a_command() -> None
     ]
     requests = [request("list", "pods", ""), request("create", "services", "web"), request("get", "pods", "a", 404)]
     requests += [request("create", "events", "a"), *[request("get", "secrets", "a", 403)] * 20]
-    found = finding(LOST, missing, RunOutcome(steps=["apply a.yaml"], requests=requests), seen=3, runs=3)
+    found = build_finding(LOST, missing, RunOutcome(steps=["apply a.yaml"], requests=requests), seen=3, runs=3)
     found.errors = ["ERROR the Service exists"]
-    assert text(found, 1, ["minik8s", "sweep", "--apply", "a.yaml", "--", "python", "my operator.py"]).splitlines() == [
+    assert format_finding(
+        found, 1, ["minik8s", "sweep", "--apply", "a.yaml", "--", "python", "my operator.py"]
+    ).splitlines() == [
         "1. If the response to `create services web` is lost, no WorkerGroup web is ever created.",
         "   Seen in 3 of 3 runs.",
         "   The program printed:",
@@ -65,18 +67,20 @@ def test_a_report_begins_with_cause_and_effect_and_ends_with_a_command() -> None
 
 
 def test_report_shows_how_often_the_problem_occurs_without_a_disturbance() -> None:
-    found = finding(LOST, [Difference("missing", 0, GROUP, expected="1", actual="0")], RunOutcome(), seen=4, runs=5)
+    found = build_finding(
+        LOST, [Difference("missing", 0, GROUP, expected="1", actual="0")], RunOutcome(), seen=4, runs=5
+    )
     found.undisturbed_seen, found.undisturbed_runs = 1, 10
-    assert text(found, 1).splitlines()[1:3] == [
+    assert format_finding(found, 1).splitlines()[1:3] == [
         "   Seen in 4 of 5 runs.",
         "   It also happens now and then without any disturbance: in 1 of 10 runs.",
     ]
 
 
 def test_a_disturbed_watch_is_explained_by_the_writes_after_it() -> None:
-    late = parse("late:start/watch:services:/:1")
+    late = parse_disturbance("late:start/watch:services:/:1")
     outcome = RunOutcome(start_requests=[request("watch", "services", "")], requests=[request("create", "pods", "a")])
-    assert finding(late, [Difference("missing", 0, GROUP)], outcome, seen=3, runs=3).requests == outcome.requests
+    assert build_finding(late, [Difference("missing", 0, GROUP)], outcome, seen=3, runs=3).requests == outcome.requests
 
 
 def test_each_effect_has_a_description() -> None:
@@ -97,18 +101,20 @@ def test_each_effect_has_a_description() -> None:
         Difference("failed", actual="no page\nmore"): "the test fails: no page",
     }
     for difference, effect in effects.items():
-        found = finding(LOST, [difference], RunOutcome(), seen=3, runs=3)
+        found = build_finding(LOST, [difference], RunOutcome(), seen=3, runs=3)
         assert found.sentence == f"If the response to `create services web` is lost, {effect}."
 
 
 def test_a_sentence_names_a_later_step() -> None:
-    found = finding(LOST, [Difference("missing", 1, GROUP, "", "1", "0")], RunOutcome(steps=["a", "apply b"]), 3, 3)
+    found = build_finding(
+        LOST, [Difference("missing", 1, GROUP, "", "1", "0")], RunOutcome(steps=["a", "apply b"]), 3, 3
+    )
     assert found.sentence.endswith("is lost, after `apply b`, no WorkerGroup web is ever created.")
 
 
 def test_a_report_ends_with_what_was_not_tried() -> None:
-    result = SweepResult(disturbances=1, planned=6, tried=5, not_tried=[NotTried(LOST.id, "TimeoutError: x")])
-    assert summary(result) == [
+    result = SweepResult(disturbances=1, planned=6, tried=5, not_tried=[SkippedSweepPart(LOST.id, "TimeoutError: x")])
+    assert summary_lines(result) == [
         "1 disturbance in 0 s: no findings, but the sweep is incomplete",
         "not tried:",
         f"  {LOST.id}: TimeoutError: x",
@@ -117,14 +123,14 @@ def test_a_report_ends_with_what_was_not_tried() -> None:
 
 def test_report_names_what_has_ended_the_sweep() -> None:
     result = SweepResult(planned=6, tried=5, error="KeyError: 'a'", unconfirmed=[LOST])
-    assert summary(result)[1:] == [
+    assert summary_lines(result)[1:] == [
         "ended early by an error (KeyError: 'a'): 5 of 6 disturbances were tried",
         "1 more had an effect, which is not confirmed",
     ]
     result.is_interrupted = True
-    assert summary(result)[1] == "interrupted: 5 of 6 disturbances were tried"
+    assert summary_lines(result)[1] == "interrupted: 5 of 6 disturbances were tried"
 
 
 def test_long_sweep_reports_its_progress() -> None:
-    assert progress(40, 80, 0, 120) == "40 of 80 disturbances tried; about 2 min left"
-    assert progress(80, 80, 1, 42).endswith("waiting for the program to recover in 1 repetition; about 40 s left")
+    assert progress_line(40, 80, 0, 120) == "40 of 80 disturbances tried; about 2 min left"
+    assert progress_line(80, 80, 1, 42).endswith("waiting for the program to recover in 1 repetition; about 40 s left")

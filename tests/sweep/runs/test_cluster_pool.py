@@ -79,18 +79,18 @@ def test_cancelled_runs_are_not_repeated() -> None:
     cancelled.set()
     pool = ClusterPool(clusters, cancelled)
     run = pool.submit(fail_before(100))
-    pool.end(0)
+    pool.stop_workers(0)
     assert run.cancelled()
     run = pool.submit(fail_before(100))
-    threading.Thread(target=pool.work, daemon=True).start()
+    threading.Thread(target=pool.run_worker, daemon=True).start()
     assert str(run.exception()) == "cluster 1 is gone"
-    pool.end(1)
+    pool.stop_workers(1)
 
 
 def test_a_pool_that_has_grown_runs_more_tasks_at_the_same_time() -> None:
     both = threading.Barrier(2, timeout=60)
     with pool_of(Clusters()) as pool:
         runs = [pool.submit(lambda cluster: both.wait()) for _ in range(2)]
-        pool.grow()
+        pool.add_worker()
         assert {run.result() for run in runs} == {0, 1}
     assert not any(thread.is_alive() for thread in pool.threads)

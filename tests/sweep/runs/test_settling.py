@@ -8,7 +8,14 @@ from typing import Any
 import pytest
 
 from minik8s.sweep.observation.changes import StoreChange
-from minik8s.sweep.runs.settling import Match, Patience, RunTimeouts, Sample, Settling, WaitDecision
+from minik8s.sweep.runs.settling import (
+    ActivitySample,
+    ActivityTracker,
+    GoalMatch,
+    RunTimeouts,
+    SettleDetector,
+    WaitDecision,
+)
 
 TIMEOUTS = RunTimeouts()
 
@@ -19,19 +26,19 @@ def change(now_s: float, key: str = "a", **status: Any) -> dict[str, Any]:
 
 def settle(
     observe: Callable[[float], dict[str, Any]] = lambda now_s: {},
-    goal: Callable[[float], Match] | None = None,
+    goal: Callable[[float], GoalMatch] | None = None,
     *,
     running_share: float = 1.0,
     delay_s: float = 0.0,
 ) -> tuple[WaitDecision, int]:
     """Poll ten times a second, and return the decision with its time in whole seconds."""
     now_s = 0.0
-    settling = Settling(TIMEOUTS, Patience(TIMEOUTS), now_s, goal and (lambda: goal(now_s)), delay_s)
+    settling = SettleDetector(TIMEOUTS, ActivityTracker(TIMEOUTS), now_s, goal and (lambda: goal(now_s)), delay_s)
     for poll in count(1):
         now_s = poll / 10
-        decision = settling.decide(Sample(now_s, running_share / 10, **observe(now_s)))
+        decision = settling.decide(ActivitySample(now_s, running_share / 10, **observe(now_s)))
         if decision is WaitDecision.SYNC:
-            decision = settling.decide(Sample(now_s, 0.0, is_synced=True))
+            decision = settling.decide(ActivitySample(now_s, 0.0, is_synced=True))
         if decision is not WaitDecision.WAIT or now_s > 1000:
             break
     return decision, round(now_s)
@@ -40,12 +47,12 @@ def settle(
 @pytest.mark.parametrize(
     ("match", "end"),
     [
-        (Match.EXACT, (WaitDecision.REACHED, 0)),
-        (Match.TOLERABLE, (WaitDecision.REACHED, 3)),
-        (Match.WRONG, (WaitDecision.MISSED, 8)),
+        (GoalMatch.EXACT, (WaitDecision.REACHED, 0)),
+        (GoalMatch.TOLERABLE, (WaitDecision.REACHED, 3)),
+        (GoalMatch.WRONG, (WaitDecision.MISSED, 8)),
     ],
 )
-def test_the_wait_depends_on_the_objects(match: Match, end: tuple[WaitDecision, int]) -> None:
+def test_the_wait_depends_on_the_objects(match: GoalMatch, end: tuple[WaitDecision, int]) -> None:
     assert settle(goal=lambda _: match) == end
 
 
@@ -54,22 +61,22 @@ def test_the_wait_begins_again_with_each_change() -> None:
 
 
 def test_a_goal_that_is_reached_without_a_change_ends_the_wait() -> None:
-    assert settle(goal=lambda now_s: Match.TOLERABLE if now_s > 4 else Match.WRONG) == (WaitDecision.REACHED, 5)
+    assert settle(goal=lambda now_s: GoalMatch.TOLERABLE if now_s > 4 else GoalMatch.WRONG) == (WaitDecision.REACHED, 5)
 
 
 def test_late_events_prolong_the_wait() -> None:
-    assert settle(goal=lambda _: Match.EXACT, delay_s=1.5) == (WaitDecision.REACHED, 2)
+    assert settle(goal=lambda _: GoalMatch.EXACT, delay_s=1.5) == (WaitDecision.REACHED, 2)
 
 
 def test_change_revealed_by_the_last_request_counts() -> None:
-    settling = Settling(TIMEOUTS, Patience(TIMEOUTS), 0.0)
-    assert settling.decide(Sample(3.0, 3.0)) is WaitDecision.SYNC
-    assert settling.decide(Sample(3.0, 0.0, is_synced=True, **change(3.0))) is WaitDecision.WAIT
+    settling = SettleDetector(TIMEOUTS, ActivityTracker(TIMEOUTS), 0.0)
+    assert settling.decide(ActivitySample(3.0, 3.0)) is WaitDecision.SYNC
+    assert settling.decide(ActivitySample(3.0, 0.0, is_synced=True, **change(3.0))) is WaitDecision.WAIT
 
 
 def test_a_busy_machine_gets_more_time_for_its_work_but_not_for_pauses() -> None:
     assert settle(running_share=0.25) == (WaitDecision.REACHED, 12)
-    assert settle(goal=lambda _: Match.WRONG, running_share=0.25) == (WaitDecision.MISSED, 20)
+    assert settle(goal=lambda _: GoalMatch.WRONG, running_share=0.25) == (WaitDecision.MISSED, 20)
 
 
 @pytest.mark.parametrize("activity", ["is_busy", "is_starting", "is_disturbed"])

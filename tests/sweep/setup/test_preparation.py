@@ -10,32 +10,32 @@ from minik8s.install import project
 from minik8s.install.errors import InstallError
 from minik8s.install.sandbox import why_no_sandbox
 from minik8s.sweep import known_findings
-from minik8s.sweep.disturbances.classes import parse
-from minik8s.sweep.observation.secret_values import SecretValues
+from minik8s.sweep.disturbances.catalog import parse_disturbance
+from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
 from minik8s.sweep.runs.settling import RunTimeouts
 from minik8s.sweep.runs.sweep_cluster import SweepCluster
-from minik8s.sweep.setup.clusters import clusters_for
+from minik8s.sweep.setup.clusters import cluster_factory
 from minik8s.sweep.setup.preparation import prepare
-from minik8s.sweep.setup.scenario import Scenario, manifests
+from minik8s.sweep.setup.scenario import Scenario, manifest_steps
 from minik8s.testing.exit_guard import kill_at_exit
 from tests.install import greeter
 
 
 def test_a_manifest_that_cannot_be_read_is_refused_before_any_cluster_starts() -> None:
     with pytest.raises(InstallError, match=r"kustomization\.yaml.*kind not set"):
-        manifests([greeter.SAMPLES / "kustomization.yaml"])
+        manifest_steps([greeter.SAMPLES / "kustomization.yaml"])
 
 
 @pytest.mark.slow
 def test_an_installed_operator_is_disturbed_and_a_wrong_sample_is_refused(tmp_path: Path) -> None:
     if reason := why_no_sandbox():
         pytest.skip(reason)
-    installation = project.load([greeter.MANIFESTS], [[*greeter.PROGRAM, "--generate-names=true"]])
+    installation = project.load_installation([greeter.MANIFESTS], [[*greeter.PROGRAM, "--generate-names=true"]])
     programs = [container.command for container in installation.containers]
-    scenario = Scenario(programs, *manifests([greeter.SAMPLES]), installation=installation)
-    with kill_at_exit() as mark, clusters_for(scenario) as new_cluster:
-        with SweepCluster(scenario, new_cluster, mark, threading.Event(), SecretValues()) as cluster:
-            outcome = cluster.run(RunTimeouts(settle_s=1.0), parse("killed:create:configmaps:default/:1"))
+    scenario = Scenario(programs, *manifest_steps([greeter.SAMPLES]), installation=installation)
+    with kill_at_exit() as mark, cluster_factory(scenario) as new_cluster:
+        with SweepCluster(scenario, new_cluster, mark, threading.Event(), SharedSecretRedactor()) as cluster:
+            outcome = cluster.run(RunTimeouts(settle_s=1.0), parse_disturbance("killed:create:configmaps:default/:1"))
         cards = [each["data"]["text"] for each in outcome.phases[0] if each["kind"] == "ConfigMap"]
         assert (outcome.hits, cards) == (1, ["Hello, world, from greeter-system"] * 2)
 
@@ -48,7 +48,9 @@ def test_an_installed_operator_is_disturbed_and_a_wrong_sample_is_refused(tmp_pa
 def test_two_projects_with_the_same_command_do_not_share_their_findings(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    scenario = Scenario([["bin/manager"]], [], installation=project.load([greeter.MANIFESTS], [greeter.PROGRAM]))
-    first = known_findings.file_for(scenario)
+    scenario = Scenario(
+        [["bin/manager"]], [], installation=project.load_installation([greeter.MANIFESTS], [greeter.PROGRAM])
+    )
+    first = known_findings.findings_file(scenario)
     monkeypatch.chdir(tmp_path)
-    assert known_findings.file_for(scenario) != first
+    assert known_findings.findings_file(scenario) != first

@@ -9,26 +9,26 @@ import pytest
 
 from minik8s.sweep.observation.changes import ChangeLog, StoreChange
 from minik8s.sweep.setup.leases import ProgramLeases
-from minik8s.sweep.setup.program import Programs, SweptProgram, utilization
+from minik8s.sweep.setup.program import ProgramSupervisor, ProgramUnderTest, cpu_utilization
 from tests.waiting import wait_until
 
 
-def restarted(programs: Programs) -> Programs:
+def restarted(programs: ProgramSupervisor) -> ProgramSupervisor:
     """Start failed programs again if that is due."""
     programs.restart_failed()
     return programs
 
 
-def has_ended(programs: Programs) -> bool:
-    return bool(restarted(programs).ended) or bool(programs.events)
+def has_ended(programs: ProgramSupervisor) -> bool:
+    return bool(restarted(programs).finished_programs) or bool(programs.events)
 
 
 def test_a_kill_and_the_start_after_it_are_recorded(tmp_path: Path) -> None:
     command = [sys.executable, "-c", "import time; time.sleep(600)"]
-    programs = Programs([SweptProgram(command, {}, tmp_path / "log", user) for user in ("one", "two")])
+    programs = ProgramSupervisor([ProgramUnderTest(command, {}, tmp_path / "log", user) for user in ("one", "two")])
     programs.start()
     try:
-        programs.restart_killed("two")
+        programs.kill_and_restart("two")
         assert [event.type for event in programs.events] == ["fault", "restart"]
         assert programs.are_running
     finally:
@@ -37,7 +37,9 @@ def test_a_kill_and_the_start_after_it_are_recorded(tmp_path: Path) -> None:
 
 def test_a_new_start_stops_those_that_still_run(tmp_path: Path) -> None:
     commands = ["import time; time.sleep(600)", ""]
-    programs = Programs([SweptProgram([sys.executable, "-c", each], {}, tmp_path / "log") for each in commands])
+    programs = ProgramSupervisor(
+        [ProgramUnderTest([sys.executable, "-c", each], {}, tmp_path / "log") for each in commands]
+    )
     programs.start()
     try:
         (first,) = programs.programs[0].processes()
@@ -49,7 +51,9 @@ def test_a_new_start_stops_those_that_still_run(tmp_path: Path) -> None:
 
 
 def test_a_failed_program_is_recorded_with_its_exit_code(tmp_path: Path) -> None:
-    programs = Programs([SweptProgram([sys.executable, "-c", "raise SystemExit(3)"], {}, tmp_path / "log")])
+    programs = ProgramSupervisor(
+        [ProgramUnderTest([sys.executable, "-c", "raise SystemExit(3)"], {}, tmp_path / "log")]
+    )
     programs.start()
     try:
         wait_until(lambda: len(restarted(programs).events) > 1)
@@ -61,18 +65,20 @@ def test_a_failed_program_is_recorded_with_its_exit_code(tmp_path: Path) -> None
 
 def test_only_a_script_that_succeeds_has_ended(tmp_path: Path) -> None:
     for code in (0, 3):
-        programs = Programs([SweptProgram([sys.executable, "-c", f"raise SystemExit({code})"], {}, tmp_path / "log")])
+        programs = ProgramSupervisor(
+            [ProgramUnderTest([sys.executable, "-c", f"raise SystemExit({code})"], {}, tmp_path / "log")]
+        )
         programs.start()
-        assert not programs.ended
+        assert not programs.finished_programs
         wait_until(partial(has_ended, programs))
-        assert programs.ended == ({0} if code == 0 else set())
+        assert programs.finished_programs == ({0} if code == 0 else set())
         programs.stop()
 
 
 def test_a_program_that_waits_for_a_cpu_now_and_then_is_idle() -> None:
-    assert utilization(used_s=0.01, waited_s=0.4, passed_s=0.6) < 0.1
-    assert utilization(used_s=0.06, waited_s=0.54, passed_s=0.6) > 0.9
-    assert utilization(used_s=0.0, waited_s=0.0, passed_s=0.0) == 0
+    assert cpu_utilization(used_s=0.01, waited_s=0.4, passed_s=0.6) < 0.1
+    assert cpu_utilization(used_s=0.06, waited_s=0.54, passed_s=0.6) > 0.9
+    assert cpu_utilization(used_s=0.0, waited_s=0.0, passed_s=0.0) == 0
 
 
 @pytest.mark.parametrize("pods", [["web"], ["web", "web-1"]], ids=["alone", "with a standby"])
@@ -88,13 +94,14 @@ def test_the_leader_is_killed_and_waits_for_its_lease_only_if_another_can_take_i
     ]
     api = SimpleNamespace(delete=lambda path, *_: deleted.append(path), patch=lambda path, *_: deleted.append(path))
     instances = [
-        SweptProgram(["/bin/sleep", "600"], {}, tmp_path / "log", "web", SimpleNamespace(name=name)) for name in pods
+        ProgramUnderTest(["/bin/sleep", "600"], {}, tmp_path / "log", "web", SimpleNamespace(name=name))
+        for name in pods
     ]
-    programs = Programs(instances, ProgramLeases(watch, api), has_standby=len(pods) > 1)
+    programs = ProgramSupervisor(instances, ProgramLeases(watch, api), has_standby=len(pods) > 1)
     programs.start()
     try:
         before = [program.processes() for program in instances]
-        programs.restart_killed("web")
+        programs.kill_and_restart("web")
         assert instances[0].processes() != before[0]
         assert [program.processes() for program in instances[1:]] == before[1:]
         paths = [

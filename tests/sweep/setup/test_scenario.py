@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.setup.scenario import has_created
+from minik8s.sweep.setup.scenario import has_created_object
 
 
 @pytest.mark.parametrize(
@@ -20,4 +20,4 @@ from minik8s.sweep.setup.scenario import has_created
 )
 def test_only_created_objects_are_deleted(verb: str, resource: str, code: int, expected: bool) -> None:
     request = LoggedRequest(verb, resource, "default", "web", code=code, has_changed=True)
-    assert has_created(request) is expected
+    assert has_created_object(request) is expected

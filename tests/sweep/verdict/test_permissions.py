@@ -1,7 +1,7 @@
 """Forbidden requests and unused permissions."""
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.observation.objects import Document
+from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.verdict.permissions import Permissions
 
@@ -35,7 +35,7 @@ def forbidden(verb: str) -> LoggedRequest:
 def test_a_request_that_only_a_disturbance_reaches_is_forbidden() -> None:
     permissions = Permissions(role("get"), [request("get"), forbidden("list")])
     quota = request("create", code=403, message="exceeded quota")
-    found = permissions.forbidden([request("get"), forbidden("list"), forbidden("update"), quota])
+    found = permissions.record_and_find_forbidden([request("get"), forbidden("list"), forbidden("update"), quota])
     assert [(each.id, each.actual) for each in found] == [("forbidden:deployments:update", "default/operator")]
 
 
@@ -48,14 +48,14 @@ def test_undisturbed_runs_may_find_out_what_they_can_read() -> None:
 
 def test_an_administrator_is_judged_by_the_only_account_that_allows_its_usual_requests() -> None:
     usual, rare = [request("get", ADMINISTRATOR)], [request("update", ADMINISTRATOR)]
-    assert Permissions(role("get") + role("list", account="other"), usual).forbidden(rare)
-    assert not Permissions(role("get", "update"), usual).forbidden(rare)
-    assert not Permissions(role("list"), usual).forbidden(rare)
-    assert not Permissions(role("get") + role("get", account="other"), usual).forbidden(rare)
+    assert Permissions(role("get") + role("list", account="other"), usual).record_and_find_forbidden(rare)
+    assert not Permissions(role("get", "update"), usual).record_and_find_forbidden(rare)
+    assert not Permissions(role("list"), usual).record_and_find_forbidden(rare)
+    assert not Permissions(role("get") + role("get", account="other"), usual).record_and_find_forbidden(rare)
 
 
 def test_permissions_that_no_run_has_used_are_listed() -> None:
     permissions = Permissions(role("get", "create", "patch", "delete", "escalate"), [request("get")])
-    assert permissions.unused == ["deployments.apps in default: create, patch, delete"]
-    permissions.forbidden([request("patch", code=201)])
-    assert permissions.unused == ["deployments.apps in default: delete"]
+    assert permissions.unused_verb_lines == ["deployments.apps in default: create, patch, delete"]
+    permissions.record_and_find_forbidden([request("patch", code=201)])
+    assert permissions.unused_verb_lines == ["deployments.apps in default: delete"]

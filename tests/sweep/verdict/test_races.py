@@ -2,11 +2,11 @@
 
 from typing import Any
 
-from minik8s.sweep.disturbances.disturbance import Disturbance, Moment
+from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
-from minik8s.sweep.reports.text import text
+from minik8s.sweep.reports.text import format_finding
 from minik8s.sweep.verdict.findings import Finding
-from minik8s.sweep.verdict.races import races, undisturbed_race
+from minik8s.sweep.verdict.races import find_races, undisturbed_race
 
 
 def run(pods: int = 1, left: int = 0, **status: Any) -> RunOutcome:
@@ -16,7 +16,7 @@ def run(pods: int = 1, left: int = 0, **status: Any) -> RunOutcome:
 
 
 def sentences(runs: list[RunOutcome], repetitions: list[RunOutcome]) -> list[str]:
-    return [found.sentence for found in races(Baseline(runs, is_complete=True), runs, repetitions)]
+    return [found.sentence for found in find_races(Baseline(runs, is_complete=True), runs, repetitions)]
 
 
 def test_an_object_that_only_some_runs_create_is_a_race() -> None:
@@ -47,18 +47,18 @@ def test_numbers_and_random_values_are_no_race() -> None:
 def test_an_object_that_most_disturbances_create_is_missing_in_undisturbed_runs() -> None:
     runs = [*[run(0)] * 4, run()]
     differences = Baseline(runs).differences(run())
-    disturbances = [Disturbance("slow", Moment("create", "jobs", "default", "report", n)) for n in range(6)]
+    disturbances = [Disturbance("slow", DisturbanceTarget("create", "jobs", "default", "report", n)) for n in range(6)]
     found = Finding(
         disturbances[0], differences, [], 3, 3, alike=disturbances[1:], undisturbed_seen=1, undisturbed_runs=5
     )
     assert undisturbed_race(found, runs[0], disturbances=20) is None
     race = undisturbed_race(found, runs[0], disturbances=9)
     assert race
-    assert text(race, 1).splitlines()[:2] == [
+    assert format_finding(race, 1).splitlines()[:2] == [
         "1. Without any disturbance, in 4 of 5 runs no Pod report-* is ever created.",
         "   It depends on the timing: 6 disturbances have prevented it.",
     ]
-    assert text(race, 1).splitlines()[2:-1] == [
+    assert format_finding(race, 1).splitlines()[2:-1] == [
         "   Differences from the runs with these disturbances:",
         "     Pod report-*: 1 → 0",
     ]

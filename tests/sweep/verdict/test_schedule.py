@@ -1,54 +1,58 @@
 """Which run comes next, and how long a sweep will take."""
 
-from minik8s.sweep.disturbances.classes import parse
-from minik8s.sweep.verdict.schedule import Attempt, RunSchedule, with_samples_first
+from minik8s.sweep.disturbances.catalog import parse_disturbance
+from minik8s.sweep.verdict.schedule import PlannedRun, RunSchedule, with_samples_first
 
-LOST = parse("lost:create:services:default/web:1")
+LOST = parse_disturbance("lost:create:services:default/web:1")
 
 
 def schedule(clusters: int, first_runs: int, repetitions: int, clusters_max: int = 0) -> RunSchedule:
     runs = RunSchedule(clusters, run_s=4, recover_s=90, clusters_max=clusters_max)
-    runs.add([*(Attempt(None) for _ in range(repetitions)), *(Attempt(LOST) for _ in range(first_runs))])
+    runs.queue_attempts(
+        [*(PlannedRun(None) for _ in range(repetitions)), *(PlannedRun(LOST) for _ in range(first_runs))]
+    )
     return runs
 
 
 def test_repetitions_wait_beside_other_runs_in_half_of_the_clusters() -> None:
-    assert [each.is_repetition for each in schedule(4, 9, 9).start(0)] == [True, True, False, False]
-    assert [each.is_repetition for each in schedule(4, 1, 9).start(0)] == [True, True, False, True]
+    assert [each.is_repetition for each in schedule(4, 9, 9).start_attempts(0)] == [True, True, False, False]
+    assert [each.is_repetition for each in schedule(4, 1, 9).start_attempts(0)] == [True, True, False, True]
 
 
 def test_a_single_cluster_confirms_at_the_end() -> None:
-    assert [each.is_repetition for each in schedule(1, 9, 9).start(0)] == [False]
+    assert [each.is_repetition for each in schedule(1, 9, 9).start_attempts(0)] == [False]
 
 
 def test_the_time_left_is_known_from_the_start() -> None:
-    assert schedule(8, 80, 0).left_s(0) == 40
+    assert schedule(8, 80, 0).estimate_remaining_s(0) == 40
 
 
 def test_the_time_left_falls_while_a_repetition_waits() -> None:
     runs = schedule(8, 0, 2)
-    assert len([*runs.start(0)]) == 2
-    assert [runs.left_s(now_s) for now_s in (0, 30, 60)] == [94, 64, 34]
+    assert len([*runs.start_attempts(0)]) == 2
+    assert [runs.estimate_remaining_s(now_s) for now_s in (0, 30, 60)] == [94, 64, 34]
 
 
 def test_a_slow_kind_at_the_end_of_the_plan_counts_from_the_start() -> None:
-    planned = [parse(f"{kind}:create:pods:default/{name}:1") for kind in ("lost", "throttling") for name in "abc"]
+    planned = [
+        parse_disturbance(f"{kind}:create:pods:default/{name}:1") for kind in ("lost", "throttling") for name in "abc"
+    ]
     runs = RunSchedule(1, run_s=4, recover_s=90)
-    runs.add(map(Attempt, with_samples_first(planned, 0)))
+    runs.queue_attempts(map(PlannedRun, with_samples_first(planned, 0)))
     for begun_s, ended_s in ((0, 2), (2, 14)):
-        (attempt,) = runs.start(begun_s)
-        runs.end(attempt, ended_s)
-    assert runs.left_s(14) == 2 * 2 + 2 * 12
+        (attempt,) = runs.start_attempts(begun_s)
+        runs.finish_attempt(attempt, ended_s)
+    assert runs.estimate_remaining_s(14) == 2 * 2 + 2 * 12
 
 
 def test_more_clusters_start_only_while_the_cpus_are_idle_and_runs_wait() -> None:
     runs, started = schedule(8, 80, 0, clusters_max=16), []
     for idle_share in (0.1, 0.5, 0.5, 0.5):
-        runs.grow(idle_share)
-        started.append(len([*runs.start(0)]))
+        runs.add_clusters_if_idle(idle_share)
+        started.append(len([*runs.start_attempts(0)]))
     assert started == [8, 4, 4, 0]
 
 
 def test_another_cluster_takes_the_place_of_a_repetition_that_waits() -> None:
     runs = schedule(4, 80, 80, clusters_max=10)
-    assert [len([*runs.start(now_s)]) for now_s in (0, 5, 10, 20, 30)] == [4, 0, 4, 1, 0]
+    assert [len([*runs.start_attempts(now_s)]) for now_s in (0, 5, 10, 20, 30)] == [4, 0, 4, 1, 0]

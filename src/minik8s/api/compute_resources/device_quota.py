@@ -11,25 +11,25 @@ import msgspec
 
 from minik8s.api.compute_resources.extended_resources import CLAIM_ANNOTATION, IMPLICIT
 from minik8s.api.compute_resources.resource_lists import Amounts
-from minik8s.api.syntax.quantity import whole
+from minik8s.api.syntax.quantity import integer_value
 
 Document = Mapping[str, Any]
 
 
-class ClaimRelations(msgspec.Struct, frozen=True):
+class ClaimUsageInputs(msgspec.Struct, frozen=True):
     """The other objects on which the usage of a ResourceClaim depends."""
 
     resource_names: Mapping[str, str] = {}  # DeviceClass → its extendedResourceName
     pod: Document | None = None  # the pod whose extended resources the claim provides
 
 
-def resource_names(classes: Iterable[Document]) -> dict[str, str]:
+def extended_resource_names(classes: Iterable[Document]) -> dict[str, str]:
     """Returns the extendedResourceName of each DeviceClass that has one."""
     names = {each["metadata"]["name"]: (each.get("spec") or {}).get("extendedResourceName") for each in classes}
     return {device_class: name for device_class, name in names.items() if name}
 
 
-def owner_of(claim: Document) -> Document | None:
+def owner_pod_reference(claim: Document) -> Document | None:
     """Returns the reference to the pod of a claim for extended resources; None for other claims."""
     metadata = claim["metadata"]
     if (metadata.get("annotations") or {}).get(CLAIM_ANNOTATION) != "true":
@@ -45,18 +45,18 @@ def is_claim_of(pod: Document, claim: Document, earlier_claims: Iterable[Documen
     names, and until then the first one.
     """
     uid = pod["metadata"].get("uid")
-    if (owner_of(claim) or {}).get("uid") != uid:
+    if (owner_pod_reference(claim) or {}).get("uid") != uid:
         return False
     if status := (pod.get("status") or {}).get("extendedResourceClaimStatus"):
         return bool(status.get("resourceClaimName") == claim["metadata"].get("name"))
-    return not any((owner_of(other) or {}).get("uid") == uid for other in earlier_claims)
+    return not any((owner_pod_reference(other) or {}).get("uid") == uid for other in earlier_claims)
 
 
-def extended_usage(counts: Mapping[str, int], names: Mapping[str, str], pod_usage: Amounts) -> Amounts:
+def extended_resource_usage(counts: Mapping[str, int], names: Mapping[str, str], pod_usage: Amounts) -> Amounts:
     """Returns the usage of extended resources by a claim with these numbers of devices, by DeviceClass."""
     totals: dict[str, int] = {}
     for device_class, count in counts.items():
         for resource in filter(None, (IMPLICIT + device_class, names.get(device_class))):
             totals[f"requests.{resource}"] = totals.get(f"requests.{resource}", 0) + count
-    rest = {name: count - whole(pod_usage.get(name, "0")) for name, count in totals.items()}
+    rest = {name: count - integer_value(pod_usage.get(name, "0")) for name, count in totals.items()}
     return {name: str(count) for name, count in rest.items() if count > 0}

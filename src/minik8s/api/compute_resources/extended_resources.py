@@ -6,7 +6,7 @@ belong to which container. Used by the scheduler, quotas and the kubelet. Pure.
 
 from collections.abc import Iterable
 
-from minik8s.api.compute_resources.resource_lists import is_extended
+from minik8s.api.compute_resources.resource_lists import is_extended_resource
 from minik8s.api.core_v1 import Pod
 from minik8s.api.resource_v1 import DeviceClass
 
@@ -18,7 +18,7 @@ CLAIM_ANNOTATION = "resource.kubernetes.io/extended-resource-claim"
 
 def can_have_class(resource: str) -> bool:
     """Whether a DeviceClass can provide a resource with this name."""
-    return "/" in resource and (resource.startswith(IMPLICIT) or is_extended(resource))
+    return "/" in resource and (resource.startswith(IMPLICIT) or is_extended_resource(resource))
 
 
 def is_requested_by(pod: Pod) -> bool:
@@ -34,7 +34,7 @@ def is_requested_by(pod: Pod) -> bool:
 def classes_by_resource(classes: Iterable[DeviceClass]) -> dict[str, DeviceClass]:
     """Returns the class of each resource. Of several with one `extendedResourceName`, the newest provides it."""
     by_resource: dict[str, DeviceClass] = {}
-    for device_class in sorted(classes, key=_precedence):
+    for device_class in sorted(classes, key=_device_class_sort_key):
         assert device_class.metadata is not None
         by_resource[f"{IMPLICIT}{device_class.metadata.name}"] = device_class
         if device_class.spec.extendedResourceName:
@@ -56,7 +56,7 @@ def claim_requests(pod: Pod, container: str) -> list[str]:
     return [mapping.requestName for mapping in mappings if mapping.containerName == container]
 
 
-def _precedence(device_class: DeviceClass) -> tuple[float, str]:
+def _device_class_sort_key(device_class: DeviceClass) -> tuple[float, str]:
     meta = device_class.metadata
     assert meta is not None
     return -meta.creationTimestamp.timestamp() if meta.creationTimestamp else 0.0, meta.name or ""

@@ -10,11 +10,11 @@ from math import ceil
 from typing import Any
 
 from minik8s.api.compute_resources import device_quota, resource_lists
-from minik8s.api.compute_resources.device_quota import ClaimRelations
+from minik8s.api.compute_resources.device_quota import ClaimUsageInputs
 from minik8s.api.compute_resources.extended_resources import can_have_class
 from minik8s.api.compute_resources.resource_lists import Amounts
-from minik8s.api.syntax.quantity import form_of, parse, render
-from minik8s.api.syntax.selectors import Requirement
+from minik8s.api.syntax.quantity import format_quantity, notation_of, parse
+from minik8s.api.syntax.selectors import LabelRequirement
 
 Document = Mapping[str, Any]
 
@@ -32,13 +32,13 @@ _NAMED = frozenset(
 _OPERATORS = {"In": "in", "NotIn": "notin", "Exists": "exists", "DoesNotExist": "!"}
 
 
-def usage(
-    plural: str, group: str, document: Document, *, now_s: float, relations: ClaimRelations | None = None
+def object_usage(
+    plural: str, group: str, document: Document, *, now_s: float, relations: ClaimUsageInputs | None = None
 ) -> Amounts:
     """The amounts that one object counts against quotas. `relations` are those of a ResourceClaim."""
-    amounts = {count_name(plural, group): "1"}
+    amounts = {object_count_quota_name(plural, group): "1"}
     if (plural, group) == _RESOURCE_CLAIMS:
-        return amounts | _device_usage(document, relations or ClaimRelations(), now_s)
+        return amounts | _device_usage(document, relations or ClaimUsageInputs(), now_s)
     if group:
         return amounts
     if plural in _NAMED:
@@ -49,18 +49,18 @@ def usage(
         case "services":
             return amounts | _service_usage(document)
         case "persistentvolumeclaims":
-            return amounts | _claim_usage(document)
+            return amounts | _pvc_usage(document)
     return amounts
 
 
-def count_name(plural: str, group: str) -> str:
+def object_count_quota_name(plural: str, group: str) -> str:
     """The quota name for the number of objects of a kind."""
     return f"count/{plural}.{group}" if group else f"count/{plural}"
 
 
-def is_about(plural: str, group: str, name: str) -> bool:
+def limit_applies_to_kind(plural: str, group: str, name: str) -> bool:
     """Whether a limit of a quota applies to a kind."""
-    if name == count_name(plural, group):
+    if name == object_count_quota_name(plural, group):
         return True
     if (plural, group) == _RESOURCE_CLAIMS:
         return name.endswith(_DEVICES) or _is_extended_request(name)
@@ -79,14 +79,14 @@ def is_about(plural: str, group: str, name: str) -> bool:
     return plural in _NAMED and name == plural
 
 
-def in_scope(quota: Document, plural: str, group: str, document: Document) -> bool:
+def matches_all_scopes(quota: Document, plural: str, group: str, document: Document) -> bool:
     """Whether an object is in all scopes of a quota. Only pods and claims can be in a scope."""
-    return all(is_in(each, plural, group, document) for each in _scope_requirements(quota))
+    return all(matches_scope(each, plural, group, document) for each in _scope_requirements(quota))
 
 
-def scopes(quota: Document, plural: str, group: str, document: Document) -> list[Document]:
+def matching_scopes(quota: Document, plural: str, group: str, document: Document) -> list[Document]:
     """The scopes of a quota that an object is in."""
-    return [each for each in _scope_requirements(quota) if is_in(each, plural, group, document)]
+    return [each for each in _scope_requirements(quota) if matches_scope(each, plural, group, document)]
 
 
 def missing_resources(document: Document, limited: Iterable[str]) -> str:
@@ -101,21 +101,21 @@ def missing_resources(document: Document, limited: Iterable[str]) -> str:
         return ""
     for container in (*(spec.get("containers") or ()), *(spec.get("initContainers") or ())):
         resources = container.get("resources") or {}
-        specified = _compute_usage(resources.get("requests") or {}, resources.get("limits") or {})
+        specified = _compute_resource_usage(resources.get("requests") or {}, resources.get("limits") or {})
         for name in _MUST_BE_SAID.intersection(limited) - specified.keys():
             missing.setdefault(name, set()).add(container.get("name", ""))
     return "; ".join(f"{name} for: {','.join(sorted(missing[name]))}" for name in sorted(missing))
 
 
 def _pod_usage(pod: Document, now_s: float) -> Amounts:
-    if not _is_charged(pod, now_s):
+    if not _counts_against_quota(pod, now_s):
         return {}
     spec = _effective_spec(pod)
     overhead = spec.get("overhead") or {}
-    requests = resource_lists.add(resource_lists.pod_amounts(spec, "requests"), overhead)
-    limits = resource_lists.pod_amounts(spec, "limits")
-    limits = resource_lists.add(limits, resource_lists.only(overhead, limits))
-    return {"pods": "1"} | _compute_usage(requests, limits)
+    requests = resource_lists.add(resource_lists.pod_requests_or_limits(spec, "requests"), overhead)
+    limits = resource_lists.pod_requests_or_limits(spec, "limits")
+    limits = resource_lists.add(limits, resource_lists.filter_by_names(overhead, limits))
+    return {"pods": "1"} | _compute_resource_usage(requests, limits)
 
 
 def _effective_spec(pod: Document) -> Document:
@@ -135,10 +135,10 @@ def _effective_spec(pod: Document) -> Document:
             return container
         desired = {} if "Infeasible" in reasons else container.get("resources") or {}
         requests, limits = (
-            resource_lists.largest(desired.get(part) or {}, held["resources"].get(part) or {})
+            resource_lists.max_per_resource(desired.get(part) or {}, held["resources"].get(part) or {})
             for part in ("requests", "limits")
         )
-        requests = resource_lists.largest(requests, held.get("allocatedResources") or {})
+        requests = resource_lists.max_per_resource(requests, held.get("allocatedResources") or {})
         return {**container, "resources": {"requests": requests, "limits": limits}}
 
     return {
@@ -151,7 +151,7 @@ def _effective_spec(pod: Document) -> Document:
     }
 
 
-def _is_charged(pod: Document, now_s: float) -> bool:
+def _counts_against_quota(pod: Document, now_s: float) -> bool:
     """Whether a pod counts: it has not finished, and its termination grace period has not passed."""
     if (pod.get("status") or {}).get("phase") in ("Failed", "Succeeded"):
         return False
@@ -163,7 +163,7 @@ def _is_charged(pod: Document, now_s: float) -> bool:
     return grace_s is None or now_s <= datetime.fromisoformat(deleted).timestamp() + grace_s
 
 
-def _compute_usage(requests: Amounts, limits: Amounts) -> Amounts:
+def _compute_resource_usage(requests: Amounts, limits: Amounts) -> Amounts:
     usage_by_name: Amounts = {}
     for name, amount in requests.items():
         if name in _COMPUTE or name.startswith("hugepages-"):
@@ -192,14 +192,14 @@ def _service_usage(service: Document) -> Amounts:
     return {"services.nodeports": str(node_ports), "services.loadbalancers": str(balancers)}
 
 
-def _claim_usage(claim: Document) -> Amounts:
+def _pvc_usage(claim: Document) -> Amounts:
     spec, status = claim.get("spec") or {}, claim.get("status") or {}
     usage_by_name: Amounts = {}
     requested = ((spec.get("resources") or {}).get("requests") or {}).get("storage")
     if requested is not None:
         allocated = (status.get("allocatedResources") or {}).get("storage", "0")
         larger = max(requested, allocated, key=parse)
-        usage_by_name["requests.storage"] = render(ceil(parse(larger)), form_of(larger))
+        usage_by_name["requests.storage"] = format_quantity(ceil(parse(larger)), notation_of(larger))
     annotations = claim["metadata"].get("annotations") or {}
     if name := annotations.get("volume.beta.kubernetes.io/storage-class") or spec.get("storageClassName"):
         usage_by_name |= {f"{name}{_BY_CLASS}{each}": amount for each, amount in usage_by_name.items()}
@@ -207,7 +207,7 @@ def _claim_usage(claim: Document) -> Amounts:
     return usage_by_name
 
 
-def _device_usage(claim: Document, relations: ClaimRelations, now_s: float) -> Amounts:
+def _device_usage(claim: Document, relations: ClaimUsageInputs, now_s: float) -> Amounts:
     """Returns the devices that a ResourceClaim can get, by DeviceClass. Of alternatives, the largest counts."""
     counts: dict[str, int] = {}
     for request in ((claim.get("spec") or {}).get("devices") or {}).get("requests") or ():
@@ -219,7 +219,7 @@ def _device_usage(claim: Document, relations: ClaimRelations, now_s: float) -> A
         for name, count in largest.items():
             counts[name] = counts.get(name, 0) + count
     charged = _pod_usage(relations.pod, now_s) if relations.pod else {}
-    extended = device_quota.extended_usage(counts, relations.resource_names, charged)
+    extended = device_quota.extended_resource_usage(counts, relations.resource_names, charged)
     return {f"{name}{_DEVICES}": str(count) for name, count in counts.items()} | extended
 
 
@@ -229,11 +229,11 @@ def _scope_requirements(quota: Document) -> list[Document]:
     return [*requirements, *((spec.get("scopeSelector") or {}).get("matchExpressions") or ())]
 
 
-def is_in(wanted: Document, plural: str, group: str, document: Document) -> bool:
+def matches_scope(wanted: Document, plural: str, group: str, document: Document) -> bool:
     """Whether an object is in one scope."""
     scope = wanted["scopeName"]
     if (plural, group) == ("persistentvolumeclaims", "") and scope == "VolumeAttributesClass":
-        return _selects(wanted, _attribute_classes(document))
+        return _scope_selector_matches(wanted, _volume_attributes_classes(document))
     if (plural, group) != ("pods", ""):
         return False
     spec = document.get("spec") or {}
@@ -248,21 +248,21 @@ def is_in(wanted: Document, plural: str, group: str, document: Document) -> bool
             return not _is_best_effort(spec)
         case "PriorityClass":
             name = spec.get("priorityClassName")
-            return _selects(wanted, [name] if name else [])
+            return _scope_selector_matches(wanted, [name] if name else [])
         case "CrossNamespacePodAffinity":
             return _looks_across_namespaces(spec.get("affinity") or {})
     return False
 
 
-def _selects(selector: Document, names: Iterable[str]) -> bool:
+def _scope_selector_matches(selector: Document, names: Iterable[str]) -> bool:
     operator = _OPERATORS.get(selector.get("operator", ""), "in")
-    requirement = Requirement(selector["scopeName"], operator, tuple(sorted(selector.get("values") or ())))
+    requirement = LabelRequirement(selector["scopeName"], operator, tuple(sorted(selector.get("values") or ())))
     return any(requirement.matches({selector["scopeName"]: name}) for name in names) or (
         not names and requirement.matches({})
     )
 
 
-def _attribute_classes(claim: Document) -> list[str]:
+def _volume_attributes_classes(claim: Document) -> list[str]:
     spec, status = claim.get("spec") or {}, claim.get("status") or {}
     target = (status.get("modifyVolumeStatus") or {}).get("targetVolumeAttributesClassName")
     names = (spec.get("volumeAttributesClassName"), status.get("currentVolumeAttributesClassName"), target)

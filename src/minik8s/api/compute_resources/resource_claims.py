@@ -27,7 +27,7 @@ class ClaimReference(NamedTuple):
     is_own: bool  # whether it was created for this pod, from a template
 
 
-def claim_of(pod: Pod, pod_claim: PodResourceClaim) -> ClaimReference | None:
+def resolve_pod_claim(pod: Pod, pod_claim: PodResourceClaim) -> ClaimReference | None:
     """Returns the ResourceClaim behind one of the pod's claims; None if it has not been created yet."""
     if pod_claim.resourceClaimName is not None:
         return ClaimReference(pod_claim.name, pod_claim.resourceClaimName, False)
@@ -37,10 +37,10 @@ def claim_of(pod: Pod, pod_claim: PodResourceClaim) -> ClaimReference | None:
     return None
 
 
-def claims_of(pod: Pod) -> Iterable[ClaimReference]:
+def pod_claim_references(pod: Pod) -> Iterable[ClaimReference]:
     """Returns the ResourceClaims that exist for the pod, with the one for extended resources."""
     for pod_claim in (pod.spec and pod.spec.resourceClaims) or ():
-        reference = claim_of(pod, pod_claim)
+        reference = resolve_pod_claim(pod, pod_claim)
         if reference is not None and reference.claim:
             yield reference
     if extended := pod.status and pod.status.extendedResourceClaimStatus:
@@ -52,7 +52,7 @@ def claim_keys(pod: Pod) -> list[str]:
     if not (pod.spec and pod.spec.resourceClaims) and not (pod.status and pod.status.extendedResourceClaimStatus):
         return []
     assert pod.metadata is not None
-    return [f"{pod.metadata.namespace}/{reference.claim}" for reference in claims_of(pod)]
+    return [f"{pod.metadata.namespace}/{reference.claim}" for reference in pod_claim_references(pod)]
 
 
 def ownership_error(pod: Pod, claim: ResourceClaim) -> str:
@@ -80,7 +80,7 @@ def can_be_reserved(claim: ResourceClaim) -> bool:
     return len((claim.status and claim.status.reservedFor) or ()) < USERS_MAX
 
 
-def reservation(pod: Pod) -> dict[str, str]:
+def reserved_for_entry(pod: Pod) -> dict[str, str]:
     """Returns the entry of `status.reservedFor` for a pod."""
     assert pod.metadata is not None
     return {"resource": "pods", "name": pod.metadata.name or "", "uid": pod.metadata.uid or ""}

@@ -8,20 +8,20 @@ from collections.abc import Iterable, Mapping
 from fractions import Fraction
 from typing import Any
 
-from minik8s.api.syntax.names import label_key_faults
-from minik8s.api.syntax.quantity import form_of, parse, render
+from minik8s.api.syntax.names import label_key_errors
+from minik8s.api.syntax.quantity import format_quantity, notation_of, parse
 
 Amounts = dict[str, str]
 
 
 def add(first: Mapping[str, str], second: Mapping[str, str]) -> Amounts:
     """Returns the sum of two lists."""
-    return dict(first) | {name: _sum(first.get(name, "0"), amount) for name, amount in second.items()}
+    return dict(first) | {name: _add_quantities(first.get(name, "0"), amount) for name, amount in second.items()}
 
 
 def multiply(amounts: Mapping[str, str], factor: int) -> Amounts:
     """Returns the sum of `factor` equal lists."""
-    return {name: render(parse(amount) * factor, form_of(amount)) for name, amount in amounts.items()}
+    return {name: format_quantity(parse(amount) * factor, notation_of(amount)) for name, amount in amounts.items()}
 
 
 def subtract(first: Mapping[str, str], second: Mapping[str, str]) -> Amounts:
@@ -30,19 +30,19 @@ def subtract(first: Mapping[str, str], second: Mapping[str, str]) -> Amounts:
     Results are never negative, as upstream counts the growth of an object.
     """
     return {
-        name: render(max(parse(amount) - parse(second.get(name, "0")), Fraction(0)), form_of(amount))
+        name: format_quantity(max(parse(amount) - parse(second.get(name, "0")), Fraction(0)), notation_of(amount))
         for name, amount in first.items()
     }
 
 
-def largest(first: Mapping[str, str], second: Mapping[str, str]) -> Amounts:
+def max_per_resource(first: Mapping[str, str], second: Mapping[str, str]) -> Amounts:
     """Returns the larger amount of each resource."""
     return dict(first) | {
         name: amount for name, amount in second.items() if name not in first or parse(amount) > parse(first[name])
     }
 
 
-def total(lists: Iterable[Mapping[str, str]]) -> Amounts:
+def sum_lists(lists: Iterable[Mapping[str, str]]) -> Amounts:
     """Returns the sum of any number of lists."""
     result: Amounts = {}
     for each in lists:
@@ -50,43 +50,43 @@ def total(lists: Iterable[Mapping[str, str]]) -> Amounts:
     return result
 
 
-def only(amounts: Mapping[str, str], names: Iterable[str]) -> Amounts:
+def filter_by_names(amounts: Mapping[str, str], names: Iterable[str]) -> Amounts:
     """Returns the part of a list with these resource names."""
     name_set = set(names)
     return {name: amount for name, amount in amounts.items() if name in name_set}
 
 
-def shown(amounts: Mapping[str, str]) -> str:
+def format_resource_list(amounts: Mapping[str, str]) -> str:
     """Formats a list as in quota messages: `cpu=1,pods=2`."""
     return ",".join(f"{name}={amounts[name]}" for name in sorted(amounts))
 
 
-def pod_amounts(spec: Mapping[str, Any], part: str) -> Amounts:
+def pod_requests_or_limits(spec: Mapping[str, Any], part: str) -> Amounts:
     """Returns the requests or limits (`part`) of a pod spec.
 
     As upstream's PodRequests without overhead: resources at pod level take precedence over those of containers.
     """
-    whole = _of(spec, part)
-    return container_amounts(spec, part) | {name: whole[name] for name in whole if is_of_pods(name)}
+    whole = _container_resources(spec, part)
+    return sum_container_resources(spec, part) | {name: whole[name] for name in whole if is_of_pods(name)}
 
 
-def container_amounts(spec: Mapping[str, Any], part: str) -> Amounts:
+def sum_container_resources(spec: Mapping[str, Any], part: str) -> Amounts:
     """Returns the sum of the requests or limits (`part`) of a pod's containers.
 
     Containers and sidecars run together. Init containers run one after the other, beside the sidecars that started
     before them.
     """
-    together = total(_of(container, part) for container in spec.get("containers") or ())
+    together = sum_lists(_container_resources(container, part) for container in spec.get("containers") or ())
     sidecars: Amounts = {}
     initial: Amounts = {}
     for container in spec.get("initContainers") or ():
         if container.get("restartPolicy") == "Always":
-            together = add(together, _of(container, part))
-            sidecars = add(sidecars, _of(container, part))
-            initial = largest(initial, sidecars)
+            together = add(together, _container_resources(container, part))
+            sidecars = add(sidecars, _container_resources(container, part))
+            initial = max_per_resource(initial, sidecars)
         else:
-            initial = largest(initial, add(sidecars, _of(container, part)))
-    return largest(together, initial)
+            initial = max_per_resource(initial, add(sidecars, _container_resources(container, part)))
+    return max_per_resource(together, initial)
 
 
 def is_of_pods(name: str) -> bool:
@@ -94,18 +94,18 @@ def is_of_pods(name: str) -> bool:
     return name in ("cpu", "memory") or name.startswith("hugepages-")
 
 
-def is_extended(name: str) -> bool:
+def is_extended_resource(name: str) -> bool:
     """Whether the resource is an extended resource, which a device plugin or an administrator adds."""
     is_native = "/" not in name or "kubernetes.io/" in name
-    return not is_native and not name.startswith("requests.") and not label_key_faults(f"requests.{name}")
+    return not is_native and not name.startswith("requests.") and not label_key_errors(f"requests.{name}")
 
 
-def _of(container: Mapping[str, Any], part: str) -> Amounts:
+def _container_resources(container: Mapping[str, Any], part: str) -> Amounts:
     resources = container.get("resources") or {}
     return resources.get(part) or {}
 
 
-def _sum(first: str, second: str) -> str:
+def _add_quantities(first: str, second: str) -> str:
     # As upstream: zero has no notation of its own.
-    form = form_of(second) if parse(first) == 0 else form_of(first)
-    return render(parse(first) + parse(second), form)
+    form = notation_of(second) if parse(first) == 0 else notation_of(first)
+    return format_quantity(parse(first) + parse(second), form)

@@ -24,14 +24,14 @@ class UnknownKind(ValueError):
     """A document without apiVersion or kind, or with a kind that the program does not support."""
 
 
-class Versioned(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+class VersionedConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """Base class of configuration documents. Unknown fields are errors: one could be a mistyped limit."""
 
     apiVersion: str | None = None
     kind: str | None = None
 
 
-def load(text: bytes) -> Any:
+def load_first_document(text: bytes) -> Any:
     """Returns the first document of a file: {} if it is null, None if the file is empty. Raises ValueError.
 
     As upstream, a text that begins like JSON has to be JSON.
@@ -44,7 +44,7 @@ def load(text: bytes) -> Any:
 
     try:
         is_json = text.lstrip().startswith(b"{")
-        tree = json_text.load(text)[0] if is_json else yaml_body.load(text, is_first=True)
+        tree = json_text.decode_json(text)[0] if is_json else yaml_body.decode_yaml(text, is_first=True)
     except RecursionError:
         raise ValueError("exceeded max depth") from None
     return {} if tree is None else tree
@@ -55,12 +55,12 @@ def check_kind(tree: Any, *kinds: str) -> Mapping[str, Any]:
     version, _, kind = kinds[0].partition(" ")
     expected = f"expected {kind} of {version}"
     if not isinstance(tree, dict | None):
-        raise ValueError(f"{expected}, got {json_text.type_of(tree)}")
+        raise ValueError(f"{expected}, got {json_text.json_type_name(tree)}")
     document = tree or {}
     for name in ("apiVersion", "kind"):
         if not isinstance(document.get(name), str | None):
             raise ValueError(
-                f"{name}: cannot unmarshal {json_text.type_of(document[name])} into a field of type string"
+                f"{name}: cannot unmarshal {json_text.json_type_name(document[name])} into a field of type string"
             )
     for name, called in (("kind", "Kind"), ("apiVersion", "apiVersion")):
         if not document.get(name):
@@ -71,18 +71,18 @@ def check_kind(tree: Any, *kinds: str) -> Mapping[str, Any]:
     return document
 
 
-def check_names(tree: Any) -> None:
+def check_duplicate_fields(tree: Any) -> None:
     """Raises ValueError if an object contains a field twice. Errors name the line for YAML, and the field for JSON."""
-    if duplicates := list(duplicate_keys.find(tree)):
+    if duplicates := list(duplicate_keys.find_duplicate_keys(tree)):
         from minik8s.api.encoding import yaml_body
 
         errors = [f'duplicate field "{path}{name}"' for path, node in duplicates for name in node.names]
         is_yaml = bool(duplicates[0][1].lines)
-        text = yaml_body.as_error(yaml_body.repeated(tree)) if is_yaml else ", ".join(errors)
+        text = yaml_body.join_error_messages(yaml_body.duplicate_key_errors(tree)) if is_yaml else ", ".join(errors)
         raise ValueError(f"strict decoding error: {text}")
 
 
-def convert(tree: Any, type_: type[T], place: str = "") -> T:
+def convert_to_model(tree: Any, type_: type[T], place: str = "") -> T:
     """Converts a document to a typed model. As in Go, null means that the field is missing.
 
     Raises ValueError with the full path of the field.

@@ -24,7 +24,7 @@ _type_of: Callable[[Any], inspect.Type] = cache(inspect.type_info)
 
 
 @cache
-def reader(model: type[T]) -> Callable[[bytes | msgspec.Raw], T]:
+def model_decoder(model: type[T]) -> Callable[[bytes | msgspec.Raw], T]:
     """Returns a function that decodes JSON into the model.
 
     It raises msgspec.ValidationError for values of a wrong type. A model may have its own: `from_json`.
@@ -40,26 +40,26 @@ def reader(model: type[T]) -> Callable[[bytes | msgspec.Raw], T]:
         try:
             return decode(text)
         except msgspec.ValidationError:  # Rare, so complete documents are decoded at full speed.
-            return msgspec.convert(_whole(msgspec.json.decode(text), _type_of(model)), model)
+            return msgspec.convert(_fill_zero_values(msgspec.json.decode(text), _type_of(model)), model)
 
     return read
 
 
-def _whole(value: Any, type_: inspect.Type) -> Any:
+def _fill_zero_values(value: Any, type_: inspect.Type) -> Any:
     """Returns the value with zero values for required fields that are missing."""
     match type_:
         case inspect.UnionType(types=types):
             inner = [member for member in types if not isinstance(member, inspect.NoneType)]
-            return value if value is None or len(inner) > 1 else _whole(value, inner[0])
+            return value if value is None or len(inner) > 1 else _fill_zero_values(value, inner[0])
         case inspect.StructType(fields=fields) if isinstance(value, dict | None):
             fields_present = value or {}
             return fields_present | {
-                field.encode_name: _whole(fields_present.get(field.encode_name), field.type)
+                field.encode_name: _fill_zero_values(fields_present.get(field.encode_name), field.type)
                 for field in fields
                 if field.required or field.encode_name in fields_present
             }
         case inspect.ListType(item_type=item) if isinstance(value, list | None):
-            return [_whole(item_value, item) for item_value in value or ()]
+            return [_fill_zero_values(item_value, item) for item_value in value or ()]
         case inspect.DictType(value_type=item) if isinstance(value, dict | None):
-            return {key: _whole(item_value, item) for key, item_value in (value or {}).items()}
+            return {key: _fill_zero_values(item_value, item) for key, item_value in (value or {}).items()}
     return _ZEROS.get(type(type_)) if value is None else value

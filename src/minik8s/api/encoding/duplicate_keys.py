@@ -14,13 +14,13 @@ class ObjectWithDuplicateKeys(dict):
     lines: tuple[int, ...] = ()  # for YAML: the line in which each key is repeated
 
 
-def find(node: Any, path: str = "") -> Iterator[tuple[str, ObjectWithDuplicateKeys]]:
+def find_duplicate_keys(node: Any, path: str = "") -> Iterator[tuple[str, ObjectWithDuplicateKeys]]:
     """Yields the objects of a document that contain a key twice, each with its path, which ends in a dot."""
     if isinstance(node, ObjectWithDuplicateKeys):
         yield path, node
     if isinstance(node, dict):
         for name, value in node.items():
-            yield from find(value, f"{path}{name}.")
+            yield from find_duplicate_keys(value, f"{path}{name}.")
     elif isinstance(node, list):
         for index, value in enumerate(node):
-            yield from find(value, f"{path.removesuffix('.')}[{index}].")
+            yield from find_duplicate_keys(value, f"{path.removesuffix('.')}[{index}].")

@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.encoding.duplicate_keys import ObjectWithDuplicateKeys
-from minik8s.kit.data.tree import counted
+from minik8s.kit.data.json_tree import count_keys_and_values
 
 _SURROGATE = re.compile(rb"\\u[dD]")
 _ODD = (
@@ -30,7 +30,7 @@ _EXPECTED = {  # Error messages of Python's decoder → those of Go's.
 }
 
 
-def load(body: bytes) -> tuple[Any, bool]:
+def decode_json(body: bytes) -> tuple[Any, bool]:
     """Decodes JSON. Returns the value, and whether it contains duplicate keys. Raises ValueError.
 
     Objects with duplicate keys are `ObjectWithDuplicateKeys`. msgspec decodes nearly all bodies: those without
@@ -39,7 +39,9 @@ def load(body: bytes) -> tuple[Any, bool]:
     if not any(map(body.__contains__, _ODD)):
         try:
             tree = _decode(body)
-            if counted(tree)[0] == body.count(b'":'):  # Otherwise a key is repeated, or a string looks like a key.
+            if count_keys_and_values(tree)[0] == body.count(
+                b'":'
+            ):  # Otherwise a key is repeated, or a string looks like a key.
                 return tree, False
         except (msgspec.DecodeError, UnicodeDecodeError):
             pass  # The error messages are derived from those of Python's decoder.
@@ -56,21 +58,21 @@ def load(body: bytes) -> tuple[Any, bool]:
         return item
 
     try:
-        tree = json.loads(body, object_pairs_hook=build, parse_constant=_refuse_constant)
+        tree = json.loads(body, object_pairs_hook=build, parse_constant=_reject_nan_and_infinity)
     except json.JSONDecodeError as error:
-        raise ValueError(_error_message(error)) from None
+        raise ValueError(_syntax_error_message(error)) from None
     if _SURROGATE.search(body):
         _refuse_lone_surrogates(tree)
     return tree, bool(repeated)
 
 
-def type_of(tree: Any) -> str:
+def json_type_name(tree: Any) -> str:
     """Returns Go's name for the type of a JSON value, for error messages about wrong types."""
     names = {str: "string", bool: "bool", list: "array", type(None): "null", dict: "object"}
     return names.get(type(tree), "number")
 
 
-def _error_message(error: json.JSONDecodeError) -> str:
+def _syntax_error_message(error: json.JSONDecodeError) -> str:
     at = error.pos
     while at < len(error.doc) and error.doc[at] in " \t\r\n" and not error.msg.startswith("Invalid control"):
         at += 1
@@ -80,10 +82,10 @@ def _error_message(error: json.JSONDecodeError) -> str:
         expected = "after object key:value pair" if _is_in_object(error.doc[:at]) else "after array element"
     else:
         expected = _EXPECTED.get(error.msg, error.msg)
-    return f"invalid character {_quoted(error.doc[at])} {expected}"
+    return f"invalid character {_quote_character(error.doc[at])} {expected}"
 
 
-def _quoted(char: str) -> str:
+def _quote_character(char: str) -> str:
     """Quotes a character as Go does."""
     return {"'": r"'\''", '"': "'\"'"}.get(char) or f"'{json.dumps(char)[1:-1]}'"
 
@@ -101,7 +103,7 @@ def _is_in_object(text: str) -> bool:
     return False
 
 
-def _refuse_constant(text: str) -> None:
+def _reject_nan_and_infinity(text: str) -> None:
     raise ValueError(f"invalid character '{text[0]}' looking for beginning of value")
 
 

@@ -26,33 +26,33 @@ _FLOAT = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
 _BINARY_TAG = "tag:yaml.org,2002:binary"
 
 
-def load(body: bytes, *, is_first: bool = False) -> Any:
+def decode_yaml(body: bytes, *, is_first: bool = False) -> Any:
     """Decodes a body. Raises ValueError with a message for the user unless it is one valid document.
 
     `is_first`: read only the first document, and ignore further ones.
     """
     loader = yaml.CSafeLoader(body)
     try:
-        return _Builder(loader, values_max=len(body) + 1000).document(is_first=is_first)
+        return _TreeBuilder(loader, values_max=len(body) + 1000).build_document(is_first=is_first)
     except yaml.YAMLError as error:
-        raise ValueError(f"yaml: {_describe(error)}") from None
+        raise ValueError(f"yaml: {_format_syntax_error(error)}") from None
     finally:
         loader.dispose()
 
 
-def repeated(tree: Any) -> tuple[str, ...]:
+def duplicate_key_errors(tree: Any) -> tuple[str, ...]:
     """Yields the error for each duplicate key, with the message of Go's library."""
-    objects = (each for _, each in duplicate_keys.find(tree))
+    objects = (each for _, each in duplicate_keys.find_duplicate_keys(tree))
     places = sorted(place for each in objects for place in zip(each.lines, each.names, strict=True))
     return tuple(f'line {line}: key "{name}" already set in map' for line, name in places)
 
 
-def as_error(faults: Sequence[str]) -> str:
+def join_error_messages(faults: Sequence[str]) -> str:
     """Combines errors into one message, for requests that are rejected."""
     return "yaml: unmarshal errors:" + "".join(f"\n  {error}" for error in faults)
 
 
-def _describe(error: yaml.YAMLError) -> str:
+def _format_syntax_error(error: yaml.YAMLError) -> str:
     """Formats a syntax error like Go's parser, which counts lines from 0 and does not name the first line."""
     mark, context = getattr(error, "problem_mark", None), getattr(error, "context_mark", None)
     problem = getattr(error, "problem", None) or str(error).partition("\n")[0]
@@ -63,7 +63,7 @@ def _describe(error: yaml.YAMLError) -> str:
     return f"line {line}: {problem}" if line else problem
 
 
-class _Builder:
+class _TreeBuilder:
     """Builds the tree from the events of the YAML parser, and limits the number of values."""
 
     def __init__(self, loader: yaml.CSafeLoader, *, values_max: int) -> None:
@@ -71,47 +71,47 @@ class _Builder:
         self._left = values_max
         self._anchored: dict[str, Any] = {}
 
-    def document(self, *, is_first: bool) -> Any:
+    def build_document(self, *, is_first: bool) -> Any:
         self._next()  # skip the start of the stream
         if isinstance(self._next(), yaml.StreamEndEvent):
             return None
-        tree = self._value(self._next(), 0)
+        tree = self._build_value(self._next(), 0)
         self._next()  # skip the end of the document
         if is_first or isinstance(self._next(), yaml.StreamEndEvent):
             return tree
         raise ValueError("yaml: expected a single document, but another one follows")
 
-    def _value(self, event: Any, depth: int) -> Any:
-        self._count(depth)
+    def _build_value(self, event: Any, depth: int) -> Any:
+        self._count_and_check_limits(depth)
         if isinstance(event, yaml.AliasEvent):
             if event.anchor not in self._anchored:
                 raise ValueError(f"yaml: unknown anchor '{event.anchor}' referenced")
-            return self._copy(self._anchored[event.anchor], depth)
+            return self._copy_subtree(self._anchored[event.anchor], depth)
         if isinstance(event, yaml.ScalarEvent):
-            value: Any = _scalar(event)
+            value: Any = _parse_scalar(event)
         elif isinstance(event, yaml.SequenceStartEvent):
             value = []
             while not isinstance(item := self._next(), yaml.SequenceEndEvent):
-                value.append(self._value(item, depth + 1))
+                value.append(self._build_value(item, depth + 1))
         else:
-            value = self._mapping(depth)
+            value = self._build_mapping(depth)
         if event.anchor:  # Registered only here: an alias within its own anchor is an error.
             self._anchored[event.anchor] = value
         return value
 
-    def _mapping(self, depth: int) -> dict[str, Any]:
+    def _build_mapping(self, depth: int) -> dict[str, Any]:
         own: dict[str, Any] = {}
         merged: dict[str, Any] = {}
         repeated: list[tuple[str, int]] = []
         while not isinstance(event := self._next(), yaml.MappingEndEvent):
-            key = self._value(event, depth + 1)
-            value = self._value(self._next(), depth + 1)
+            key = self._build_value(event, depth + 1)
+            value = self._build_value(self._next(), depth + 1)
             if key == "<<" and isinstance(event, yaml.ScalarEvent) and event.implicit[0]:
-                merged = _merge(value) | merged
+                merged = _merge_key_entries(value) | merged
                 continue
             if isinstance(key, dict | list):
                 raise ValueError(f"yaml: line {event.start_mark.line + 1}: a key must be a scalar")
-            name = _name(key)
+            name = _key_to_string(key)
             if name in own:
                 repeated.append((name, event.start_mark.line + 1))
             own[name] = value
@@ -121,13 +121,13 @@ class _Builder:
         tree.names, tree.lines = zip(*repeated, strict=True)
         return tree
 
-    def _copy(self, tree: Any, depth: int) -> Any:
-        self._count(depth)
+    def _copy_subtree(self, tree: Any, depth: int) -> Any:
+        self._count_and_check_limits(depth)
         if isinstance(tree, dict):
-            return {key: self._copy(value, depth + 1) for key, value in tree.items()}
-        return [self._copy(item, depth + 1) for item in tree] if isinstance(tree, list) else tree
+            return {key: self._copy_subtree(value, depth + 1) for key, value in tree.items()}
+        return [self._copy_subtree(item, depth + 1) for item in tree] if isinstance(tree, list) else tree
 
-    def _count(self, depth: int) -> None:
+    def _count_and_check_limits(self, depth: int) -> None:
         self._left -= 1
         if self._left < 0:
             raise ValueError("yaml: document contains excessive aliasing")
@@ -135,7 +135,7 @@ class _Builder:
             raise ValueError("yaml: exceeded max depth")
 
 
-def _merge(value: Any) -> dict[str, Any]:
+def _merge_key_entries(value: Any) -> dict[str, Any]:
     """Returns the keys that the merge key `<<` adds. Earlier sources take precedence."""
     merged: dict[str, Any] = {}
     for source in value if isinstance(value, list) else [value]:
@@ -145,7 +145,7 @@ def _merge(value: Any) -> dict[str, Any]:
     return merged
 
 
-def _scalar(event: yaml.ScalarEvent) -> Any:
+def _parse_scalar(event: yaml.ScalarEvent) -> Any:
     text: str = event.value
     if event.tag == _BINARY_TAG:
         return re.sub(r"\s", "", text)
@@ -157,11 +157,11 @@ def _scalar(event: yaml.ScalarEvent) -> Any:
     if text in _NULLS:
         return None
     if _INTEGER.fullmatch(text):
-        return _integer(text.replace("_", ""))
+        return _parse_integer(text.replace("_", ""))
     return float(text) if _FLOAT.fullmatch(text) else text
 
 
-def _integer(text: str) -> int | str:
+def _parse_integer(text: str) -> int | str:
     sign = -1 if text.startswith("-") else 1
     digits = text.lstrip("+-")
     if len(digits) > 40:
@@ -171,7 +171,7 @@ def _integer(text: str) -> int | str:
     return sign * (int(digits, 0) if digits[1:2] in ("b", "o", "x") else int(digits))
 
 
-def _name(key: Any) -> str:
+def _key_to_string(key: Any) -> str:
     """Converts a YAML key to a string, as JSON requires."""
     if isinstance(key, bool):
         return "true" if key else "false"

@@ -16,9 +16,9 @@ from typing import BinaryIO
 import msgspec
 
 from minik8s.api.fault_injection.faults import Fault
-from minik8s.api.fault_injection.request_filter import RequestSummary, summary_of
+from minik8s.api.fault_injection.request_filter import RequestSummary, summarize_request
 from minik8s.api.request import Request
-from minik8s.kit.process.file_locks import hold, is_held
+from minik8s.kit.process.file_locks import hold_shared_lock, is_locked
 
 _SUFFIX, _REQUESTS = ".json", ".requests"
 
@@ -33,36 +33,36 @@ class FaultFile:
     hits: list[RequestSummary] = field(default_factory=list)
     _read: int = 0  # number of bytes read from the list of requests
 
-    def strike(self, request: Request, user: str, impersonator: str = "") -> bool:
+    def try_hit_request(self, request: Request, user: str, impersonator: str = "") -> bool:
         """Whether the fault hits this request. The request is recorded; without a record it is not hit.
 
         An impersonated request belongs to both users: a program does not escape its faults by acting as another user.
         """
         is_match = any(self.fault.matches(request, each) for each in {user, impersonator or user})
-        if not is_match or not is_held(self.path):
+        if not is_match or not is_locked(self.path):
             return False
         with contextlib.suppress(OSError), self.requests.open("r+b", buffering=0) as noted:
             fcntl.flock(noted, fcntl.LOCK_EX)
             if not os.fstat(noted.fileno()).st_nlink:
                 return False  # The fault has ended meanwhile, and its hits are already reported.
-            self._catch_up(noted)
-            is_due = self.fault.is_due(self.matched, len(self.hits))
-            noted.write(msgspec.json.encode(summary_of(request, user) if is_due else None) + b"\n")
+            self._read_new_hits(noted)
+            is_due = self.fault.hits_next_request(self.matched, len(self.hits))
+            noted.write(msgspec.json.encode(summarize_request(request, user) if is_due else None) + b"\n")
             return is_due
         return False
 
-    def look(self) -> list[RequestSummary]:
+    def read_hit_requests(self) -> list[RequestSummary]:
         """Returns the requests that were hit so far, or all of them once the fault has ended."""
         with contextlib.suppress(FileNotFoundError), self.requests.open("rb") as noted:
             fcntl.flock(noted, fcntl.LOCK_SH)
-            self._catch_up(noted)
+            self._read_new_hits(noted)
         return self.hits
 
     def close(self) -> None:
-        """Ends the fault: no request is hit after this, and `look` then returns the complete list."""
+        """Ends the fault: no request is hit after this, and `read_hit_requests` then returns the complete list."""
         with contextlib.suppress(FileNotFoundError), self.requests.open("rb") as noted:
             fcntl.flock(noted, fcntl.LOCK_EX)
-            self._catch_up(noted)
+            self._read_new_hits(noted)
             self.requests.unlink()
 
     @property
@@ -70,7 +70,7 @@ class FaultFile:
         """The file with one line for each matching request."""
         return self.path.with_suffix(_REQUESTS)
 
-    def _catch_up(self, noted: BinaryIO) -> None:
+    def _read_new_hits(self, noted: BinaryIO) -> None:
         noted.seek(self._read)
         lines = noted.read()
         self._read += len(lines)
@@ -79,27 +79,29 @@ class FaultFile:
         self.hits += filter(None, requests)
 
 
-class FaultDirectory:
+class ActiveFaultsDirectory:
     """The directory with the active API faults of a machine. Finds those that hit a request."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
         self._entries: dict[str, FaultFile] = {}
 
-    def strike(self, request: Request, user: str, impersonator: str = "") -> list[Fault]:
+    def match_and_record_faults(self, request: Request, user: str, impersonator: str = "") -> list[Fault]:
         """Returns the faults that hit this request."""
-        entries = ((name, self._entries.get(name) or _load(self._path / name)) for name in self._names())
+        entries = (
+            (name, self._entries.get(name) or _load_fault_file(self._path / name)) for name in self._fault_file_names()
+        )
         self._entries = {name: entry for name, entry in entries if entry}
-        return [entry.fault for entry in self._entries.values() if entry.strike(request, user, impersonator)]
+        return [entry.fault for entry in self._entries.values() if entry.try_hit_request(request, user, impersonator)]
 
-    def _names(self) -> list[str]:
+    def _fault_file_names(self) -> list[str]:
         try:
             return sorted(path.name for path in self._path.iterdir() if path.suffix == _SUFFIX)
         except FileNotFoundError:
             return []
 
 
-def _load(path: Path) -> FaultFile | None:
+def _load_fault_file(path: Path) -> FaultFile | None:
     """Reads a fault; None if it has ended meanwhile."""
     with contextlib.suppress(FileNotFoundError):
         return FaultFile(path, msgspec.json.decode(path.read_bytes(), type=Fault))
@@ -115,10 +117,10 @@ def active_fault(fault: Fault, folder: Path, name: str) -> Iterator[FaultFile]:
     text = msgspec.json.encode(fault)
     msgspec.json.decode(text, type=Fault)
     folder.mkdir(mode=0o700, exist_ok=True)
-    _sweep(folder)
+    _delete_stale_files(folder)
     entry = FaultFile(folder / f"{name}{_SUFFIX}", fault)
     hidden = entry.path.with_suffix(".new")
-    with hold(hidden):
+    with hold_shared_lock(hidden):
         hidden.write_bytes(text)
         entry.requests.touch(mode=0o600)
         hidden.rename(entry.path)  # Renamed last, so that API servers only see complete and locked files.
@@ -129,9 +131,9 @@ def active_fault(fault: Fault, folder: Path, name: str) -> Iterator[FaultFile]:
             entry.close()
 
 
-def _sweep(folder: Path) -> None:
+def _delete_stale_files(folder: Path) -> None:
     """Deletes files that killed processes have left."""
     for path in folder.glob(f"*{_SUFFIX}"):
-        if not is_held(path):
+        if not is_locked(path):
             path.unlink(missing_ok=True)
             path.with_suffix(_REQUESTS).unlink(missing_ok=True)

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from minik8s.api.fault_injection.request_filter import RequestFilter, summary_of
+from minik8s.api.fault_injection.request_filter import RequestFilter, summarize_request
 from minik8s.api.request import VERBS, Request
 
 WRITES = ("create", "update", "patch", "delete", "deletecollection")
@@ -80,10 +80,10 @@ class Fault(msgspec.Struct, frozen=True):
             request.verb in KINDS[self.kind][1]
             and (request.subresource not in PASSED_ON or self.kind not in _AFTERWARDS)
             and (self.kind != "stale" or may_be_stale(request.verb, request.query))
-            and self.meant.matches(summary_of(request, user))
+            and self.meant.matches(summarize_request(request, user))
         )
 
-    def is_due(self, matched: int, hit: int) -> bool:
+    def hits_next_request(self, matched: int, hit: int) -> bool:
         """Whether the fault hits the next matching request, after `matched` matching requests and `hit` hits."""
         if matched < self.skip or (self.times and hit >= self.times):
             return False

@@ -27,7 +27,7 @@ FAULT = "minik8s/fault"
 """Audit annotation of a request that an injected fault hit: the kind of the fault."""
 
 
-def add_revision(annotations: dict[str, str], revision: int) -> None:
+def annotate_revision(annotations: dict[str, str], revision: int) -> None:
     """Records in the annotations of a request that it made a revision."""
     earlier = annotations.get(REVISIONS)
     annotations[REVISIONS] = f"{earlier},{revision}" if earlier else str(revision)
@@ -48,31 +48,33 @@ class RequestSummary(msgspec.Struct, frozen=True):
         return f"{self.verb} {self.resource}{' ' if place else ''}{place} by {self.user} ({self.user_agent or '-'})"
 
 
-def summary_of(request: Request, user: str) -> RequestSummary:
+def summarize_request(request: Request, user: str) -> RequestSummary:
     """Returns the summary of a request by `user`."""
     resource = f"{request.resource}/{request.subresource}" if request.subresource else request.resource
-    name = request.name or (name_in(request.body, request.content_type) if request.verb == "create" else "")
+    name = request.name or (
+        object_name_from_body(request.body, request.content_type) if request.verb == "create" else ""
+    )
     return RequestSummary(request.verb, resource, request.namespace, name, user, request.user_agent)
 
 
-class _Metadata(msgspec.Struct):
+class _NameOnlyMetadata(msgspec.Struct):
     """The metadata of an object in a request body: only its name."""
 
     name: str = ""
 
 
-class _Object(msgspec.Struct):
+class _NameOnlyObject(msgspec.Struct):
     """The part of a request body that contains the object's name."""
 
-    metadata: _Metadata = msgspec.field(default_factory=_Metadata)
+    metadata: _NameOnlyMetadata = msgspec.field(default_factory=_NameOnlyMetadata)
 
 
-def name_in(body: bytes, content_type: str) -> str:
+def object_name_from_body(body: bytes, content_type: str) -> str:
     """Returns the name of an object that is to be created, which the path lacks; "" if the body has none."""
     try:
         if "yaml" in content_type:
-            return msgspec.convert(yaml_body.load(body), _Object).metadata.name
-        return msgspec.json.decode(body, type=_Object).metadata.name
+            return msgspec.convert(yaml_body.decode_yaml(body), _NameOnlyObject).metadata.name
+        return msgspec.json.decode(body, type=_NameOnlyObject).metadata.name
     except (ValueError, RecursionError):  # The API server reports the error in its response.
         return ""
 
@@ -101,10 +103,10 @@ class RequestFilter(msgspec.Struct, frozen=True):
         return (
             (not self.verbs or request.verb in self.verbs)
             and (not self.resources or any(fnmatchcase(request.resource, each) for each in self.resources))
-            and _is_like(self.namespace, request.namespace)
-            and _is_like(self.name, request.name)
-            and _is_like(self.user, request.user)
-            and _is_like(self.user_agent, agent)
+            and _matches_glob(self.namespace, request.namespace)
+            and _matches_glob(self.name, request.name)
+            and _matches_glob(self.user, request.user)
+            and _matches_glob(self.user_agent, agent)
             and (
                 self.user_agent != ""
                 or self.user.startswith("system:")
@@ -113,5 +115,5 @@ class RequestFilter(msgspec.Struct, frozen=True):
         )
 
 
-def _is_like(pattern: str, value: str) -> bool:
+def _matches_glob(pattern: str, value: str) -> bool:
     return not pattern or fnmatchcase(value, pattern)

@@ -9,16 +9,16 @@ from minik8s.api.fault_injection.request_filter import RequestFilter
 from minik8s.api.kinds import ALL
 
 
-def selection(verbs: Iterable[str], resources: Iterable[str], *rest: str) -> RequestFilter:
+def build_request_filter(verbs: Iterable[str], resources: Iterable[str], *rest: str) -> RequestFilter:
     """Returns a RequestFilter for the given fields. Raises ValueError for unknown verbs and misspelled resources."""
     named = tuple(resources)
     for resource in named:
-        if plural := _plural(resource):
+        if plural := _suggest_resource_plural(resource):
             raise ValueError(f"write resources as in RBAC rules: {plural}, not {resource}")
     return RequestFilter(tuple(verbs), named, *rest)
 
 
-def _plural(resource: str) -> str:
+def _suggest_resource_plural(resource: str) -> str:
     """Returns the correct plural for a misspelled built-in resource, else "". Custom resources may have any name."""
     name, slash, subresource = resource.partition("/")
     for kind in ALL.values():

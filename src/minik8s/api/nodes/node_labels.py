@@ -22,18 +22,18 @@ _KUBELET_DOMAINS = ("kubelet.kubernetes.io", "node.kubernetes.io")
 _RESTRICTED = "node-restriction.kubernetes.io"
 
 
-def is_reserved(label: str) -> bool:
+def is_forbidden_for_kubelet(label: str) -> bool:
     """Whether a kubelet may not set this label, because it could attract pods to its node.
 
     These are labels for administrators, and unknown labels in Kubernetes' domains.
     """
     namespace = label.rpartition("/")[0]
-    if _is_within(namespace, _RESTRICTED):
+    if _is_in_domain(namespace, _RESTRICTED):
         return True
-    if not (_is_within(namespace, "kubernetes.io") or _is_within(namespace, "k8s.io")):
+    if not (_is_in_domain(namespace, "kubernetes.io") or _is_in_domain(namespace, "k8s.io")):
         return False
-    return label not in _KUBELET_LABELS and not any(_is_within(namespace, each) for each in _KUBELET_DOMAINS)
+    return label not in _KUBELET_LABELS and not any(_is_in_domain(namespace, each) for each in _KUBELET_DOMAINS)
 
 
-def _is_within(namespace: str, domain: str) -> bool:
+def _is_in_domain(namespace: str, domain: str) -> bool:
     return namespace == domain or namespace.endswith(f".{domain}")

@@ -6,9 +6,9 @@ from typing import Any
 from minik8s.api.core_v1 import Node, PodSpec
 
 
-def wants(spec: PodSpec, node: Node) -> bool:
+def pod_matches_node(spec: PodSpec, node: Node) -> bool:
     """Whether a node satisfies the nodeSelector and the required node affinity of a pod spec."""
-    if (spec.nodeSelector or {}).items() - _labels(node).items():
+    if (spec.nodeSelector or {}).items() - _node_labels(node).items():
         return False
     affinity = spec.affinity.nodeAffinity if spec.affinity else None
     required = affinity.requiredDuringSchedulingIgnoredDuringExecution if affinity else None
@@ -20,19 +20,19 @@ def term_matches(term: Any, node: Node) -> bool:
     if not term.matchExpressions and not term.matchFields:
         return False
     name = (node.metadata and node.metadata.name) or ""
-    return _all_hold(term.matchExpressions or (), _labels(node)) and _all_hold(
+    return _matches_all_requirements(term.matchExpressions or (), _node_labels(node)) and _matches_all_requirements(
         term.matchFields or (), {"metadata.name": name}
     )
 
 
-def _all_hold(requirements: Iterable[Any], labels: Mapping[str, str]) -> bool:
+def _matches_all_requirements(requirements: Iterable[Any], labels: Mapping[str, str]) -> bool:
     return all(
-        _holds(requirement.operator, requirement.values or [], labels.get(requirement.key))
+        _matches_requirement(requirement.operator, requirement.values or [], labels.get(requirement.key))
         for requirement in requirements
     )
 
 
-def _holds(operator: str, values: Sequence[str], value: str | None) -> bool:
+def _matches_requirement(operator: str, values: Sequence[str], value: str | None) -> bool:
     match operator:
         case "In":
             return value in values
@@ -52,5 +52,5 @@ def _holds(operator: str, values: Sequence[str], value: str | None) -> bool:
             return False
 
 
-def _labels(node: Node) -> Mapping[str, str]:
+def _node_labels(node: Node) -> Mapping[str, str]:
     return (node.metadata and node.metadata.labels) or {}

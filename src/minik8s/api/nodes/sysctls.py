@@ -8,20 +8,20 @@ _IPC = frozenset(
 _SWAPPED = str.maketrans("./", "/.")
 
 
-def dotted(name: str) -> str:
+def normalize_sysctl_name(name: str) -> str:
     """Returns the name with dots between its parts. As for sysctl(8), the first separator decides the notation."""
     first = next((char for char in name if char in "./"), ".")
     return name if first == "." else name.translate(_SWAPPED)
 
 
-def path(name: str) -> str:
+def proc_sys_path(name: str) -> str:
     """Returns the file of the setting below /proc/sys."""
-    return dotted(name).translate(_SWAPPED)
+    return normalize_sysctl_name(name).translate(_SWAPPED)
 
 
-def namespace(name: str) -> str:
+def kernel_namespace(name: str) -> str:
     """Returns the namespace in which a setting applies: "Net" or "IPC"; "" for settings of the whole machine."""
-    name = dotted(name)
+    name = normalize_sysctl_name(name)
     if name.startswith("net."):
         return "Net"
     return "IPC" if name in _IPC or name.startswith("fs.mqueue.") else ""

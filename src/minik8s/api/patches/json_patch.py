@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from minik8s.kit.data.tree import copied
+from minik8s.kit.data.json_tree import deep_copy
 
 OPERATIONS_MAX = 10_000  # as upstream, against quadratic work
 MEMBERS = ("op", "path", "from", "value")
@@ -29,45 +29,53 @@ def apply_json_patch(document: Any, operations: list[dict[str, Any]]) -> Any:
     copied_bytes = 0
     for operation in operations:
         if operation.get("op") == "copy":
-            value = _find(document, _way(operation, "from"))
+            value = _resolve_pointer(document, _parse_pointer(operation, "from"))
             copied_bytes += len(msgspec.json.encode(value))
             if copied_bytes > _COPIED_BYTES_MAX:
                 size = f"the accumulated size increase of copy is {copied_bytes}"
                 raise PatchFailed(f"Unable to complete the copy, {size}, exceeding the limit {_COPIED_BYTES_MAX}")
-        document = _apply(document, operation)
+        document = _apply_operation(document, operation)
     return document
 
 
-def _apply(document: Any, operation: dict[str, Any]) -> Any:
+def _apply_operation(document: Any, operation: dict[str, Any]) -> Any:
     name, value = operation.get("op"), operation.get("value")
     match name:
         case "add":
-            _add(document, _way(operation, "path"), copied(value))
+            _apply_add(document, _parse_pointer(operation, "path"), deep_copy(value))
         case "remove":
-            _remove(document, _way(operation, "path"))
+            _apply_remove(document, _parse_pointer(operation, "path"))
         case "replace":
             if operation.get("path") == "":
                 if not isinstance(value, dict | list):
                     raise PatchFailed("replace operation value must be object or array")
-                return copied(value)
-            _replace(document, _way(operation, "path"), copied(value))
+                return deep_copy(value)
+            _apply_replace(document, _parse_pointer(operation, "path"), deep_copy(value))
         case "move":
-            source = _way(operation, "from")
-            moved = _find(document, source)
-            _remove(document, source)
-            _add(document, _way(operation, "path"), moved)
+            source = _parse_pointer(operation, "from")
+            moved = _resolve_pointer(document, source)
+            _apply_remove(document, source)
+            _apply_add(document, _parse_pointer(operation, "path"), moved)
         case "copy":
-            _add(document, _way(operation, "path"), copied(_find(document, _way(operation, "from"))))
+            _apply_add(
+                document,
+                _parse_pointer(operation, "path"),
+                deep_copy(_resolve_pointer(document, _parse_pointer(operation, "from"))),
+            )
         case "test":
-            current = document if operation.get("path") == "" else _find(document, _way(operation, "path"))
-            if not _equal(current, value):
+            current = (
+                document
+                if operation.get("path") == ""
+                else _resolve_pointer(document, _parse_pointer(operation, "path"))
+            )
+            if not _is_json_equal(current, value):
                 raise PatchFailed(f"testing value {operation.get('path')} failed")
         case _:
             raise PatchFailed(f"Unexpected kind: {name}")
     return document
 
 
-def _way(operation: dict[str, Any], member: str) -> list[str]:
+def _parse_pointer(operation: dict[str, Any], member: str) -> list[str]:
     """Splits a JSON pointer (RFC 6901) into its steps. Text before the first slash is ignored."""
     text = operation.get(member)
     if not isinstance(text, str) or "/" not in text:
@@ -75,51 +83,51 @@ def _way(operation: dict[str, Any], member: str) -> list[str]:
     return [step.replace("~1", "/").replace("~0", "~") for step in text.split("/")[1:]]
 
 
-def _parent(document: Any, way: list[str]) -> Any:
+def _resolve_parent(document: Any, way: list[str]) -> Any:
     """Returns the object or list that contains the last step of a pointer."""
     node = document
     for step in way[:-1]:
-        node = _member(node, step)
+        node = _child_value(node, step)
         if not isinstance(node, dict | list):
             raise PatchFailed(f"doc is missing path: /{'/'.join(way)}")
     return node
 
 
-def _member(node: Any, step: str) -> Any:
+def _child_value(node: Any, step: str) -> Any:
     """Returns the value at one step of a pointer; None if an object has no such key."""
-    return node.get(step) if isinstance(node, dict) else node[_index(node, step)]
+    return node.get(step) if isinstance(node, dict) else node[_parse_list_index(node, step)]
 
 
-def _find(document: Any, way: list[str]) -> Any:
-    return _member(_parent(document, way), way[-1])
+def _resolve_pointer(document: Any, way: list[str]) -> Any:
+    return _child_value(_resolve_parent(document, way), way[-1])
 
 
-def _add(document: Any, way: list[str], value: Any) -> None:
-    parent, last = _parent(document, way), way[-1]
+def _apply_add(document: Any, way: list[str], value: Any) -> None:
+    parent, last = _resolve_parent(document, way), way[-1]
     if isinstance(parent, dict):
         parent[last] = value
     elif last == "-":
         parent.append(value)
     else:
-        parent.insert(_index(parent, last, beyond=1), value)
+        parent.insert(_parse_list_index(parent, last, beyond=1), value)
 
 
-def _remove(document: Any, way: list[str]) -> None:
-    parent, last = _parent(document, way), way[-1]
+def _apply_remove(document: Any, way: list[str]) -> None:
+    parent, last = _resolve_parent(document, way), way[-1]
     if isinstance(parent, list):
-        del parent[_index(parent, last)]
+        del parent[_parse_list_index(parent, last)]
     elif last in parent:
         del parent[last]
     else:
         raise PatchFailed(f"Unable to remove nonexistent key: {last}")
 
 
-def _replace(document: Any, way: list[str], value: Any) -> None:
-    parent, last = _parent(document, way), way[-1]
-    parent[_index(parent, last) if isinstance(parent, list) else last] = value
+def _apply_replace(document: Any, way: list[str], value: Any) -> None:
+    parent, last = _resolve_parent(document, way), way[-1]
+    parent[_parse_list_index(parent, last) if isinstance(parent, list) else last] = value
 
 
-def _index(items: list[Any], step: str, beyond: int = 0) -> int:
+def _parse_list_index(items: list[Any], step: str, beyond: int = 0) -> int:
     if not _INDEX.fullmatch(step):
         raise PatchFailed(f"value was not a proper array index: '{step}'")
     index, size = int(step), len(items) + beyond
@@ -128,10 +136,10 @@ def _index(items: list[Any], step: str, beyond: int = 0) -> int:
     return index + size if index < 0 else index
 
 
-def _equal(left: Any, right: Any) -> bool:
+def _is_json_equal(left: Any, right: Any) -> bool:
     """Strict equality of JSON values. In Python true equals 1, and 1 equals 1.0; here they differ."""
     if isinstance(left, list) and isinstance(right, list):
-        return len(left) == len(right) and all(map(_equal, left, right))
+        return len(left) == len(right) and all(map(_is_json_equal, left, right))
     if isinstance(left, dict) and isinstance(right, dict):
-        return left.keys() == right.keys() and all(_equal(value, right[key]) for key, value in left.items())
+        return left.keys() == right.keys() and all(_is_json_equal(value, right[key]) for key, value in left.items())
     return type(left) is type(right) and bool(left == right)

@@ -7,7 +7,7 @@ Read by `strategic` (in the server) and `openapi` (which publishes them for kube
 import msgspec
 
 
-class MergeRule(msgspec.Struct, frozen=True):
+class FieldMergeRule(msgspec.Struct, frozen=True):
     """How a strategic merge patch changes one field. `key` is empty for lists of scalars, which merge as sets."""
 
     merge: bool = False
@@ -74,14 +74,14 @@ _FACTS: dict[tuple[str, str], str] = {
     """,
 }
 
-RULES: dict[str, MergeRule] = {
-    field: MergeRule("merge" in strategies, "retainKeys" in strategies, key, strategies == "replace")
+RULES: dict[str, FieldMergeRule] = {
+    field: FieldMergeRule("merge" in strategies, "retainKeys" in strategies, key, strategies == "replace")
     for (strategies, key), fields in _FACTS.items()
     for field in fields.split()
 }
 """MODEL.FIELD → its merge rule. Example: `core_v1.PodSpec.containers` merges by `name`."""
 
 
-def rule_of(model: type, field: str) -> MergeRule | None:
+def field_merge_rule(model: type, field: str) -> FieldMergeRule | None:
     """Returns the merge rule of a field; None if a patch replaces the field."""
     return RULES.get(f"{model.__module__.rpartition('.')[2]}.{model.__name__}.{field}")

@@ -18,16 +18,16 @@ import typing
 from collections.abc import Iterable
 from typing import Any
 
-from minik8s.api.encoding.go_format import go_text
-from minik8s.api.patches.merge_strategies import MergeRule, rule_of
-from minik8s.kit.data.tree import hashable
+from minik8s.api.encoding.go_format import format_go_value
+from minik8s.api.patches.merge_strategies import FieldMergeRule, field_merge_rule
+from minik8s.kit.data.json_tree import to_hashable
 
 _PATCH = "$patch"
 _RETAIN_KEYS = "$retainKeys"
 _DELETE_FROM = "$deleteFromPrimitiveList/"
 _ELEMENT_ORDER = "$setElementOrder/"
 _LIST_DIRECTIVES = (_DELETE_FROM, _ELEMENT_ORDER)
-_REPLACE = MergeRule()
+_REPLACE = FieldMergeRule()
 _SCALARS = frozenset({str, int, float, bool})
 
 
@@ -51,7 +51,7 @@ def merge(original: dict[str, Any], patch: dict[str, Any], model: type | None) -
     if directive == "delete":
         return {}
     if directive not in (None, "merge"):
-        raise PatchError(f"unknown patch type: {directive} in map: {go_text(patch)}")
+        raise PatchError(f"unknown patch type: {directive} in map: {format_go_value(patch)}")
     _retain_keys(original, patch)
     for key, value in patch.items():
         if type(value) in _SCALARS and key[:1] != "$":  # Most fields: no rule applies to them.
@@ -61,13 +61,15 @@ def merge(original: dict[str, Any], patch: dict[str, Any], model: type | None) -
         elif key.startswith(_DELETE_FROM):
             field = key.removeprefix(_DELETE_FROM)
             if isinstance(original.get(field), list):
-                doomed = _places(_list(key, value))
-                original[field] = [item for item in original[field] if hashable(item) not in doomed]
+                doomed = _first_positions(_require_list(key, value))
+                original[field] = [item for item in original[field] if to_hashable(item) not in doomed]
         elif key.startswith(_ELEMENT_ORDER):
             field = key.removeprefix(_ELEMENT_ORDER)
             if field not in patch and field in original:
-                rule, _ = _field_of(model, field)
-                original[field] = _ordered(original[field], _list(key, value), original[field], rule.key)
+                rule, _ = _field_rule_and_model(model, field)
+                original[field] = _order_merged_list(
+                    original[field], _require_list(key, value), original[field], rule.key
+                )
         elif value is None:
             original.pop(key, None)
         else:
@@ -77,14 +79,14 @@ def merge(original: dict[str, Any], patch: dict[str, Any], model: type | None) -
 
 
 def _merge_value(original: Any, patch: Any, model: type | None, field: str, order: Any) -> Any:
-    rule, inner = _field_of(model, field)
+    rule, inner = _field_rule_and_model(model, field)
     if isinstance(patch, dict) and not rule.replace:
         return merge(original if isinstance(original, dict) else {}, patch, inner)
     if isinstance(patch, list) and rule.merge:
         live = original if isinstance(original, list) else []
         merged = _merge_list(live, patch, inner, rule.key)
         if order is not None:
-            return _ordered(merged, _list(_ELEMENT_ORDER + field, order), live, rule.key)
+            return _order_merged_list(merged, _require_list(_ELEMENT_ORDER + field, order), live, rule.key)
         return merged
     return _without_directives(patch)
 
@@ -92,8 +94,10 @@ def _merge_value(original: Any, patch: Any, model: type | None, field: str, orde
 def _merge_list(original: list[Any], patch: list[Any], model: type | None, key: str) -> list[Any]:
     """Merges a list by `key`, or as a set if `key` is empty."""
     if not key:
-        existing = _places(original)
-        return _ordered(original + [item for item in patch if hashable(item) not in existing], patch, original, key)
+        existing = _first_positions(original)
+        return _order_merged_list(
+            original + [item for item in patch if to_hashable(item) not in existing], patch, original, key
+        )
     before = original
     if any(isinstance(item, dict) and item.get(_PATCH) == "replace" for item in patch):
         before, original = [], []
@@ -101,7 +105,7 @@ def _merge_list(original: list[Any], patch: list[Any], model: type | None, key: 
     for item in patch:
         directive = item.get(_PATCH) if isinstance(item, dict) else None
         if directive == "delete":
-            doomed.add(hashable(_key_value(item, key)))
+            doomed.add(to_hashable(_merge_key_value(item, key)))
         elif directive == "merge":
             raise PatchError("merging lists cannot yet be specified in the patch")
         elif directive is None:
@@ -109,12 +113,12 @@ def _merge_list(original: list[Any], patch: list[Any], model: type | None, key: 
         elif directive == "replace":
             pass  # As upstream: the element only means that the other elements replace the list.
         else:
-            raise PatchError(f"unknown patch type: {directive} in map: {go_text(item)}")
-    merged = [each for each in original if hashable(each.get(key)) not in doomed]
-    places = _places(each.get(key) for each in merged)
+            raise PatchError(f"unknown patch type: {directive} in map: {format_go_value(item)}")
+    merged = [each for each in original if to_hashable(each.get(key)) not in doomed]
+    places = _first_positions(each.get(key) for each in merged)
     is_in_order = True
     for index, change in enumerate(changes):
-        at = places.setdefault(hashable(_key_value(change, key)), len(merged))
+        at = places.setdefault(to_hashable(_merge_key_value(change, key)), len(merged))
         is_in_order = is_in_order and at == index
         if at == len(merged):
             merged.append(merge({}, change, model))
@@ -122,10 +126,10 @@ def _merge_list(original: list[Any], patch: list[Any], model: type | None, key: 
             merged[at] = merge(merged[at], change, model)
     if is_in_order and len(changes) == len(merged):  # The patch has every element, as usual for conditions.
         return merged
-    return _ordered(merged, changes, before, key)
+    return _order_merged_list(merged, changes, before, key)
 
 
-def _ordered(merged: list[Any], patch_order: list[Any], live_order: list[Any], key: str) -> list[Any]:
+def _order_merged_list(merged: list[Any], patch_order: list[Any], live_order: list[Any], key: str) -> list[Any]:
     """Returns `merged` with the patch's elements in the patch's order, and the other elements in the live order.
 
     As upstream's normalizeElementOrder: where the live order does not decide, the patch's elements come first.
@@ -134,8 +138,8 @@ def _ordered(merged: list[Any], patch_order: list[Any], live_order: list[Any], k
     def identity(item: Any) -> Any:
         return item.get(key) if key and isinstance(item, dict) else item
 
-    patch_places, live = (_places(map(identity, order)) for order in (patch_order, live_order))
-    keyed = [(hashable(identity(item)), item) for item in merged]
+    patch_places, live = (_first_positions(map(identity, order)) for order in (patch_order, live_order))
+    keyed = [(to_hashable(identity(item)), item) for item in merged]
     # Both lists are in reverse order, so that pop() takes the next element.
     ours = sorted((each for each in keyed if each[0] in patch_places), key=lambda each: patch_places[each[0]])[::-1]
     remaining = [each for each in keyed if each[0] not in patch_places][::-1]
@@ -147,11 +151,11 @@ def _ordered(merged: list[Any], patch_order: list[Any], live_order: list[Any], k
     return result + [item for _, item in (ours or remaining)[::-1]]
 
 
-def _places(values: Iterable[Any]) -> dict[Any, int]:
+def _first_positions(values: Iterable[Any]) -> dict[Any, int]:
     """Returns the first position of each value, by its hashable form."""
     places: dict[Any, int] = {}
     for index, value in enumerate(values):
-        places.setdefault(hashable(value), index)
+        places.setdefault(to_hashable(value), index)
     return places
 
 
@@ -169,13 +173,13 @@ def _retain_keys(original: dict[str, Any], patch: dict[str, Any]) -> None:
         del original[key]
 
 
-def _key_value(item: Any, key: str) -> Any:
+def _merge_key_value(item: Any, key: str) -> Any:
     if not isinstance(item, dict) or key not in item:
-        raise PatchError(f"map: {go_text(item)} does not contain declared merge key: {key}")
+        raise PatchError(f"map: {format_go_value(item)} does not contain declared merge key: {key}")
     return item[key]
 
 
-def _list(name: str, value: Any) -> list[Any]:
+def _require_list(name: str, value: Any) -> list[Any]:
     if not isinstance(value, list):
         what = "setElementOrder" if name.startswith(_ELEMENT_ORDER) else "primitive"
         raise MalformedDirective(f"invalid patch format of {what} list")
@@ -196,14 +200,14 @@ def _without_directives(value: Any) -> Any:
 
 
 @functools.lru_cache(maxsize=4096)
-def _field_of(model: type | None, field: str) -> tuple[MergeRule, type | None]:
+def _field_rule_and_model(model: type | None, field: str) -> tuple[FieldMergeRule, type | None]:
     """Returns the merge rule of a field, and the model of its value."""
     if model is None:
         return _REPLACE, None
-    return rule_of(model, field) or _REPLACE, _model_of(model, field)
+    return field_merge_rule(model, field) or _REPLACE, _field_model(model, field)
 
 
-def _model_of(model: type, field: str) -> type | None:
+def _field_model(model: type, field: str) -> type | None:
     """Returns the model of a field's value: of the object, of the list's elements, or of the map's values."""
     owner = next((each for each in model.__mro__ if field in getattr(each, "__annotations__", ())), None)
     if owner is None:

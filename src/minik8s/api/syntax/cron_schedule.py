@@ -12,7 +12,7 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 
-from minik8s.api.syntax.duration import duration_s
+from minik8s.api.syntax.duration import parse_duration_s
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
 _NAMES = {
@@ -40,7 +40,7 @@ _HORIZON = timedelta(days=5 * 366)
 _MINUTE = timedelta(minutes=1)
 
 
-class Schedule(Protocol):
+class CronSchedule(Protocol):
     """The run times of a CronJob, in UTC."""
 
     def after(self, at: datetime) -> datetime | None:
@@ -50,7 +50,7 @@ class Schedule(Protocol):
         """The latest time later than `after` and not later than `until`; None if there is none."""
 
 
-def parse_zone(name: str | None) -> tzinfo:
+def parse_time_zone(name: str | None) -> tzinfo:
     """Returns the time zone with this name, UTC for an empty name. Raises ValueError with Go's message."""
     if not name:
         return UTC
@@ -60,11 +60,11 @@ def parse_zone(name: str | None) -> tzinfo:
         raise ValueError(f"unknown time zone {name}") from None
 
 
-def parse_schedule(text: str, zone: tzinfo = UTC) -> Schedule:
+def parse_schedule(text: str, zone: tzinfo = UTC) -> CronSchedule:
     """Parses a schedule in a time zone. Raises ValueError with robfig/cron's message."""
     if text.startswith(_EVERY):
         try:
-            length_s = int(duration_s(text.removeprefix(_EVERY)))
+            length_s = int(parse_duration_s(text.removeprefix(_EVERY)))
         except ValueError as error:
             raise ValueError(f"failed to parse duration {text}: {error}") from None
         return IntervalSchedule(timedelta(seconds=max(1, length_s)))
@@ -73,9 +73,9 @@ def parse_schedule(text: str, zone: tzinfo = UTC) -> Schedule:
     fields = _NAMES.get(text, text).split()
     if len(fields) != len(_FIELDS):
         raise ValueError(f"expected exactly 5 fields, found {len(fields)}: [{' '.join(fields)}]")
-    values = [_values(field, *bounds) for field, bounds in zip(fields, _FIELDS, strict=True)]
+    values = [_parse_cron_field(field, *bounds) for field, bounds in zip(fields, _FIELDS, strict=True)]
     minutes, hours, days, months, weekdays = values
-    is_open = any(_leaves_open(field) for field in (fields[2], fields[4]))
+    is_open = any(_matches_every_day(field) for field in (fields[2], fields[4]))
     return CronFieldSchedule(minutes, hours, days, months, weekdays, is_open, zone)
 
 
@@ -112,7 +112,7 @@ class CronFieldSchedule(DataclassCompatible, msgspec.Struct, frozen=True):
             if local.month not in self.months:
                 first = local.replace(day=1, hour=0, minute=0, fold=0)
                 now = (first + timedelta(days=32)).replace(day=1).astimezone(UTC)
-            elif not self._means_day(local):
+            elif not self._matches_day(local):
                 now = (local.replace(hour=0, minute=0, fold=0) + timedelta(days=1)).astimezone(UTC)
             elif local.hour not in self.hours:
                 now += timedelta(minutes=60 - local.minute)
@@ -137,21 +137,21 @@ class CronFieldSchedule(DataclassCompatible, msgspec.Struct, frozen=True):
                 high = middle
         return latest
 
-    def _means_day(self, local: datetime) -> bool:
+    def _matches_day(self, local: datetime) -> bool:
         by_number, by_weekday = local.day in self.days, local.isoweekday() % 7 in self.weekdays
         return by_number and by_weekday if self.needs_both else by_number or by_weekday
 
 
-def _leaves_open(field: str) -> bool:
+def _matches_every_day(field: str) -> bool:
     """Whether a field of days matches every day: `*`, but not `*/2`."""
     return any(item in ("*", "?", "*/1", "?/1") for item in field.split(","))
 
 
-def _values(field: str, low: int, high: int, names: list[str]) -> frozenset[int]:
-    return frozenset(number for item in field.split(",") for number in _item(item, low, high, names))
+def _parse_cron_field(field: str, low: int, high: int, names: list[str]) -> frozenset[int]:
+    return frozenset(number for item in field.split(",") for number in _parse_cron_range(item, low, high, names))
 
 
-def _item(item: str, low: int, high: int, names: list[str]) -> Iterator[int]:
+def _parse_cron_range(item: str, low: int, high: int, names: list[str]) -> Iterator[int]:
     """Parses `*`, `?`, `5`, `1-5` or `mon-fri`, each with or without `/step`."""
     span, slash, step = item.partition("/")
     if slash and not _is_number(step):
@@ -161,7 +161,7 @@ def _item(item: str, low: int, high: int, names: list[str]) -> Iterator[int]:
     width = int(step) if slash else 1
     if span in ("*", "?"):
         return iter(range(low, high + 1, width))
-    bounds = [_number(word, low, names) for word in span.split("-")]
+    bounds = [_parse_number_or_name(word, low, names) for word in span.split("-")]
     if len(bounds) > 2:
         raise ValueError(f"too many hyphens: {item}")
     first, last = bounds[0], bounds[-1]
@@ -175,7 +175,7 @@ def _item(item: str, low: int, high: int, names: list[str]) -> Iterator[int]:
     return iter(range(first, (high if slash and len(bounds) == 1 else last) + 1, width))
 
 
-def _number(word: str, low: int, names: list[str]) -> int:
+def _parse_number_or_name(word: str, low: int, names: list[str]) -> int:
     if word.lower() in names:
         return names.index(word.lower()) + low
     if not _is_number(word):

@@ -3,7 +3,7 @@
 import base64
 
 
-def decode(auth: str) -> tuple[str, str]:
+def decode_auth_field(auth: str) -> tuple[str, str]:
     """Returns the user name and the password in `auth`.
 
     The base64 padding is optional, as in kubelets. Raises ValueError.

@@ -31,7 +31,7 @@ _WORDS = (
 )
 
 
-def duration_ns(text: str) -> int:
+def parse_duration_ns(text: str) -> int:
     """Parses a duration in Go's format (`1h30m`, `-1.5s`, `0`) to nanoseconds. Raises ValueError with Go's message."""
     sign, rest = (text[0], text[1:]) if text.startswith(("+", "-")) else ("", text)
     if rest == "0":
@@ -42,26 +42,26 @@ def duration_ns(text: str) -> int:
         assert part is not None  # It matches anything.
         whole, fraction, unit = part.groups()
         if not (whole or fraction) or len(whole.lstrip("0")) > 19:
-            raise ValueError(f"time: invalid duration {_quoted(text)}")
+            raise ValueError(f"time: invalid duration {_quote_like_go(text)}")
         if not unit:
-            raise ValueError(f"time: missing unit in duration {_quoted(text)}")
+            raise ValueError(f"time: missing unit in duration {_quote_like_go(text)}")
         if unit not in _UNITS_NS:
-            raise ValueError(f"time: unknown unit {_quoted(unit)} in duration {_quoted(text)}")
+            raise ValueError(f"time: unknown unit {_quote_like_go(unit)} in duration {_quote_like_go(text)}")
         size = _UNITS_NS[unit]
         digits = fraction[:18]  # Further digits are less than a nanosecond.
         total_ns += int(whole or 0) * size + int(int(digits or 0) * (size / 10.0 ** len(digits)))
         at = part.end()
     if total_ns > _NS_MAX + (sign == "-"):
-        raise ValueError(f"time: invalid duration {_quoted(text)}")
+        raise ValueError(f"time: invalid duration {_quote_like_go(text)}")
     return -total_ns if sign == "-" else total_ns
 
 
-def duration_s(text: str) -> float:
+def parse_duration_s(text: str) -> float:
     """Parses a duration in Go's format to seconds. Raises ValueError with Go's message."""
-    return duration_ns(text) / _S
+    return parse_duration_ns(text) / _S
 
 
-def _quoted(text: str) -> str:
+def _quote_like_go(text: str) -> str:
     """Quotes text as Go's package `time` does: bytes beyond ASCII are escaped."""
     shown = ""
     for byte in text.encode(errors="replace"):
@@ -70,14 +70,14 @@ def _quoted(text: str) -> str:
     return f'"{shown}"'
 
 
-def duration_text(ns: int) -> str:
+def format_duration(ns: int) -> str:
     """Formats nanoseconds as Go does: `1h0m0s`, `15.04s`, `500ms`, `0s`."""
     size, sign = abs(ns), "-" if ns < 0 else ""
     if 0 < size < _S:
         unit = next(unit for unit in ("ms", "µs", "ns") if size >= _UNITS_NS[unit])
-        return f"{sign}{_decimal(size, _UNITS_NS[unit])}{unit}"
+        return f"{sign}{_format_decimal(size, _UNITS_NS[unit])}{unit}"
     minutes, rest = divmod(size, _MINUTE * _S)
-    text = f"{_decimal(rest, _S)}s"
+    text = f"{_format_decimal(rest, _S)}s"
     if minutes >= 60:
         text = f"{minutes // 60}h{minutes % 60}m{text}"
     elif minutes:
@@ -85,18 +85,18 @@ def duration_text(ns: int) -> str:
     return sign + text
 
 
-def _decimal(size: int, unit: int) -> str:
+def _format_decimal(size: int, unit: int) -> str:
     whole, rest = divmod(size, unit)
     return f"{whole}.{rest:0{len(str(unit)) - 1}}".rstrip("0").rstrip(".") if rest else str(whole)
 
 
-def worded_ns(text: str) -> int:
+def parse_openapi_duration_ns(text: str) -> int:
     """Parses a duration of an OpenAPI schema to nanoseconds: Go's format, or words (`2 weeks 1 day`).
 
     Raises ValueError.
     """
     try:
-        return duration_ns(text)
+        return parse_duration_ns(text)
     except ValueError:
         parts = [(int(count), unit.lower()) for count, unit in re.findall(r"([0-9]+)\s*([A-Za-zµ]+)", text)]
     lengths_ns = [
@@ -107,7 +107,7 @@ def worded_ns(text: str) -> int:
     return sum(lengths_ns)
 
 
-def human(seconds: float) -> str:
+def human_duration(seconds: float) -> str:
     """Formats an age: `90s`, `5m30s`, `3h`, `2d4h`. It has at most two units, and fewer for long durations."""
     whole = int(seconds)
     if whole < -1:
@@ -118,36 +118,36 @@ def human(seconds: float) -> str:
         return f"{whole}s"
     minutes, hours, days = whole // _MINUTE, whole // _HOUR, whole // _DAY
     if minutes < 10:
-        return _two(minutes, "m", whole % _MINUTE, "s")
+        return _format_two_units(minutes, "m", whole % _MINUTE, "s")
     if hours < 3:
         return f"{minutes}m"
     if hours < 8:
-        return _two(hours, "h", minutes % 60, "m")
+        return _format_two_units(hours, "h", minutes % 60, "m")
     if hours < 48:
         return f"{hours}h"
     if days < 8:
-        return _two(days, "d", hours % 24, "h")
+        return _format_two_units(days, "d", hours % 24, "h")
     if days < 2 * 365:
         return f"{days}d"
     if days < 8 * 365:
-        return _two(days // 365, "y", days % 365, "d")
+        return _format_two_units(days // 365, "y", days % 365, "d")
     return f"{days // 365}y"
 
 
-def _two(large: int, large_unit: str, small: int, small_unit: str) -> str:
+def _format_two_units(large: int, large_unit: str, small: int, small_unit: str) -> str:
     return f"{large}{large_unit}{small}{small_unit}" if small else f"{large}{large_unit}"
 
 
-def seconds_of(timestamp: str) -> float:
+def timestamp_to_epoch_s(timestamp: str) -> float:
     """Converts an RFC 3339 timestamp, which the schema has validated, to seconds since the epoch."""
     return datetime.fromisoformat(timestamp).timestamp()
 
 
-def since(timestamp: str | None, now_s: float) -> str:
+def format_time_since(timestamp: str | None, now_s: float) -> str:
     """The time since a timestamp, as tables show it; `<unknown>` without a timestamp."""
-    return human(now_s - seconds_of(timestamp)) if timestamp else UNKNOWN
+    return human_duration(now_s - timestamp_to_epoch_s(timestamp)) if timestamp else UNKNOWN
 
 
-def age(document: dict, now_s: float) -> str:
+def format_object_age(document: dict, now_s: float) -> str:
     """The age of an object, for the column AGE of tables."""
-    return since(document["metadata"].get("creationTimestamp"), now_s)
+    return format_time_since(document["metadata"].get("creationTimestamp"), now_s)

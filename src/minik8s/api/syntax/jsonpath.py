@@ -11,9 +11,9 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api.encoding.go_format import go_json, go_text
+from minik8s.api.encoding.go_format import encode_go_json, format_go_value
 from minik8s.api.syntax import jsonpath_steps
-from minik8s.api.syntax.jsonpath_steps import ALL, JsonpathLookupError, Step, walk
+from minik8s.api.syntax.jsonpath_steps import ALL, JsonpathLookupError, Step, apply_steps
 
 _SPECIAL = r" \t\r\n.,\[\]$@{}"  # what ends a name
 _NAME = re.compile(rf"(?:\\.?|[^\\{_SPECIAL}])*", re.DOTALL)
@@ -54,10 +54,10 @@ def parse(template: str, most: int = ALL) -> tuple[TemplateAction, ...]:
         start = template.find("{", at)
         text = template[at:] if start < 0 else template[at:start]
         if text:
-            actions.append(TemplateAction((partial(jsonpath_steps.constant, text),)))
+            actions.append(TemplateAction((partial(jsonpath_steps.text_literal, text),)))
         if start < 0:
             break
-        action, at = _Reader(template, most, start + 1).action()
+        action, at = _ActionParser(template, most, start + 1).parse_action()
         actions.append(action)
     return tuple(actions)
 
@@ -69,23 +69,23 @@ def find(template: str, document: Any, most: int = ALL) -> list[list[Any]]:
     set a limit for paths that users provide. Raises JsonpathSyntaxError and JsonpathLookupError.
     """
     results: list[list[Any]] = []
-    _run(parse(template, most), 0, document, results, is_repeated=False)
+    _evaluate_actions(parse(template, most), 0, document, results, is_repeated=False)
     return results
 
 
 def render(template: str, document: Any) -> str:
     """Renders the template for a document. Raises JsonpathSyntaxError and JsonpathLookupError."""
-    return "".join(" ".join(map(shown, values)) for values in find(template, document))
+    return "".join(" ".join(map(format_value, values)) for values in find(template, document))
 
 
-def shown(value: Any) -> str:
+def format_value(value: Any) -> str:
     """Formats a value as templates print it."""
     if value is None:
         return "null"
-    return go_json(value) if isinstance(value, dict | list) else go_text(value)
+    return encode_go_json(value) if isinstance(value, dict | list) else format_go_value(value)
 
 
-def _run(
+def _evaluate_actions(
     actions: tuple[TemplateAction, ...], at: int, document: Any, results: list[list[Any]], *, is_repeated: bool
 ) -> int:
     """Appends the results of the actions from `at` up to their `end`.
@@ -94,7 +94,7 @@ def _run(
     """
     while at < len(actions):
         action = actions[at]
-        values = walk(action.steps, [document])
+        values = apply_steps(action.steps, [document])
         if action.keyword == "end":
             if not is_repeated:
                 raise JsonpathLookupError("not in range, nothing to end")
@@ -102,9 +102,9 @@ def _run(
         if action.keyword == "range":
             # As upstream: the body of a loop is evaluated once for an empty list, and again if the loop has no end.
             for value in values:
-                end = _run(actions, at + 1, value, results, is_repeated=True)
+                end = _evaluate_actions(actions, at + 1, value, results, is_repeated=True)
             if not values:
-                end = _run(actions, at + 1, None, [], is_repeated=True)
+                end = _evaluate_actions(actions, at + 1, None, [], is_repeated=True)
             at = end or at
         else:
             results.append(values)
@@ -112,95 +112,99 @@ def _run(
     return 0
 
 
-class _Reader:
+class _ActionParser:
     """Parses one action of a template; `at` is the place after its opening brace."""
 
     def __init__(self, text: str, most: int, at: int = 0) -> None:
         self._text = text
         self._most = most
         self._at = at
-        self._deep = partial(jsonpath_steps.deep, most)
+        self._deep = partial(jsonpath_steps.select_recursive, most)
         self._steps: list[Step] = []
         self._keyword = ""
 
-    def action(self) -> tuple[TemplateAction, int]:
+    def parse_action(self) -> tuple[TemplateAction, int]:
         """Returns the action, and the place after its closing brace. Raises JsonpathSyntaxError."""
         while not self._text.startswith("}", self._at):
-            self._step()
-        steps = (partial(jsonpath_steps.limited, step, self._most) for step in self._steps)
+            self._parse_step()
+        steps = (partial(jsonpath_steps.apply_step_with_limit, step, self._most) for step in self._steps)
         return TemplateAction(tuple(steps), self._keyword), self._at + 1
 
-    def _inner(self, text: str) -> tuple[Step, ...]:
-        return _Reader(f"{text}}}", self._most).action()[0].steps
+    def _parse_subexpression(self, text: str) -> tuple[Step, ...]:
+        return _ActionParser(f"{text}}}", self._most).parse_action()[0].steps
 
-    def _step(self) -> None:
+    def _parse_step(self) -> None:
         text, at = self._text, self._at
         letter = text[at : at + 1]
         if text.startswith("[?(", at):
-            self._steps.append(self._filter())
+            self._steps.append(self._parse_filter())
         elif text.startswith("..", at):
             if self._steps and self._steps[-1] is self._deep:
                 raise JsonpathSyntaxError("invalid multiple recursive descent")
             self._steps.append(self._deep)
             self._at += 2
             if text[self._at : self._at + 1].isalnum() or text.startswith("_", self._at):
-                self._steps.append(self._field())
+                self._steps.append(self._parse_field())
         elif letter in ("", "\r", "\n"):
             raise JsonpathSyntaxError("unclosed action")
         elif letter in " @$":
             self._at += 1
         elif letter == "[":
-            self._steps += self._subscript()
+            self._steps += self._parse_subscript()
         elif letter in "\"'":
-            self._steps.append(partial(jsonpath_steps.constant, self._quoted()))
+            self._steps.append(partial(jsonpath_steps.text_literal, self._parse_quoted_string()))
         elif letter == ".":
             self._at += 1
-            self._steps.append(self._field())
+            self._steps.append(self._parse_field())
         elif letter in "+-" or letter.isdigit():
-            self._steps.append(partial(jsonpath_steps.number, _parse_number(self._take(_NUMBER))))
+            self._steps.append(partial(jsonpath_steps.scalar_literal, _parse_number(self._consume_pattern(_NUMBER))))
         elif letter.isalpha() or letter == "_":
-            self._word(self._take(_WORD))
+            self._parse_identifier(self._consume_pattern(_WORD))
         else:
             sign = f" '{letter}'" if letter.isprintable() else ""
             raise JsonpathSyntaxError(f"unrecognized character in action: U+{ord(letter):04X}{sign}")
 
-    def _take(self, pattern: re.Pattern[str]) -> str:
+    def _consume_pattern(self, pattern: re.Pattern[str]) -> str:
         match = pattern.match(self._text, self._at)
         assert match is not None
         self._at = match.end()
         return match[0]
 
-    def _word(self, word: str) -> None:
+    def _parse_identifier(self, word: str) -> None:
         if word in ("true", "false"):
-            self._steps.append(partial(jsonpath_steps.number, word == "true"))
+            self._steps.append(partial(jsonpath_steps.scalar_literal, word == "true"))
         elif word in ("range", "end"):
             self._keyword = word
         else:
-            self._steps.append(partial(jsonpath_steps.refuse, f"unrecognized identifier {word}"))
+            self._steps.append(partial(jsonpath_steps.reject_unknown_identifier, f"unrecognized identifier {word}"))
 
-    def _field(self) -> Step:
-        name = self._take(_NAME)
-        return jsonpath_steps.every if name == "*" else partial(jsonpath_steps.named, name.replace("\\", ""))
+    def _parse_field(self) -> Step:
+        name = self._consume_pattern(_NAME)
+        return (
+            jsonpath_steps.select_wildcard
+            if name == "*"
+            else partial(jsonpath_steps.select_field, name.replace("\\", ""))
+        )
 
-    def _quoted(self) -> str:
+    def _parse_quoted_string(self) -> str:
         if _TEXT.match(self._text, self._at) is None:
             raise JsonpathSyntaxError("unterminated quoted string")
-        return _unquoted(self._take(_TEXT))
+        return _unquote_string(self._consume_pattern(_TEXT))
 
-    def _subscript(self) -> list[Step]:
+    def _parse_subscript(self) -> list[Step]:
         end = self._text.find("]", self._at)
         inner = self._text[self._at + 1 : end]
         if end < 0 or "\n" in inner:
             raise JsonpathSyntaxError("unterminated array")
         self._at = end + 1
         if "," in inner:
-            parts = [self._inner(f"[{part.strip(' ')}]") for part in inner.split(",")]
-            return [partial(jsonpath_steps.union, parts)]
+            parts = [self._parse_subexpression(f"[{part.strip(' ')}]") for part in inner.split(",")]
+            return [partial(jsonpath_steps.select_union, parts)]
         if match := re.fullmatch("'([^']*)'", inner):  # As upstream: dots within the quotes also separate names.
-            return list(self._inner(f".{match[1]}"))
+            return list(self._parse_subexpression(f".{match[1]}"))
         return [_parse_slice(":" if inner == "*" else inner)]
 
-    def _filter(self) -> Step:
+    def _parse_filter(self) -> Step:
         start, quote, is_closed = self._at + 3, "", False
         for at in range(start, len(self._text)):
             letter = self._text[at]
@@ -214,15 +218,23 @@ class _Reader:
                 if not self._text.startswith("]", at + 1):
                     raise JsonpathSyntaxError("unclosed array expect ]")
                 self._at = at + 2
-                return self._condition(self._text[start:at])
+                return self._parse_condition(self._text[start:at])
         raise JsonpathSyntaxError("unterminated filter")
 
-    def _condition(self, text: str) -> Step:
+    def _parse_condition(self, text: str) -> Step:
         match = _COMPARISON.fullmatch(text)
         if match is None:
-            return partial(jsonpath_steps.where, partial(jsonpath_steps.exists, self._inner(text)))
+            return partial(
+                jsonpath_steps.filter_items, partial(jsonpath_steps.field_exists, self._parse_subexpression(text))
+            )
         return partial(
-            jsonpath_steps.where, partial(jsonpath_steps.holds, self._inner(match[1]), match[2], self._inner(match[3]))
+            jsonpath_steps.filter_items,
+            partial(
+                jsonpath_steps.compare_operands,
+                self._parse_subexpression(match[1]),
+                match[2],
+                self._parse_subexpression(match[3]),
+            ),
         )
 
 
@@ -242,11 +254,11 @@ def _parse_slice(text: str) -> Step:
             raise JsonpathSyntaxError(f"array index {number} is not a number")
     start, end, stride = (int(number) if number else None for number in match.groups())
     if match[2] is None:  # a single item, by default the first
-        return partial(jsonpath_steps.part, start or 0, (start or 0) + 1 or None, stride)
-    return partial(jsonpath_steps.part, start or 0, end, stride)
+        return partial(jsonpath_steps.select_slice, start or 0, (start or 0) + 1 or None, stride)
+    return partial(jsonpath_steps.select_slice, start or 0, end, stride)
 
 
-def _unquoted(text: str) -> str:
+def _unquote_string(text: str) -> str:
     quote, inner = text[0], text[1:-1]
 
     def letter(match: re.Match[str]) -> str:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import Any
 
-from minik8s.api.encoding.go_format import go_text, go_type
+from minik8s.api.encoding.go_format import format_go_value, go_type_name
 
 ALL = 10**9  # larger than the length of any list
 _COMPARE: dict[str, Callable[[Any, Any], bool]] = {
@@ -27,14 +27,14 @@ class JsonpathLookupError(ValueError):
     """A path that does not fit the document: an index out of bounds, or a comparison of text and numbers."""
 
 
-def walk(steps: tuple[Step, ...], values: list[Any]) -> list[Any]:
+def apply_steps(steps: tuple[Step, ...], values: list[Any]) -> list[Any]:
     """Applies the steps one after the other. Raises JsonpathLookupError."""
     for step in steps:
         values = step(values)
     return values
 
 
-def limited(step: Step, most: int, values: list[Any]) -> list[Any]:
+def apply_step_with_limit(step: Step, most: int, values: list[Any]) -> list[Any]:
     """Wraps a step so that it raises JsonpathLookupError if it returns more than `most` values."""
     results = step(values)
     if len(results) > most:
@@ -42,57 +42,57 @@ def limited(step: Step, most: int, values: list[Any]) -> list[Any]:
     return results
 
 
-def constant(text: str, values: list[Any]) -> list[Any]:
+def text_literal(text: str, values: list[Any]) -> list[Any]:
     """`"text"`: returns the text, whatever the input is."""
     return [text]
 
 
-def number(number: float, values: list[Any]) -> list[Any]:
+def scalar_literal(number: float, values: list[Any]) -> list[Any]:
     """`5`, `true`: returns the constant for each input value."""
     return [number] * len(values)
 
 
-def refuse(why: str, values: list[Any]) -> list[Any]:
+def reject_unknown_identifier(why: str, values: list[Any]) -> list[Any]:
     """A word without a meaning: raises JsonpathLookupError."""
     raise JsonpathLookupError(why)
 
 
-def named(name: str, values: list[Any]) -> list[Any]:
+def select_field(name: str, values: list[Any]) -> list[Any]:
     """`.name`: selects a field of each object."""
     return [value[name] for value in values if isinstance(value, dict) and name in value]
 
 
-def every(values: list[Any]) -> list[Any]:
+def select_wildcard(values: list[Any]) -> list[Any]:
     """`.*`: selects all items and fields; of a text its bytes, as upstream."""
-    return [child for value in values for child in _children(value)]
+    return [child for value in values for child in _child_values(value)]
 
 
-def _children(value: Any) -> list[Any]:
+def _child_values(value: Any) -> list[Any]:
     if isinstance(value, dict):
         return list(value.values())
     return value if isinstance(value, list) else list(value.encode()) if isinstance(value, str) else []
 
 
-def deep(most: int, values: list[Any]) -> list[Any]:
+def select_recursive(most: int, values: list[Any]) -> list[Any]:
     """`..`: selects each value and all non-empty values within it."""
-    return list(islice(_descend(values), most + 1))
+    return list(islice(_walk_descendants(values), most + 1))
 
 
-def _descend(values: list[Any]) -> Iterator[Any]:
+def _walk_descendants(values: list[Any]) -> Iterator[Any]:
     for value in values:
-        if children := _children(value):
+        if children := _child_values(value):
             yield value
-            yield from _descend(children)
+            yield from _walk_descendants(children)
 
 
-def part(start: int, end: int | None, stride: int | None, values: list[Any]) -> list[Any]:
+def select_slice(start: int, end: int | None, stride: int | None, values: list[Any]) -> list[Any]:
     """`[0]`, `[1:3]`, `[::2]`: selects items of each list."""
     results: list[Any] = []
     for value in values:
         if value is None:
             continue
         if not isinstance(value, list):
-            raise JsonpathLookupError(f"{go_type(value)} is not array or slice")
+            raise JsonpathLookupError(f"{go_type_name(value)} is not array or slice")
         length = len(value)
         first = start + length if start < 0 else start
         last = length if end is None else end + length if end < 0 else end
@@ -109,32 +109,32 @@ def part(start: int, end: int | None, stride: int | None, values: list[Any]) -> 
     return results
 
 
-def union(parts: list[tuple[Step, ...]], values: list[Any]) -> list[Any]:
+def select_union(parts: list[tuple[Step, ...]], values: list[Any]) -> list[Any]:
     """`[0,2]`, `['a','b']`: selects the results of each part."""
-    return [value for steps in parts for value in walk(steps, values)]
+    return [value for steps in parts for value in apply_steps(steps, values)]
 
 
-def where(condition: Callable[[Any], bool], values: list[Any]) -> list[Any]:
+def filter_items(condition: Callable[[Any], bool], values: list[Any]) -> list[Any]:
     """`[?(…)]`: selects the list items for which a condition holds."""
     for value in values:
         if not isinstance(value, list):
-            raise JsonpathLookupError(f"{go_text(value)} is not array or slice and cannot be filtered")
+            raise JsonpathLookupError(f"{format_go_value(value)} is not array or slice and cannot be filtered")
     return [item for value in values for item in value if condition(item)]
 
 
-def exists(steps: tuple[Step, ...], item: Any) -> bool:
+def field_exists(steps: tuple[Step, ...], item: Any) -> bool:
     """`@.name`: whether an item has this field."""
     try:
-        return bool(walk(steps, [item]))
+        return bool(apply_steps(steps, [item]))
     except JsonpathLookupError:
         return True  # As upstream: a path that fails counts as existing.
 
 
-def holds(left: tuple[Step, ...], sign: str, right: tuple[Step, ...], item: Any) -> bool:
+def compare_operands(left: tuple[Step, ...], sign: str, right: tuple[Step, ...], item: Any) -> bool:
     """`@.name=="a"`: compares a field of an item with a value."""
     sides = []
     for steps in (left, right):
-        matches = walk(steps, [item])
+        matches = apply_steps(steps, [item])
         if not matches:
             return False
         if len(matches) > 1:

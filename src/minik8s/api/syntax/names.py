@@ -47,7 +47,7 @@ _LABEL_VALUE_WRONG = (
 _CONFIG_KEY_WRONG = "a valid config key must consist of alphanumeric characters, '-', '_' or '.'"
 
 
-def _matches(pattern: str, text: str) -> bool:
+def _fully_matches_cached(pattern: str, text: str) -> bool:
     """Whether the whole text matches a pattern.
 
     Results are cached for short texts, because the same few names recur.
@@ -62,7 +62,7 @@ def _fully_matches(pattern: str, text: str) -> bool:
 _short_matches = lru_cache(maxsize=4096)(_fully_matches)
 
 
-def _too_long(chars_max: int, unit: str = "characters") -> str:
+def _max_length_error(chars_max: int, unit: str = "characters") -> str:
     """The error for a text that is too long.
 
     Upstream counts bytes of labels and characters of names; both are ASCII.
@@ -75,52 +75,52 @@ def _regex_error(why: str, pattern: str, *examples: str) -> str:
     return f"{why} (e.g. {listed}regex used for validation is '{pattern}')"
 
 
-def dns_label_faults(text: str) -> list[str]:
+def dns_label_errors(text: str) -> list[str]:
     """Errors of a name that must be a DNS label: namespaces, containers."""
-    errors = [_too_long(LABEL_CHARS_MAX)] if len(text) > LABEL_CHARS_MAX else []
-    if not _matches(_LABEL, text):
-        if _matches(_SUBDOMAIN, text):
+    errors = [_max_length_error(LABEL_CHARS_MAX)] if len(text) > LABEL_CHARS_MAX else []
+    if not _fully_matches_cached(_LABEL, text):
+        if _fully_matches_cached(_SUBDOMAIN, text):
             errors.append("must not contain dots")
         else:
             errors.append(_regex_error(_LABEL_WRONG, _LABEL, "my-name", "123-abc"))
     return errors
 
 
-def dns_subdomain_faults(text: str, *, unit: str = "characters") -> list[str]:
+def dns_subdomain_errors(text: str, *, unit: str = "characters") -> list[str]:
     """Errors of a name that must be a DNS subdomain, which may contain dots: most objects."""
-    errors = [_too_long(SUBDOMAIN_CHARS_MAX, unit)] if len(text) > SUBDOMAIN_CHARS_MAX else []
-    if not _matches(_SUBDOMAIN, text):
+    errors = [_max_length_error(SUBDOMAIN_CHARS_MAX, unit)] if len(text) > SUBDOMAIN_CHARS_MAX else []
+    if not _fully_matches_cached(_SUBDOMAIN, text):
         errors.append(_regex_error(_SUBDOMAIN_WRONG, _SUBDOMAIN, "example.com"))
     return errors
 
 
-def search_domain_faults(text: str) -> list[str]:
+def search_domain_errors(text: str) -> list[str]:
     """Errors of a DNS search domain, which may contain underscores."""
-    errors = [_too_long(SUBDOMAIN_CHARS_MAX)] if len(text) > SUBDOMAIN_CHARS_MAX else []
-    if not _matches(_UNDERSCORED, text):
+    errors = [_max_length_error(SUBDOMAIN_CHARS_MAX)] if len(text) > SUBDOMAIN_CHARS_MAX else []
+    if not _fully_matches_cached(_UNDERSCORED, text):
         why = _SUBDOMAIN_WRONG.replace("characters, '-'", "characters, '_', '-'")
         errors.append(_regex_error(why, _UNDERSCORED, "example.com"))
     return errors
 
 
-def wildcard_faults(text: str) -> list[str]:
+def wildcard_dns_errors(text: str) -> list[str]:
     """Errors of a wildcard DNS name: `*.example.com`."""
-    errors = [_too_long(SUBDOMAIN_CHARS_MAX)] if len(text) > SUBDOMAIN_CHARS_MAX else []
+    errors = [_max_length_error(SUBDOMAIN_CHARS_MAX)] if len(text) > SUBDOMAIN_CHARS_MAX else []
     pattern = rf"\*\.{_SUBDOMAIN}"
-    if not _matches(pattern, text):
+    if not _fully_matches_cached(pattern, text):
         errors.append(_regex_error(_WILDCARD_WRONG, pattern, "*.example.com"))
     return errors
 
 
-def dns_1035_label_faults(text: str) -> list[str]:
+def dns_1035_label_errors(text: str) -> list[str]:
     """Errors of a DNS label that must start with a letter: Services."""
-    errors = [_too_long(LABEL_CHARS_MAX)] if len(text) > LABEL_CHARS_MAX else []
-    if not _matches(_LABEL_1035, text):
+    errors = [_max_length_error(LABEL_CHARS_MAX)] if len(text) > LABEL_CHARS_MAX else []
+    if not _fully_matches_cached(_LABEL_1035, text):
         errors.append(_regex_error(_LABEL_1035_WRONG, _LABEL_1035, "my-name", "abc-123"))
     return errors
 
 
-def label_key_faults(key: str) -> list[str]:
+def label_key_errors(key: str) -> list[str]:
     """Errors of a qualified name: the key of a label or taint, or a finalizer."""
     prefix, slash, name = key.rpartition("/")
     if "/" in prefix:
@@ -132,28 +132,28 @@ def label_key_faults(key: str) -> list[str]:
     if slash and not prefix:
         errors.append("prefix part must be non-empty")
     elif slash:
-        errors += [f"prefix part {error}" for error in dns_subdomain_faults(prefix, unit="bytes")]
+        errors += [f"prefix part {error}" for error in dns_subdomain_errors(prefix, unit="bytes")]
     if not name:
         errors.append("name part must be non-empty")
     elif len(name) > LABEL_CHARS_MAX:
-        errors.append(f"name part {_too_long(LABEL_CHARS_MAX, 'bytes')}")
-    if not _matches(_QUALIFIED, name):
+        errors.append(f"name part {_max_length_error(LABEL_CHARS_MAX, 'bytes')}")
+    if not _fully_matches_cached(_QUALIFIED, name):
         errors.append(f"name part {_regex_error(_QUALIFIED_WRONG, _QUALIFIED, 'MyName', 'my.name', '123-abc')}")
     return errors
 
 
-def label_value_faults(value: str) -> list[str]:
+def label_value_errors(value: str) -> list[str]:
     """Errors of the value of a label."""
-    errors = [_too_long(LABEL_CHARS_MAX, "bytes")] if len(value) > LABEL_CHARS_MAX else []
-    if not _matches(_LABEL_VALUE, value):
+    errors = [_max_length_error(LABEL_CHARS_MAX, "bytes")] if len(value) > LABEL_CHARS_MAX else []
+    if not _fully_matches_cached(_LABEL_VALUE, value):
         errors.append(_regex_error(_LABEL_VALUE_WRONG, _LABEL_VALUE, "MyValue", "my_value", "12345"))
     return errors
 
 
-def config_key_faults(key: str) -> list[str]:
+def config_key_errors(key: str) -> list[str]:
     """Errors of a key in a ConfigMap or Secret, which becomes a file name."""
-    errors = [_too_long(SUBDOMAIN_CHARS_MAX)] if len(key) > SUBDOMAIN_CHARS_MAX else []
-    if not _matches(_CONFIG_KEY, key):
+    errors = [_max_length_error(SUBDOMAIN_CHARS_MAX)] if len(key) > SUBDOMAIN_CHARS_MAX else []
+    if not _fully_matches_cached(_CONFIG_KEY, key):
         errors.append(_regex_error(_CONFIG_KEY_WRONG, _CONFIG_KEY, "key.name", "KEY_NAME", "key-name"))
     if key == ".":
         errors.append("must not be '.'")
@@ -164,30 +164,30 @@ def config_key_faults(key: str) -> list[str]:
     return errors
 
 
-def env_name_faults(name: str) -> list[str]:
+def env_name_errors(name: str) -> list[str]:
     """Errors of the name of an environment variable."""
-    if _matches(_ENV_NAME, name):
+    if _fully_matches_cached(_ENV_NAME, name):
         return []
     return ["a valid environment variable name must consist only of printable ASCII characters other than '='"]
 
 
-def identifier_faults(name: str) -> list[str]:
+def c_identifier_errors(name: str) -> list[str]:
     """Errors of a name that must be a C identifier, so that expressions can use it."""
     pattern = "[A-Za-z_][A-Za-z0-9_]*"
-    if _matches(pattern, name):
+    if _fully_matches_cached(pattern, name):
         return []
     why = "a valid C identifier must start with alphabetic character or '_', followed by a string of alphanumeric "
     return [_regex_error(f"{why}characters or '_'", pattern, "my_name", "MY_NAME", "MyName")]
 
 
-def port_name_faults(name: str) -> list[str]:
+def port_name_errors(name: str) -> list[str]:
     """Errors of the name of a port (an IANA service name)."""
     errors = []
     if len(name) > PORT_NAME_CHARS_MAX:
-        errors.append(_too_long(PORT_NAME_CHARS_MAX))
-    if not _matches(r"[-a-z0-9]+", name):
+        errors.append(_max_length_error(PORT_NAME_CHARS_MAX))
+    if not _fully_matches_cached(r"[-a-z0-9]+", name):
         errors.append("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)")
-    if _matches("[^a-z]*", name):
+    if _fully_matches_cached("[^a-z]*", name):
         errors.append("must contain at least one letter (a-z)")
     if "--" in name:
         errors.append("must not contain consecutive hyphens")
@@ -196,7 +196,7 @@ def port_name_faults(name: str) -> list[str]:
     return errors
 
 
-def group_of(api_version: str) -> str:
+def parse_api_group(api_version: str) -> str:
     """Returns the group of an apiVersion; "" for the core group. Raises ValueError if the text is not an apiVersion."""
     if api_version.count("/") > 1:
         raise ValueError(f"unexpected GroupVersion string: {api_version}")
@@ -210,11 +210,11 @@ def path_segment_name(name: str) -> str | None:
     return next((f"may not contain '{char}'" for char in "/%" if char in name), None)
 
 
-def subdomain_name(name: str) -> str | None:
+def subdomain_name_error(name: str) -> str | None:
     """Returns the error of a name that must be a DNS subdomain, as for most objects; None if it is valid."""
-    return "; ".join(dns_subdomain_faults(name)) or None
+    return "; ".join(dns_subdomain_errors(name)) or None
 
 
-def label_name(name: str) -> str | None:
+def dns_label_name_error(name: str) -> str | None:
     """Returns the error of a name that must be a DNS label, as for namespaces; None if it is valid."""
-    return "; ".join(dns_label_faults(name)) or None
+    return "; ".join(dns_label_errors(name)) or None

@@ -27,12 +27,12 @@ _NANO = Fraction(1, 10**9)
 @lru_cache(maxsize=4096)
 def parse(text: str) -> Fraction:
     """Parses a quantity. Raises ValueError with upstream's message."""
-    return _split(text)[0]
+    return _parse_amount_and_notation(text)[0]
 
 
-def form_of(text: str) -> str:
+def notation_of(text: str) -> str:
     """Returns the notation of a quantity: decimal, binary or exponent."""
-    return _split(text)[1]
+    return _parse_amount_and_notation(text)[1]
 
 
 def is_integer(text: str) -> bool:
@@ -48,23 +48,23 @@ def is_integer(text: str) -> bool:
     return size + len(fraction) <= 18 and exponent >= len(fraction) and abs(parse(text)) < 2**63
 
 
-def milli(text: str) -> int:
+def milli_value(text: str) -> int:
     """Returns the amount in thousandths, rounded up, as for CPU."""
     return ceil(parse(text) * 1000)
 
 
-def whole(text: str) -> int:
+def integer_value(text: str) -> int:
     """Returns the amount rounded up, as for bytes and numbers of pods."""
     return ceil(parse(text))
 
 
 @lru_cache(maxsize=4096)
-def canonical(text: str) -> str:
+def canonicalize_quantity(text: str) -> str:
     """Returns the canonical form, as the API stores it: `1000m` → `1`, `1024Mi` → `1Gi`, `0.5` → `500m`."""
     if _CANONICAL.fullmatch(text):
         return text
-    amount, form = _split(text)
-    return render(amount, form)
+    amount, form = _parse_amount_and_notation(text)
+    return format_quantity(amount, form)
 
 
 @lru_cache(maxsize=4096)
@@ -72,11 +72,11 @@ def canonical_of_resource(text: str) -> str:
     """Returns the canonical form for an amount of a resource, rounded up to thousandths: `100u` → `1m`."""
     if _CANONICAL.fullmatch(text):
         return text
-    amount, form = _split(text)
-    return render(Fraction(_away_from_zero(amount * 1000), 1000), form)
+    amount, form = _parse_amount_and_notation(text)
+    return format_quantity(Fraction(_away_from_zero(amount * 1000), 1000), form)
 
 
-def render(amount: Fraction | int, form: str = "decimal") -> str:
+def format_quantity(amount: Fraction | int, form: str = "decimal") -> str:
     """Formats an amount in canonical form; `form` is decimal, binary or exponent."""
     amount = Fraction(amount)
     if not amount:
@@ -95,7 +95,7 @@ def render(amount: Fraction | int, form: str = "decimal") -> str:
     return f"{mantissa}{_DECIMAL_SUFFIXES[exponent]}"
 
 
-def _split(text: str) -> tuple[Fraction, str]:
+def _parse_amount_and_notation(text: str) -> tuple[Fraction, str]:
     """Returns the amount and its notation."""
     shape = _SHAPE.fullmatch(text)
     if shape is None:

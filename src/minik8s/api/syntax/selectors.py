@@ -1,7 +1,7 @@
 """Label selectors and field selectors: parsing, matching and formatting.
 
 Grammar, semantics and error messages are those of k8s.io/apimachinery/pkg/{labels,fields}, which kubectl users know.
-Parsing raises StatusError BadRequest; matching never fails.
+Parsing raises StatusError InvalidCsr; matching never fails.
 """
 
 import re
@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.errors import StatusError, bad_request
-from minik8s.api.syntax.names import label_key_faults, label_value_faults
+from minik8s.api.syntax.names import label_key_errors, label_value_errors
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
 _TOKEN = re.compile(r"\s*(==|!=|[=!(),<>]|[^\s=!(),<>]+)")
@@ -21,7 +21,7 @@ _OPERATOR_NAMES = "in, notin, =, ==, !=, gt, lt"
 _FROM_EXPRESSION = {"In": "in", "NotIn": "notin", "Exists": "exists", "DoesNotExist": "!"}
 
 
-class Requirement(DataclassCompatible, msgspec.Struct, frozen=True):
+class LabelRequirement(DataclassCompatible, msgspec.Struct, frozen=True):
     """One condition of a label selector. Operators: `=`, `==`, `!=`, `in`, `notin`, `exists`, `!`, `gt`, `lt`."""
 
     key: str
@@ -39,10 +39,10 @@ class Requirement(DataclassCompatible, msgspec.Struct, frozen=True):
             case "!=" | "notin":
                 return value is None or value not in self.values
             case "gt" | "lt":
-                return value is not None and self._compares(value)
+                return value is not None and self._matches_numeric_bound(value)
         return value is not None and value in self.values
 
-    def _compares(self, value: str) -> bool:
+    def _matches_numeric_bound(self, value: str) -> bool:
         try:
             own, limit = int(value), int(self.values[0])
         except ValueError:
@@ -65,7 +65,7 @@ class Requirement(DataclassCompatible, msgspec.Struct, frozen=True):
 class ParsedLabelSelector(DataclassCompatible, msgspec.Struct, frozen=True):
     """A parsed label selector. All requirements must hold; without any it matches every object."""
 
-    requirements: tuple[Requirement, ...] = ()
+    requirements: tuple[LabelRequirement, ...] = ()
 
     def matches(self, labels: Mapping[str, str]) -> bool:
         """Whether the selector matches an object with these labels."""
@@ -87,11 +87,11 @@ class ParsedFieldSelector(DataclassCompatible, msgspec.Struct, frozen=True):
         """Whether the selector matches an object with these fields."""
         return all((fields.get(name, "") == value) == equal for name, equal, value in self.terms)
 
-    def renamed(self, names: Mapping[str, str]) -> "ParsedFieldSelector":
+    def with_renamed_fields(self, names: Mapping[str, str]) -> "ParsedFieldSelector":
         """Returns the selector with other names for some fields."""
         return ParsedFieldSelector(tuple((names.get(name, name), equal, value) for name, equal, value in self.terms))
 
-    def required(self, name: str) -> str | None:
+    def required_value(self, name: str) -> str | None:
         """Returns the value that the selector requires for a field, for lookups in an index; None without one."""
         return next((value for term, equal, value in self.terms if term == name and equal), None)
 
@@ -99,19 +99,19 @@ class ParsedFieldSelector(DataclassCompatible, msgspec.Struct, frozen=True):
         return bool(self.terms)
 
     def __str__(self) -> str:
-        return ",".join(f"{name}{'=' if equal else '!='}{_escape(value)}" for name, equal, value in self.terms)
+        return ",".join(f"{name}{'=' if equal else '!='}{_escape_value(value)}" for name, equal, value in self.terms)
 
 
-def parse_labels(text: str) -> ParsedLabelSelector:
+def parse_label_selector(text: str) -> ParsedLabelSelector:
     """Parses the query parameter labelSelector: `app=web,tier in (a,b),!canary`."""
     try:
-        requirements = _Parser(text).parse()
+        requirements = _LabelSelectorParser(text).parse()
     except ValueError as error:
         raise bad_request(str(error)) from None
     return ParsedLabelSelector(tuple(sorted(requirements, key=lambda requirement: requirement.key)))
 
 
-def parse_fields(text: str, allowed: Iterable[str] = (), *, is_custom: bool = False) -> ParsedFieldSelector:
+def parse_field_selector(text: str, allowed: Iterable[str] = (), *, is_custom: bool = False) -> ParsedFieldSelector:
     """Parses the query parameter fieldSelector: `spec.nodeName=n1,status.phase!=Failed`.
 
     `allowed` holds the supported fields besides metadata.name and metadata.namespace. `is_custom`: the resource is
@@ -123,9 +123,9 @@ def parse_fields(text: str, allowed: Iterable[str] = (), *, is_custom: bool = Fa
         match = re.match(r"((?:\\.|[^=!\\])*)(==|!=|=)(.*)", part, re.DOTALL)
         if match is None:
             raise bad_request(f"invalid selector: '{text}'; can't understand '{part}'")
-        name, operator, value = match[1], match[2], _unescape(match[3])
+        name, operator, value = match[1], match[2], _unescape_value(match[3])
         if name not in supported:
-            raise _unknown_field(name, is_known_by_kind=is_custom or len(supported) > 2)
+            raise _unknown_field_error(name, is_known_by_kind=is_custom or len(supported) > 2)
         terms.append((name, operator != "!=", value))
     return ParsedFieldSelector(tuple(terms))
 
@@ -134,12 +134,12 @@ def from_label_selector(selector: Any) -> ParsedLabelSelector | None:
     """Parses a LabelSelector, given as a model or a document. Returns None if it is absent: it matches nothing."""
     if selector is None:
         return None
-    labels = _get(selector, "matchLabels") or {}
-    requirements = [Requirement(key, "=", (value,)) for key, value in labels.items()]
-    for expression in _get(selector, "matchExpressions") or ():
-        operator = _FROM_EXPRESSION.get(_get(expression, "operator"), "in")
-        values = tuple(sorted(_get(expression, "values") or ()))
-        requirements.append(Requirement(_get(expression, "key"), operator, values))
+    labels = _get_key_or_attribute(selector, "matchLabels") or {}
+    requirements = [LabelRequirement(key, "=", (value,)) for key, value in labels.items()]
+    for expression in _get_key_or_attribute(selector, "matchExpressions") or ():
+        operator = _FROM_EXPRESSION.get(_get_key_or_attribute(expression, "operator"), "in")
+        values = tuple(sorted(_get_key_or_attribute(expression, "values") or ()))
+        requirements.append(LabelRequirement(_get_key_or_attribute(expression, "key"), operator, values))
     return ParsedLabelSelector(tuple(sorted(requirements, key=lambda requirement: requirement.key)))
 
 
@@ -159,9 +159,9 @@ def format_labels(labels: Mapping[str, str] | None) -> str:
     return ",".join(f"{key}={value}" for key, value in sorted((labels or {}).items())) or "<none>"
 
 
-def requirement_fault(key: str, operator: str, values: tuple[str, ...]) -> str:
+def requirement_error(key: str, operator: str, values: tuple[str, ...]) -> str:
     """Returns the validation error of a requirement, with upstream's message; "" if it is valid."""
-    if errors := label_key_faults(key):
+    if errors := label_key_errors(key):
         return f'key: Invalid value: "{key}": {"; ".join(errors)}'
     if operator in ("in", "notin") and not values:
         return "values: Invalid value: []: for 'in', 'notin' operators, values set can't be empty"
@@ -169,77 +169,77 @@ def requirement_fault(key: str, operator: str, values: tuple[str, ...]) -> str:
         if operator in ("gt", "lt") and not re.fullmatch(r"[+-]?[0-9]+", value):
             why = "for 'Gt', 'Lt' operators, the value must be an integer"
             return f'values[{index}]: Invalid value: "{value}": {why}'
-        if errors := label_value_faults(value):
+        if errors := label_value_errors(value):
             return f'values[{index}][{key}]: Invalid value: "{value}": {"; ".join(errors)}'
     return ""
 
 
-class _Parser:
+class _LabelSelectorParser:
     """Recursive descent parser for label selectors. Raises ValueError with upstream's message."""
 
     def __init__(self, text: str) -> None:
         self._tokens = _TOKEN.findall(text)
         self._at = 0
 
-    def _peek(self) -> str:
+    def _peek_token(self) -> str:
         return self._tokens[self._at] if self._at < len(self._tokens) else ""
 
-    def _next(self) -> str:
-        word = self._peek()
+    def _next_token(self) -> str:
+        word = self._peek_token()
         self._at += 1
         return word
 
-    def parse(self) -> list[Requirement]:
-        requirements: list[Requirement] = []
-        while word := self._peek():
+    def parse(self) -> list[LabelRequirement]:
+        requirements: list[LabelRequirement] = []
+        while word := self._peek_token():
             if word in _SYMBOLS and word != "!":
                 raise ValueError(f"found '{word}', expected: !, identifier, or 'end of string'")
             try:
-                requirements.append(self._requirement())
+                requirements.append(self._parse_requirement())
             except ValueError as error:
                 raise ValueError(f"unable to parse requirement: {error}") from None
-            separator = self._next()
+            separator = self._next_token()
             if separator not in ("", ","):
                 raise ValueError(f"found '{separator}', expected: ',' or 'end of string'")
-            following = self._peek()
+            following = self._peek_token()
             if separator and (not following or (following in _SYMBOLS and following != "!")):
                 raise ValueError(f"found '{following}', expected: identifier after ','")
         return requirements
 
-    def _requirement(self) -> Requirement:
-        negated = self._peek() == "!"
+    def _parse_requirement(self) -> LabelRequirement:
+        negated = self._peek_token() == "!"
         if negated:
-            self._next()
-        key = self._next()
+            self._next_token()
+        key = self._next_token()
         if not key or key in _SYMBOLS:
             raise ValueError(f"found '{key}', expected: identifier")
-        if errors := label_key_faults(key):
+        if errors := label_key_errors(key):
             raise ValueError(f'<nil>: Invalid value: "{key}": {"; ".join(errors)}')
-        if negated or self._peek() in ("", ","):
-            return Requirement(key, "!" if negated else "exists")
-        word = self._next()
+        if negated or self._peek_token() in ("", ","):
+            return LabelRequirement(key, "!" if negated else "exists")
+        word = self._next_token()
         if word not in _OPERATORS:
             raise ValueError(f"found '{word}', expected: {_OPERATOR_NAMES}")
         operator = _OPERATORS[word]
-        values = self._values() if operator in ("in", "notin") else (self._value(),)
-        if error := requirement_fault(key, operator, values):
+        values = self._parse_value_set() if operator in ("in", "notin") else (self._parse_value(),)
+        if error := requirement_error(key, operator, values):
             raise ValueError(error)
-        return Requirement(key, operator, values)
+        return LabelRequirement(key, operator, values)
 
-    def _value(self) -> str:
-        if self._peek() in ("", ","):
+    def _parse_value(self) -> str:
+        if self._peek_token() in ("", ","):
             return ""
-        word = self._next()
+        word = self._next_token()
         if word in _SYMBOLS:
             raise ValueError(f"found '{word}', expected: identifier")
         return word
 
-    def _values(self) -> tuple[str, ...]:
-        if (word := self._next()) != "(":
+    def _parse_value_set(self) -> tuple[str, ...]:
+        if (word := self._next_token()) != "(":
             raise ValueError(f"found '{word}' expected: '('")
         values: set[str] = set()
         wants_value = True  # Nothing between two commas means the empty value.
-        while (word := self._next()) != ")":
+        while (word := self._next_token()) != ")":
             if word == ",":
                 if wants_value:
                     values.add("")
@@ -254,19 +254,19 @@ class _Parser:
         return tuple(sorted(values))
 
 
-def _get(value: Any, name: str) -> Any:
+def _get_key_or_attribute(value: Any, name: str) -> Any:
     return value.get(name) if isinstance(value, Mapping) else getattr(value, name)
 
 
-def _unknown_field(name: str, *, is_known_by_kind: bool) -> StatusError:
+def _unknown_field_error(name: str, *, is_known_by_kind: bool) -> StatusError:
     if is_known_by_kind:
         return bad_request(f"field label not supported: {name}")
     return bad_request(f'"{name}" is not a known field selector: only "metadata.name", "metadata.namespace"')
 
 
-def _escape(value: str) -> str:
+def _escape_value(value: str) -> str:
     return re.sub(r"([\\,=])", r"\\\1", value)
 
 
-def _unescape(value: str) -> str:
+def _unescape_value(value: str) -> str:
     return re.sub(r"\\(.)", r"\1", value)

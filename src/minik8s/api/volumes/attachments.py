@@ -9,7 +9,7 @@ from hashlib import sha256
 from minik8s.api.storage_v1 import CSIDriver
 
 
-def volume_name(driver: str, handle: str) -> str:
+def unique_volume_name(driver: str, handle: str) -> str:
     """The name of a volume in a Node's lists `volumesInUse` and `volumesAttached`.
 
     `handle` is the driver's volume ID.

@@ -12,30 +12,30 @@ from minik8s.api.syntax.quantity import parse
 from minik8s.api.volumes import volume_matching
 
 
-def wants_volume(claim: PersistentVolumeClaim, storageclass: StorageClass | None, provisioner: str) -> bool:
+def should_provision(claim: PersistentVolumeClaim, storageclass: StorageClass | None, provisioner: str) -> bool:
     """Whether this provisioner must create a volume for the claim now."""
     assert claim.spec is not None and claim.metadata is not None
     return (
         storageclass is not None
         and storageclass.provisioner
         == provisioner
-        == volume_matching.annotation(claim, volume_matching.STORAGE_PROVISIONER)
+        == volume_matching.get_annotation(claim, volume_matching.STORAGE_PROVISIONER)
         and not claim.spec.volumeName
         and claim.metadata.deletionTimestamp is None
         and (
             not volume_matching.waits_for_consumer(storageclass)
-            or bool(volume_matching.annotation(claim, volume_matching.SELECTED_NODE))
+            or bool(volume_matching.get_annotation(claim, volume_matching.SELECTED_NODE))
         )
     )
 
 
-def name_for(claim: PersistentVolumeClaim) -> str:
+def volume_name_for_claim(claim: PersistentVolumeClaim) -> str:
     """The name of a claim's volume. It depends on the claim alone, so that a retry creates no second volume."""
     assert claim.metadata is not None
     return f"pvc-{claim.metadata.uid}"
 
 
-def holder(claim: PersistentVolumeClaim) -> dict[str, Any]:
+def claim_ref(claim: PersistentVolumeClaim) -> dict[str, Any]:
     """The claimRef of a volume that is created for a claim."""
     assert claim.metadata is not None
     meta = claim.metadata
@@ -43,12 +43,12 @@ def holder(claim: PersistentVolumeClaim) -> dict[str, Any]:
     return held | {"uid": meta.uid, "resourceVersion": meta.resourceVersion}
 
 
-def growth(claim: PersistentVolumeClaim, volume: PersistentVolume) -> str:
+def requested_expansion_size(claim: PersistentVolumeClaim, volume: PersistentVolume) -> str:
     """The requested size, if the claim was changed to request more than its volume has; "" otherwise."""
     assert claim.spec is not None and claim.spec.resources is not None
     requested = (claim.spec.resources.requests or {}).get("storage", "0")
     provisioned = ((claim.status.capacity if claim.status else None) or {}).get("storage", "0")
-    is_its = volume_matching.holds(volume, claim) and volume_matching.is_bound(claim)
+    is_its = volume_matching.is_reserved_for_claim(volume, claim) and volume_matching.is_bound(claim)
     return requested if is_its and parse(requested) > parse(provisioned) else ""
 
 
@@ -60,7 +60,7 @@ def should_be_deleted(volume: PersistentVolume, provisioner: str, finalizer: str
     when the PersistentVolume is being deleted and is not bound.
     """
     assert volume.metadata is not None
-    is_ours = volume_matching.annotation(volume, volume_matching.PROVISIONED_BY) == provisioner
+    is_ours = volume_matching.get_annotation(volume, volume_matching.PROVISIONED_BY) == provisioner
     phase = volume.status.phase if volume.status else None
     if is_deleted_with_claim(volume):
         is_over = phase == "Released"

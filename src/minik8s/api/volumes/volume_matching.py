@@ -27,15 +27,15 @@ NO_PROVISIONER = "kubernetes.io/no-provisioner"
 _OLD_CLASS = "volume.beta.kubernetes.io/storage-class"
 
 
-def annotation(obj: Any, name: str) -> str:
+def get_annotation(obj: Any, name: str) -> str:
     """Returns an annotation of an object; "" if it is missing."""
     return str((obj.metadata.annotations or {}).get(name, ""))
 
 
-def class_of(obj: PersistentVolume | PersistentVolumeClaim) -> str:
+def storage_class_name(obj: PersistentVolume | PersistentVolumeClaim) -> str:
     """Returns the StorageClass name of a claim or volume; "" if it has none."""
     assert obj.spec is not None
-    return annotation(obj, _OLD_CLASS) or obj.spec.storageClassName or ""
+    return get_annotation(obj, _OLD_CLASS) or obj.spec.storageClassName or ""
 
 
 def waits_for_consumer(storageclass: StorageClass | None) -> bool:
@@ -43,7 +43,7 @@ def waits_for_consumer(storageclass: StorageClass | None) -> bool:
     return storageclass is not None and storageclass.volumeBindingMode == "WaitForFirstConsumer"
 
 
-def is_allowed(storageclass: StorageClass, node: Node) -> bool:
+def is_in_allowed_topologies(storageclass: StorageClass, node: Node) -> bool:
     """Whether the allowedTopologies of the StorageClass include the node."""
     assert node.metadata is not None
     terms, labels = storageclass.allowedTopologies or (), node.metadata.labels or {}
@@ -53,7 +53,7 @@ def is_allowed(storageclass: StorageClass, node: Node) -> bool:
     )
 
 
-class PodClaim(NamedTuple):
+class PodVolumeClaim(NamedTuple):
     """A PersistentVolumeClaim that a pod uses as a volume."""
 
     volume: str  # name of the volume in the pod
@@ -61,19 +61,19 @@ class PodClaim(NamedTuple):
     is_own: bool  # whether it is an ephemeral volume, which is deleted with the pod
 
 
-def of_pod(pod: Pod) -> list[PodClaim]:
+def pod_volume_claims(pod: Pod) -> list[PodVolumeClaim]:
     """Returns the claims that a pod's volumes refer to."""
     assert pod.spec is not None
     claims = []
     for volume in pod.spec.volumes or ():
         if volume.persistentVolumeClaim:
-            claims.append(PodClaim(volume.name, volume.persistentVolumeClaim.claimName, False))
+            claims.append(PodVolumeClaim(volume.name, volume.persistentVolumeClaim.claimName, False))
         elif volume.ephemeral:
-            claims.append(PodClaim(volume.name, own_name(pod, volume), True))
+            claims.append(PodVolumeClaim(volume.name, ephemeral_claim_name(pod, volume), True))
     return claims
 
 
-def own_name(pod: Pod, volume: Volume) -> str:
+def ephemeral_claim_name(pod: Pod, volume: Volume) -> str:
     """The name of the claim for an ephemeral volume of a pod."""
     assert pod.metadata is not None
     return f"{pod.metadata.name}-{volume.name}"
@@ -88,7 +88,7 @@ def ownership_error(pod: Pod, claim: PersistentVolumeClaim) -> str:
     return f"PVC {key_of(claim)} was not created for pod {key_of(pod)} (pod is not owner)"
 
 
-def holds(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
+def is_reserved_for_claim(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     """Whether a volume is reserved for this claim, by its uid, or by the user for a claim of this name."""
     assert volume.spec is not None and claim.metadata is not None
     held, meta = volume.spec.claimRef, claim.metadata
@@ -102,15 +102,15 @@ def is_bound(claim: PersistentVolumeClaim) -> bool:
     return bool(claim.spec and claim.spec.volumeName) and claim.status is not None and claim.status.phase == "Bound"
 
 
-def mismatch(claim: PersistentVolumeClaim, volume: PersistentVolume) -> str:
+def binding_mismatch_reason(claim: PersistentVolumeClaim, volume: PersistentVolume) -> str:
     """Why a claim cannot be bound to the volume that it names; "" if it can."""
     assert volume.metadata is not None
     if volume.metadata.deletionTimestamp is not None:
         return f'the volume is marked for deletion "{volume.metadata.name}"'
-    return _misfit(claim, volume)
+    return _volume_mismatch_reason(claim, volume)
 
 
-def best(
+def find_best_volume(
     claim: PersistentVolumeClaim, volumes: Iterable[PersistentVolume], *, node: Node | None = None
 ) -> PersistentVolume | None:
     """Returns the best volume for a claim, or None if no volume fits.
@@ -124,21 +124,21 @@ def best(
         for volume in volumes
         if volume.metadata is not None
         and volume.metadata.deletionTimestamp is None
-        and (holds(volume, claim) or _is_offered(volume, claim))
-        and not _misfit(claim, volume, is_class_asked=False)
-        and (node is None or is_reachable(volume, node))
+        and (is_reserved_for_claim(volume, claim) or _is_available_for_claim(volume, claim))
+        and not _volume_mismatch_reason(claim, volume, is_class_asked=False)
+        and (node is None or is_accessible_from_node(volume, node))
     ]
-    return min(fitting, key=lambda volume: _rank(claim, volume, node), default=None)
+    return min(fitting, key=lambda volume: _volume_sort_key(claim, volume, node), default=None)
 
 
-def is_reachable(volume: PersistentVolume, node: Node) -> bool:
+def is_accessible_from_node(volume: PersistentVolume, node: Node) -> bool:
     """Whether pods on a node can use a volume."""
     assert volume.spec is not None
     required = volume.spec.nodeAffinity.required if volume.spec.nodeAffinity else None
     return required is None or any(term_matches(term, node) for term in required.nodeSelectorTerms)
 
 
-def reservation(claim: PersistentVolumeClaim, volume: PersistentVolume) -> dict[str, Any]:
+def claim_ref_patch(claim: PersistentVolumeClaim, volume: PersistentVolume) -> dict[str, Any]:
     """Returns the patch that reserves a volume for a claim."""
     assert claim.metadata is not None and volume.spec is not None
     meta = claim.metadata
@@ -149,36 +149,38 @@ def reservation(claim: PersistentVolumeClaim, volume: PersistentVolume) -> dict[
     return change
 
 
-def guarded(obj: Any, change: dict[str, Any]) -> dict[str, Any]:
+def patch_with_precondition(obj: Any, change: dict[str, Any]) -> dict[str, Any]:
     """Returns a merge patch that fails with Conflict if the object has changed since it was read."""
     meta = {"uid": obj.metadata.uid, "resourceVersion": obj.metadata.resourceVersion}
     return change | {"metadata": meta | change.get("metadata", {})}
 
 
-def _rank(claim: PersistentVolumeClaim, volume: PersistentVolume, node: Node | None) -> tuple[Any, ...]:
+def _volume_sort_key(claim: PersistentVolumeClaim, volume: PersistentVolume, node: Node | None) -> tuple[Any, ...]:
     assert volume.metadata is not None and volume.spec is not None
     modes = 0 if node else len(set(volume.spec.accessModes or ()))
-    return (modes, not holds(volume, claim), _capacity(volume), volume.metadata.name)
+    return (modes, not is_reserved_for_claim(volume, claim), _volume_capacity(volume), volume.metadata.name)
 
 
-def _is_offered(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
+def _is_available_for_claim(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     """Whether a volume is available for any claim of this kind."""
     assert volume.spec is not None and volume.metadata is not None and claim.spec is not None
     is_free = volume.spec.claimRef is None and volume.status is not None and volume.status.phase == "Available"
     selector = claim.spec.selector
     is_meant = selector is None or label_selector_matches(selector, volume.metadata.labels)
-    return is_free and is_meant and class_of(volume) == class_of(claim)
+    return is_free and is_meant and storage_class_name(volume) == storage_class_name(claim)
 
 
-def _misfit(claim: PersistentVolumeClaim, volume: PersistentVolume, *, is_class_asked: bool = True) -> str:
+def _volume_mismatch_reason(
+    claim: PersistentVolumeClaim, volume: PersistentVolume, *, is_class_asked: bool = True
+) -> str:
     """Why a volume does not fit a claim, in the order and wording of upstream.
 
     A reserved volume may have another class.
     """
     assert claim.spec is not None and volume.spec is not None
-    if _capacity(volume) < size_of(claim):
+    if _volume_capacity(volume) < requested_size(claim):
         return "requested PV is too small"
-    if is_class_asked and class_of(volume) != class_of(claim):
+    if is_class_asked and storage_class_name(volume) != storage_class_name(claim):
         return "storageClassName does not match"
     if (volume.spec.volumeAttributesClassName or "") != (claim.spec.volumeAttributesClassName or ""):
         return "volumeAttributesClassName does not match"
@@ -189,12 +191,12 @@ def _misfit(claim: PersistentVolumeClaim, volume: PersistentVolume, *, is_class_
     return ""
 
 
-def _capacity(volume: PersistentVolume) -> Any:
+def _volume_capacity(volume: PersistentVolume) -> Any:
     assert volume.spec is not None
     return parse((volume.spec.capacity or {}).get("storage", "0"))
 
 
-def size_of(claim: PersistentVolumeClaim) -> Any:
+def requested_size(claim: PersistentVolumeClaim) -> Any:
     """The minimum size that a claim requests."""
     assert claim.spec is not None
     requests = (claim.spec.resources.requests if claim.spec.resources else None) or {}

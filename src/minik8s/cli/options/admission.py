@@ -11,8 +11,8 @@ import click
 from msgspec.structs import replace
 
 from minik8s.api.encoding import config_files
-from minik8s.cli.options.authorization import read_users, read_webhook
-from minik8s.cli.options.values import FILE, option_group
+from minik8s.cli.options.authorization import read_user_credentials, read_webhook_kubeconfig
+from minik8s.cli.options.option_types import FILE, option_group
 from minik8s.control.apiserver.admission import configuration, enabled_plugins
 from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import WebhookConfig
@@ -49,57 +49,62 @@ admission_flags = option_group(
         "NetworkPolicies are warned that these have no effect.  [default: reject them]",
     ),
 )
-"""Decorator that adds the flags to a command, which passes their values on to `admission`."""
+"""Decorator that adds the flags to a command, which passes their values on to `build_admission_config`."""
 
 
-def admission(flags: dict[str, Any]) -> AdmissionConfig:
+def build_admission_config(flags: dict[str, Any]) -> AdmissionConfig:
     """Returns the admission configuration for the flags. Raises UsageError."""
     enabled, disabled = (
         tuple(name for name in flags[f"{which}_admission_plugins"].split(",") if name)
         for which in ("enable", "disable")
     )
     try:
-        enabled_plugins.check(enabled, disabled)
+        enabled_plugins.check_plugin_names(enabled, disabled)
     except ValueError as error:
         raise click.UsageError(f"--{error}") from None
     path = flags["admission_control_config_file"]
     try:
         chosen = AdmissionConfig(enabled, disabled, allow_loopback_endpoints=flags["allow_loopback_endpoints"])
-        return replace(chosen, **_configured(_plugin_entries(path, chosen) if path else {}, chosen))
+        return replace(chosen, **_enabled_plugin_configs(_plugin_config_entries(path, chosen) if path else {}, chosen))
     except ValueError as error:
         raise click.UsageError(f"--admission-control-config-file: {error}") from None
 
 
-def _plugin_entries(path: Path, chosen: AdmissionConfig) -> dict[str, Any]:
+def _plugin_config_entries(path: Path, chosen: AdmissionConfig) -> dict[str, Any]:
     """Returns the configuration file's entries for enabled plugins. As upstream, other entries are ignored.
 
     Raises ValueError.
     """
-    runs = {name for name in enabled_plugins.names() if chosen.is_on(name)}
-    return configuration.parse(_load(path), lambda name: _load(path.parent / name), runs.__contains__)
+    runs = {name for name in enabled_plugins.all_plugin_names() if chosen.is_enabled(name)}
+    return configuration.parse(
+        _load_config_file(path), lambda name: _load_config_file(path.parent / name), runs.__contains__
+    )
 
 
-def _configured(flags: dict[str, Any], chosen: AdmissionConfig) -> dict[str, Any]:
+def _enabled_plugin_configs(flags: dict[str, Any], chosen: AdmissionConfig) -> dict[str, Any]:
     """Returns the configuration of the enabled plugins. Raises ValueError."""
     readers: dict[str, tuple[str, Callable[[Any], Any]]] = {
-        "EventRateLimit": ("event_limits", configuration.event_limits),
-        "ImagePolicyWebhook": ("image_policy", lambda document: configuration.image_policy(document, _webhook)),
+        "EventRateLimit": ("event_limits", configuration.parse_event_rate_limits),
+        "ImagePolicyWebhook": (
+            "image_policy",
+            lambda document: configuration.parse_image_policy(document, _read_webhook_config),
+        ),
         "MutatingAdmissionWebhook": (
             "mutating_credentials",
-            lambda document: configuration.webhook_credentials(document, _users),
+            lambda document: configuration.parse_webhook_credentials(document, _read_webhook_credentials),
         ),
         "ValidatingAdmissionWebhook": (
             "validating_credentials",
-            lambda document: configuration.webhook_credentials(document, _users),
+            lambda document: configuration.parse_webhook_credentials(document, _read_webhook_credentials),
         ),
-        "PodNodeSelector": ("node_selectors", configuration.node_selectors),
-        "PodSecurity": ("pod_security", configuration.pod_security),
-        "PodTolerationRestriction": ("tolerations", configuration.tolerations),
-        "ResourceQuota": ("limited_resources", configuration.limited_resources),
+        "PodNodeSelector": ("node_selectors", configuration.parse_node_selectors),
+        "PodSecurity": ("pod_security", configuration.parse_pod_security),
+        "PodTolerationRestriction": ("tolerations", configuration.parse_toleration_rules),
+        "ResourceQuota": ("limited_resources", configuration.parse_limited_resources),
     }
     more = {}
     for name, (field, read) in readers.items():
-        if chosen.is_on(name):
+        if chosen.is_enabled(name):
             try:
                 more[field] = read(flags.get(name))
             except ValueError as error:
@@ -107,22 +112,22 @@ def _configured(flags: dict[str, Any], chosen: AdmissionConfig) -> dict[str, Any
     return more
 
 
-def _webhook(name: str, *, first_wait_s: float, **more: float) -> WebhookConfig:
+def _read_webhook_config(name: str, *, first_wait_s: float, **more: float) -> WebhookConfig:
     try:
-        return replace(read_webhook(Path(name), **more), first_wait_s=first_wait_s)
+        return replace(read_webhook_kubeconfig(Path(name), **more), first_wait_s=first_wait_s)
     except (ValueError, OSError) as error:
         raise ValueError(f"{name}: {error}") from None
 
 
-def _users(name: str) -> Mapping[str, Credential]:
+def _read_webhook_credentials(name: str) -> Mapping[str, Credential]:
     try:
-        return read_users(Path(name))
+        return read_user_credentials(Path(name))
     except (ValueError, OSError) as error:
         raise ValueError(f"{name}: {error}") from None
 
 
-def _load(path: Path) -> Any:
+def _load_config_file(path: Path) -> Any:
     try:
-        return config_files.load(path.read_bytes())
+        return config_files.load_first_document(path.read_bytes())
     except (OSError, ValueError) as error:
         raise ValueError(f"cannot read {path}: {error}") from error

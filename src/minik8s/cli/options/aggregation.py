@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from minik8s.cli.options.values import FILE, option_group
+from minik8s.cli.options.option_types import FILE, option_group
 from minik8s.cluster.directory.certificates import METRICS_SERVER_NAME
 from minik8s.kit.crypto.tls import Identity
 
@@ -82,7 +82,7 @@ def default_backends(flags: dict[str, Any]) -> dict[str, "DefaultBackend"]:
     return {_METRICS: DefaultBackend(host, int(port), METRICS_SERVER_NAME, ca_file)}
 
 
-def extension_authentication(flags: Mapping[str, Any], client_ca_file: Path | None) -> dict[str, str]:
+def extension_auth_configmap(flags: Mapping[str, Any], client_ca_file: Path | None) -> dict[str, str]:
     """Returns the data of the ConfigMap extension-apiserver-authentication, which aggregated API servers read.
 
     It reads the authentication flags without removing them. Raises ClickException.

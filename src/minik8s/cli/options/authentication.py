@@ -10,20 +10,20 @@ from click.core import ParameterSource
 from cryptography import x509
 
 from minik8s.api.encoding import config_files
-from minik8s.cli.options.authorization import read_webhook
-from minik8s.cli.options.values import DURATION, FILE, option_group
+from minik8s.cli.options.authorization import read_webhook_kubeconfig
+from minik8s.cli.options.option_types import DURATION, FILE, option_group
 from minik8s.control.apiserver.authn import token_file as tokenfile
-from minik8s.control.apiserver.authn.assembly import AuthenticationConfig
+from minik8s.control.apiserver.authn.authenticator_builder import AuthenticationConfig
 from minik8s.control.apiserver.authn.front_proxy import FrontProxyConfig
 from minik8s.control.apiserver.authn.oidc import JwtConfig
-from minik8s.control.apiserver.authn.service_account_tokens import AccountConfig
+from minik8s.control.apiserver.authn.service_account_tokens import ServiceAccountTokenConfig
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import WebhookConfig
 from minik8s.kit.crypto import jws
-from minik8s.kit.crypto.tls import trusting
+from minik8s.kit.crypto.tls import context_trusting_ca
 from minik8s.kit.process.run import StartError
 
 if TYPE_CHECKING:
-    from minik8s.control.apiserver.authn.configuration import Anonymous
+    from minik8s.control.apiserver.authn.configuration import AnonymousAuthConfig
 
 _OIDC_NAMES = (
     "client_id",
@@ -245,27 +245,27 @@ authentication_flags = option_group(
 """Decorator that adds the flags to a command."""
 
 
-def authentication(flags: dict[str, Any], client_ca_file: Path | None) -> AuthenticationConfig:
+def build_authentication_config(flags: dict[str, Any], client_ca_file: Path | None) -> AuthenticationConfig:
     """Returns the configuration, and removes its flags from `flags`.
 
     Raises ClickException for files that cannot be used.
     """
     try:
-        return _authentication(flags, client_ca_file)
+        return _config_from_flags(flags, client_ca_file)
     except StartError as error:
         raise click.ClickException(str(error)) from error
 
 
-def _authentication(flags: dict[str, Any], client_ca_file: Path | None) -> AuthenticationConfig:
-    accounts = _accounts(flags)
-    front_proxy = _front_proxy(flags)
+def _config_from_flags(flags: dict[str, Any], client_ca_file: Path | None) -> AuthenticationConfig:
+    accounts = _service_account_config(flags)
+    front_proxy = _front_proxy_config(flags)
     token_file: Path | None = flags.pop("token_auth_file")
     authorities: tuple[x509.Certificate, ...] | None = None
     if client_ca_file is None:
         authorities = ()
     elif front_proxy:  # Only necessary if TLS trusts more than one CA.
-        authorities = _certificates(client_ca_file)
-    issuers, anonymous = _issuers(flags, accounts.issuers)
+        authorities = _load_certificates(client_ca_file)
+    issuers, anonymous = _oidc_issuers(flags, accounts.issuers)
     flag: bool | None = flags.pop("anonymous_auth")
     if anonymous and flag is not None:
         raise StartError("--anonymous-auth cannot be set when the file of --authentication-config has `anonymous`")
@@ -275,14 +275,16 @@ def _authentication(flags: dict[str, Any], client_ca_file: Path | None) -> Authe
         front_proxy=front_proxy,
         token_file=tokenfile.load(token_file) if token_file else None,
         issuers=issuers,
-        webhook=_webhook(flags),
+        webhook=_token_webhook_config(flags),
         are_bootstrap_tokens_enabled=flags.pop("enable_bootstrap_token_auth"),
         is_anonymous_allowed=anonymous.enabled if anonymous else flag is not False,
         anonymous_paths=frozenset(condition.path for condition in anonymous.conditions) if anonymous else frozenset(),
     )
 
 
-def _issuers(flags: dict[str, Any], account_issuers: Sequence[str]) -> tuple[tuple[JwtConfig, ...], "Anonymous | None"]:
+def _oidc_issuers(
+    flags: dict[str, Any], account_issuers: Sequence[str]
+) -> tuple[tuple[JwtConfig, ...], "AnonymousAuthConfig | None"]:
     """Returns the issuers of OpenID Connect tokens, and the file's settings for anonymous requests."""
     url, path = flags.pop("oidc_issuer_url"), flags.pop("authentication_config")
     oidc = {name: flags.pop(f"oidc_{name}") for name in _OIDC_NAMES}
@@ -301,35 +303,39 @@ def _issuers(flags: dict[str, Any], account_issuers: Sequence[str]) -> tuple[tup
     try:
         anonymous = None
         if path:
-            config = jwt_config.read(config_files.load(path.read_bytes()), account_issuers)
-            issuers, anonymous = jwt_config.issuers(config), config.anonymous
+            config = jwt_config.parse_configuration(
+                config_files.load_first_document(path.read_bytes()), account_issuers
+            )
+            issuers, anonymous = jwt_config.issuers_from_config(config), config.anonymous
         else:
             ca_file: Path | None = oidc.pop("ca_file")
-            algorithms = _names(oidc.pop("signing_algs"))
+            algorithms = _split_comma_list(oidc.pop("signing_algs"))
             required = oidc.pop("required_claim")
             ca_pem = ca_file.read_text() if ca_file else ""
             more = {"required_claims": required, "signing_algorithms": algorithms, "ca_pem": ca_pem}
-            issuers = (jwt_config.of_flags(issuer_url=url, disallowed_issuers=account_issuers, **oidc, **more),)
+            issuers = (
+                jwt_config.issuer_from_flags(issuer_url=url, disallowed_issuers=account_issuers, **oidc, **more),
+            )
         for issuer in issuers:
-            trusting(cadata=issuer.ca_pem or None)
+            context_trusting_ca(cadata=issuer.ca_pem or None)
     except (OSError, ValueError, ssl.SSLError) as error:
         raise StartError(f"cannot use the configuration of token issuers: {error}") from error
     return issuers, anonymous
 
 
-def _webhook(flags: dict[str, Any]) -> WebhookConfig | None:
+def _token_webhook_config(flags: dict[str, Any]) -> WebhookConfig | None:
     path: Path | None = flags.pop("authentication_token_webhook_config_file")
     ttl_s: float = flags.pop("authentication_token_webhook_cache_ttl")
     flags.pop("authentication_token_webhook_version")
     if path is None:
         return None
     try:
-        return read_webhook(path, allowed_ttl_s=ttl_s, denied_ttl_s=ttl_s)
+        return read_webhook_kubeconfig(path, allowed_ttl_s=ttl_s, denied_ttl_s=ttl_s)
     except (ValueError, OSError) as error:
         raise StartError(f"--authentication-token-webhook-config-file: {error}") from error
 
 
-def _accounts(flags: dict[str, Any]) -> AccountConfig:
+def _service_account_config(flags: dict[str, Any]) -> ServiceAccountTokenConfig:
     signing_file: Path | None = flags.pop("service_account_signing_key_file")
     key_files: Sequence[Path] = flags.pop("service_account_key_file")
     try:
@@ -337,21 +343,21 @@ def _accounts(flags: dict[str, Any]) -> AccountConfig:
         keys = tuple(key for file in key_files for key in jws.read_verification_keys(file))
     except (OSError, jws.BadKey) as error:
         raise StartError(f"cannot use a key of ServiceAccounts: {error}") from error
-    return AccountConfig(
+    return ServiceAccountTokenConfig(
         signing_key=signing_key,
         keys=keys or ((signing_key.public,) if signing_key else ()),
         issuers=tuple(flags.pop("service_account_issuer")),
-        audiences=_names(flags.pop("api_audiences")),
+        audiences=_split_comma_list(flags.pop("api_audiences")),
         expiration_s_max=int(flags.pop("service_account_max_token_expiration")),
         jwks_uri=flags.pop("service_account_jwks_uri"),
     )
 
 
-def _front_proxy(flags: dict[str, Any]) -> FrontProxyConfig | None:
+def _front_proxy_config(flags: dict[str, Any]) -> FrontProxyConfig | None:
     ca_file: Path | None = flags.pop("requestheader_client_ca_file")
-    allowed = _names(flags.pop("requestheader_allowed_names"))
+    allowed = _split_comma_list(flags.pop("requestheader_allowed_names"))
     headers = {
-        name: tuple(each.lower() for each in _names(flags.pop(f"requestheader_{flag}")))
+        name: tuple(each.lower() for each in _split_comma_list(flags.pop(f"requestheader_{flag}")))
         for name, flag in {
             "user_headers": "username_headers",
             "uid_headers": "uid_headers",
@@ -359,15 +365,15 @@ def _front_proxy(flags: dict[str, Any]) -> FrontProxyConfig | None:
             "extra_prefixes": "extra_headers_prefix",
         }.items()
     }
-    return FrontProxyConfig(_certificates(ca_file), allowed, **headers) if ca_file else None
+    return FrontProxyConfig(_load_certificates(ca_file), allowed, **headers) if ca_file else None
 
 
-def _certificates(file: Path) -> tuple[x509.Certificate, ...]:
+def _load_certificates(file: Path) -> tuple[x509.Certificate, ...]:
     try:
         return tuple(x509.load_pem_x509_certificates(file.read_bytes()))
     except (OSError, ValueError) as error:
         raise StartError(f"cannot use the certificates in {file}: {error}") from error
 
 
-def _names(text: str) -> tuple[str, ...]:
+def _split_comma_list(text: str) -> tuple[str, ...]:
     return tuple(name.strip() for name in text.split(",") if name.strip())

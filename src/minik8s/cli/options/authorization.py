@@ -11,12 +11,12 @@ from urllib.parse import SplitResult, urlsplit
 import click
 
 from minik8s.api.encoding import config_files
-from minik8s.cli.options.values import DURATION, FILE, option_group
+from minik8s.cli.options.option_types import DURATION, FILE, option_group
 from minik8s.control.apiserver.authz import modes
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import WebhookConfig
 from minik8s.control.apiserver.webhooks.webhook_credentials import Credential
 from minik8s.kit.crypto.pem import use_in_memory_certificate
-from minik8s.kit.crypto.tls import trusting
+from minik8s.kit.crypto.tls import context_trusting_ca
 from minik8s.kit.net import proxies
 
 _Cluster = TypedDict(
@@ -48,25 +48,30 @@ _User = TypedDict(
 )
 
 
-class _Context(TypedDict, total=False):
+class _KubeconfigContext(TypedDict, total=False):
     """The part of a kubeconfig context that is used here."""
 
     cluster: str
     user: str
 
 
-class _Named(TypedDict, total=False):
+class _KubeconfigEntry(TypedDict, total=False):
     """An entry of a list in a kubeconfig: a cluster, user or context with its name."""
 
     name: str
     cluster: _Cluster
-    context: _Context
+    context: _KubeconfigContext
     user: _User
 
 
 _Config = TypedDict(
     "_Config",
-    {"current-context": str, "clusters": list[_Named], "contexts": list[_Named], "users": list[_Named]},
+    {
+        "current-context": str,
+        "clusters": list[_KubeconfigEntry],
+        "contexts": list[_KubeconfigEntry],
+        "users": list[_KubeconfigEntry],
+    },
     total=False,
 )
 
@@ -113,13 +118,13 @@ authorization_flags = option_group(
         "--authorization-webhook-config-file.",
     ),
 )
-"""Decorator that adds the flags to a command, which passes their values on to `authorization`."""
+"""Decorator that adds the flags to a command, which passes their values on to `build_authorization_config`."""
 
 
-def authorization(flags: dict[str, Any]) -> tuple[tuple[str, ...], WebhookConfig | None]:
+def build_authorization_config(flags: dict[str, Any]) -> tuple[tuple[str, ...], WebhookConfig | None]:
     """Returns the authorization modes, and the webhook if one is configured. Raises UsageError."""
     try:
-        authorization_modes = modes.parse(flags["authorization_mode"])
+        authorization_modes = modes.parse_authorization_modes(flags["authorization_mode"])
     except ValueError as error:
         raise click.UsageError(f"--authorization-mode: {error}") from None
     path = flags["authorization_webhook_config_file"]
@@ -130,7 +135,7 @@ def authorization(flags: dict[str, Any]) -> tuple[tuple[str, ...], WebhookConfig
     if path is None:
         return authorization_modes, None
     try:
-        webhook = read_webhook(
+        webhook = read_webhook_kubeconfig(
             path,
             allowed_ttl_s=flags["authorization_webhook_cache_authorized_ttl"],
             denied_ttl_s=flags["authorization_webhook_cache_unauthorized_ttl"],
@@ -140,55 +145,55 @@ def authorization(flags: dict[str, Any]) -> tuple[tuple[str, ...], WebhookConfig
     return authorization_modes, webhook
 
 
-def read_webhook(path: Path, *, allowed_ttl_s: float, denied_ttl_s: float) -> WebhookConfig:
+def read_webhook_kubeconfig(path: Path, *, allowed_ttl_s: float, denied_ttl_s: float) -> WebhookConfig:
     """Returns the webhook that a kubeconfig describes. Raises ValueError and OSError."""
-    config, directory = _kubeconfig(path), path.parent
-    context = _named(config, "contexts", config.get("current-context", "")).get("context", {})
+    config, directory = _load_kubeconfig(path), path.parent
+    context = _find_kubeconfig_entry(config, "contexts", config.get("current-context", "")).get("context", {})
     name = context.get("cluster", "")
-    cluster = _named(config, "clusters", name).get("cluster", {})
+    cluster = _find_kubeconfig_entry(config, "clusters", name).get("cluster", {})
     if not (server := cluster.get("server")):
         raise ValueError(f'no server found for cluster "{name}"')
-    user = _named(config, "users", context["user"]).get("user", {}) if context.get("user") else {}
-    credential = _credential(user, directory)
+    user = _find_kubeconfig_entry(config, "users", context["user"]).get("user", {}) if context.get("user") else {}
+    credential = _user_credential(user, directory)
     return WebhookConfig(
         server,
-        _tls(cluster, credential.pem, directory) if server.startswith("https:") else None,
+        _build_tls_context(cluster, credential.pem, directory) if server.startswith("https:") else None,
         allowed_ttl_s=allowed_ttl_s,
         denied_ttl_s=denied_ttl_s,
         credential=credential,
-        proxy=_proxy(server, cluster.get("proxy-url")),
+        proxy=_proxy_for_server(server, cluster.get("proxy-url")),
     )
 
 
-def read_users(path: Path) -> dict[str, Credential]:
+def read_user_credentials(path: Path) -> dict[str, Credential]:
     """Returns the credentials of a kubeconfig by user name. Raises ValueError and OSError.
 
     `*` is the user of the current context, which applies to all servers without their own entry.
     """
-    config = _kubeconfig(path)
+    config = _load_kubeconfig(path)
     credentials = {
-        each.get("name", ""): _credential(each.get("user", {}), path.parent) for each in config.get("users", ())
+        each.get("name", ""): _user_credential(each.get("user", {}), path.parent) for each in config.get("users", ())
     }
     contexts = {each.get("name"): each.get("context", {}) for each in config.get("contexts", ())}
     current = contexts.get(config.get("current-context", ""), {}).get("user")
     return ({"*": credentials[current]} if current in credentials else {}) | credentials
 
 
-def _kubeconfig(path: Path) -> dict[str, Any]:
+def _load_kubeconfig(path: Path) -> dict[str, Any]:
     """Returns the used fields of a kubeconfig, with checked types.
 
     As upstream, apiVersion and kind may be missing, and unknown fields are ignored.
     """
     from minik8s.api.encoding import yaml_body
 
-    tree = yaml_body.load(path.read_bytes(), is_first=True)
+    tree = yaml_body.decode_yaml(path.read_bytes(), is_first=True)
     if isinstance(tree, dict | None):
         tree = {"apiVersion": "v1", "kind": "Config"} | {name: value for name, value in (tree or {}).items() if value}
     config_files.check_kind(tree, "v1 Config")
-    return dict(config_files.convert(tree, _Config))
+    return dict(config_files.convert_to_model(tree, _Config))
 
 
-def _credential(user: dict[str, Any], directory: Path) -> Credential:
+def _user_credential(user: dict[str, Any], directory: Path) -> Credential:
     if unknown := user.keys() & {"exec", "auth-provider"}:
         raise ValueError(f"{min(unknown)} is not supported")
     file = directory / user["tokenFile"] if user.get("tokenFile") else None
@@ -197,28 +202,28 @@ def _credential(user: dict[str, Any], directory: Path) -> Credential:
     if user.get("username") or user.get("password"):
         pair = f"{user.get('username') or ''}:{user.get('password') or ''}"
         words = words or f"Basic {base64.b64encode(pair.encode()).decode()}"
-    certificate, key = (_pem(user, name, directory) for name in ("client-certificate", "client-key"))
+    certificate, key = (_read_pem_data_or_file(user, name, directory) for name in ("client-certificate", "client-key"))
     return Credential(words, certificate + b"\n" + key if certificate and key else b"", str(file or ""))
 
 
-def _named(config: dict[str, Any], kind: str, name: str) -> dict[str, Any]:
+def _find_kubeconfig_entry(config: dict[str, Any], kind: str, name: str) -> dict[str, Any]:
     for each in config.get(kind, ()):
         if each.get("name") == name:
             return dict(each)
     raise ValueError(f'{kind} has no "{name}"')
 
 
-def _proxy(server: str, proxy_url: str | None) -> SplitResult | None:
+def _proxy_for_server(server: str, proxy_url: str | None) -> SplitResult | None:
     """Returns the proxy of the kubeconfig, or the one of the environment."""
     if proxy_url:
-        return proxies.parse(proxy_url)
+        return proxies.parse_proxy_url(proxy_url)
     url = urlsplit(server)
-    return proxies.of_environment(os.environ).find(url.scheme, url.hostname or "", url.port)
+    return proxies.settings_from_environment(os.environ).find_proxy(url.scheme, url.hostname or "", url.port)
 
 
-def _tls(cluster: dict[str, Any], pem: bytes, directory: Path) -> ssl.SSLContext:
-    authority = _pem(cluster, "certificate-authority", directory)
-    context = trusting(cadata=authority.decode() if authority else None)
+def _build_tls_context(cluster: dict[str, Any], pem: bytes, directory: Path) -> ssl.SSLContext:
+    authority = _read_pem_data_or_file(cluster, "certificate-authority", directory)
+    context = context_trusting_ca(cadata=authority.decode() if authority else None)
     if cluster.get("insecure-skip-tls-verify"):
         raise ValueError("insecure-skip-tls-verify is not supported")
     if pem:
@@ -226,7 +231,7 @@ def _tls(cluster: dict[str, Any], pem: bytes, directory: Path) -> ssl.SSLContext
     return context
 
 
-def _pem(entry: dict[str, Any], name: str, directory: Path) -> bytes:
+def _read_pem_data_or_file(entry: dict[str, Any], name: str, directory: Path) -> bytes:
     """Returns the content of the field NAME-data, or of the file in the field NAME."""
     if data := entry.get(f"{name}-data"):
         try:

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from minik8s.cli.options.values import DURATION, option_group
+from minik8s.cli.options.option_types import DURATION, option_group
 
 if TYPE_CHECKING:
-    from minik8s.control.controllers.shared.context import Autoscaling
+    from minik8s.control.controllers.shared.context import AutoscalingSettings
 
 _PREFIX = "horizontal-pod-autoscaler"
 _FLAGS = option_group(
@@ -63,21 +63,21 @@ def autoscaling_flags(function: Callable[..., None]) -> Callable[..., None]:
     @functools.wraps(function)
     def command(**flags: Any) -> None:
         own = {name: flags.pop(name) for name in list(flags) if name.startswith(_PREFIX.replace("-", "_"))}
-        function(autoscaling=_autoscaling(own), **flags)
+        function(autoscaling=_build_autoscaling_config(own), **flags)
 
     return _FLAGS(command)
 
 
-def _autoscaling(flags: dict[str, Any]) -> "Autoscaling":
+def _build_autoscaling_config(flags: dict[str, Any]) -> "AutoscalingSettings":
     """Returns the configuration for the flags. Raises UsageError."""
-    from minik8s.control.controllers.shared.context import Autoscaling, ReplicaCalculatorSettings
+    from minik8s.control.controllers.shared.context import AutoscalingSettings, ReplicaCalculatorSettings
 
     options = {name.removeprefix("horizontal_pod_autoscaler_"): value for name, value in flags.items()}
     if options["sync_period"] <= 0:
         raise click.UsageError(f"--{_PREFIX}-sync-period: must be greater than 0")
     if not 0 <= options["tolerance"] < 1:
         raise click.UsageError(f"--{_PREFIX}-tolerance: must be at least 0 and less than 1")
-    return Autoscaling(
+    return AutoscalingSettings(
         sync_period_s=options["sync_period"],
         down_window_s=options["downscale_stabilization"],
         rules=ReplicaCalculatorSettings(

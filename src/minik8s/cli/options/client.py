@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from minik8s.cli.options.values import option_group
+from minik8s.cli.options.option_types import option_group
 from minik8s.kit.crypto import tls
 
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ client_flags = option_group(
 """Add --server, --certificate-authority, --client-certificate and --client-key to a command."""
 
 
-def connect(
+def build_grpc_transport(
     *, server: str, certificate_authority: Path | None, client_certificate: Path | None, client_key: Path | None
 ) -> "GrpcTransport":
     """Returns a transport to the API servers, without opening a connection.
@@ -60,10 +60,10 @@ def connect(
             raise click.UsageError(f"--server: {address!r} is not HOST:PORT")
     if not servers:
         raise click.UsageError("--server: no address given")
-    return GrpcTransport(servers, _identity(certificate_authority, client_certificate, client_key))
+    return GrpcTransport(servers, _tls_identity_from_flags(certificate_authority, client_certificate, client_key))
 
 
-def _identity(authority: Path | None, certificate: Path | None, key: Path | None) -> tls.Identity | None:
+def _tls_identity_from_flags(authority: Path | None, certificate: Path | None, key: Path | None) -> tls.Identity | None:
     files: dict[str, Any] = {
         "--certificate-authority": authority,
         "--client-certificate": certificate,

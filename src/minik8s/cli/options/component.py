@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from minik8s.cli.options.values import DURATION, PORT_OR_0, option_group
+from minik8s.cli.options.option_types import DURATION, PORT_OR_0, option_group
 from minik8s.kit.data import ids
 from minik8s.kit.process import file_locks, log, run
 from minik8s.kit.time import clock_offset, cluster_timers
@@ -25,7 +25,7 @@ COLLECTIONS = (10_000, 10, 10)
 because each request creates hundreds of dicts, which never form cycles."""
 
 
-def _level(ctx: click.Context, param: click.Parameter, value: str) -> str:
+def _validate_log_level(ctx: click.Context, param: click.Parameter, value: str) -> str:
     if value.upper() not in logging.getLevelNamesMapping():
         raise click.BadParameter(f"{value!r} is not debug, info, warning or error")
     return value
@@ -35,7 +35,7 @@ _OWN = option_group(
     click.option(
         "--log-level",
         default="info",
-        callback=_level,
+        callback=_validate_log_level,
         show_default=True,
         help="Lowest level of messages to log to standard error: debug, info, warning or error.",
     ),
@@ -102,19 +102,19 @@ _ELECTION = option_group(
 
 
 @dataclass(slots=True)
-class SharedProcess:
+class ComponentGroup:
     """Components that run in one process.
 
     A command whose click context has this object adds its component here and returns.
     """
 
-    parts: list[run.ServedComponent] = field(default_factory=list)
+    parts: list[run.ComponentWithHealthAddress] = field(default_factory=list)
     time_dir: Path | None = None
     store: "Store | None" = None
     """The store in this process, which an API server uses instead of --etcd-servers."""
 
 
-def component(function: Callable[..., run.Component]) -> Callable[..., None]:
+def runs_component(function: Callable[..., run.Component]) -> Callable[..., None]:
     """Decorator that runs the component returned by the function, until a signal arrives.
 
     It adds the flags --log-level, --time-dir and --health-port.
@@ -126,14 +126,14 @@ def component(function: Callable[..., run.Component]) -> Callable[..., None]:
             return  # A command with subcommands only runs its component if no subcommand is given.
         log.configure(log_level)
         if time_dir:
-            cluster_timers.move(clock_offset.read(time_dir))
+            cluster_timers.set_clock_offset(clock_offset.read_offset(time_dir))
         served = function(**flags)
         if gc.get_threshold()[0] < COLLECTIONS[0]:  # The store sets its own.
             gc.set_threshold(*COLLECTIONS)
         health_address = ("127.0.0.1", health_port) if health_port else None
         shared = click.get_current_context().find_root().obj
-        if isinstance(shared, SharedProcess):
-            shared.parts.append(run.ServedComponent(served, health_address))
+        if isinstance(shared, ComponentGroup):
+            shared.parts.append(run.ComponentWithHealthAddress(served, health_address))
             shared.time_dir = time_dir
             return
         raise SystemExit(run.serve(served, health_address=health_address, time_dir=time_dir))
@@ -141,7 +141,7 @@ def component(function: Callable[..., run.Component]) -> Callable[..., None]:
     return _OWN(command)
 
 
-def leader_flags(function: Callable[..., None]) -> Callable[..., None]:
+def leader_election_flags(function: Callable[..., None]) -> Callable[..., None]:
     """Adds upstream's --leader-elect flags to a command, which gets `leader_elect`, `timing` and `identity`."""
 
     @functools.wraps(function)
@@ -166,7 +166,7 @@ def leader_flags(function: Callable[..., None]) -> Callable[..., None]:
             raise click.UsageError(f"--leader-elect-…: {problem}")
         if leader_elect_identity_file:
             try:
-                identity = file_locks.keep(leader_elect_identity_file, identity)
+                identity = file_locks.reserve_stored_identity(leader_elect_identity_file, identity)
             except OSError as error:
                 why = f"--leader-elect-identity-file: {leader_elect_identity_file}: {error.strerror}"
                 raise click.UsageError(why) from error

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from minik8s.cli.options.values import SECONDS, option_group
+from minik8s.cli.options.option_types import SECONDS, option_group
 
 if TYPE_CHECKING:
-    from minik8s.node.kubelet.images.image_gc import ImagePolicy
+    from minik8s.node.kubelet.images.image_gc import ImageGcPolicy
     from minik8s.node.kubelet.pod_eviction.eviction_manager import EvictionPolicy
 
 _FLAGS = option_group(
@@ -93,7 +93,7 @@ def eviction_flags(function: Callable[..., None]) -> Callable[..., None]:
         eviction_pressure_transition_period: float,
         **flags: Any,
     ) -> None:
-        images = _image_policy(image_gc_high_threshold, image_gc_low_threshold)
+        images = _image_gc_policy(image_gc_high_threshold, image_gc_low_threshold)
         thresholds = eviction_hard, eviction_soft, eviction_soft_grace_period
         eviction = _eviction_policy(*thresholds, eviction_pressure_transition_period, eviction_max_pod_grace_period)
         function(images=images, eviction=eviction, **flags)
@@ -101,14 +101,14 @@ def eviction_flags(function: Callable[..., None]) -> Callable[..., None]:
     return _FLAGS(command)
 
 
-def _image_policy(high_percent: int, low_percent: int) -> "ImagePolicy":
-    from minik8s.node.kubelet.images.image_gc import ImagePolicy
+def _image_gc_policy(high_percent: int, low_percent: int) -> "ImageGcPolicy":
+    from minik8s.node.kubelet.images.image_gc import ImageGcPolicy
 
     if low_percent > high_percent:
         raise click.BadParameter(
             "must not be greater than --image-gc-high-threshold", param_hint="--image-gc-low-threshold"
         )
-    return ImagePolicy(high_percent, low_percent)
+    return ImageGcPolicy(high_percent, low_percent)
 
 
 def _eviction_policy(hard: str, soft: str, soft_grace: str, transition_s: float, grace_s_max: int) -> "EvictionPolicy":
@@ -116,6 +116,6 @@ def _eviction_policy(hard: str, soft: str, soft_grace: str, transition_s: float,
     from minik8s.node.kubelet.pod_eviction.eviction_manager import EvictionPolicy
 
     try:
-        return EvictionPolicy(pressure.thresholds(hard, soft, soft_grace), transition_s, grace_s_max)
+        return EvictionPolicy(pressure.parse_thresholds(hard, soft, soft_grace), transition_s, grace_s_max)
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--eviction-hard, --eviction-soft") from error

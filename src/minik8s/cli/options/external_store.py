@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from minik8s.cli.options.values import FILE, option_group
+from minik8s.cli.options.option_types import FILE, option_group
 from minik8s.cluster.directory.cluster import ExternalStore
 
 _RULES = (
@@ -50,12 +50,12 @@ def external_store_flags(command: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(command)  # wraps keeps the flags that the function already has.
     def called(*, store_endpoints: str | None, **flags: Any) -> Any:
         files = {f"--store-{name}": flags.pop(f"store_{name}") for name in ("cafile", "certfile", "keyfile")}
-        return command(store=external_store(store_endpoints, files), **flags)
+        return command(store=external_store_from_flags(store_endpoints, files), **flags)
 
     return _flags(called)
 
 
-def external_store(endpoints: str | None, files: dict[str, Path | None]) -> ExternalStore | None:
+def external_store_from_flags(endpoints: str | None, files: dict[str, Path | None]) -> ExternalStore | None:
     """Returns the etcd that the flags describe. `files` are the CA, the certificate and its key, by flag.
 
     Raises click.UsageError.

@@ -4,11 +4,11 @@ from collections.abc import Callable
 
 import click
 
-from minik8s.cli.options.values import F
+from minik8s.cli.options.option_types import F
 from minik8s.cluster.plan.tasks import COMMANDS
 
 
-def parse_flags(ctx: click.Context, param: click.Parameter, values: tuple[str, ...]) -> dict[str, str] | None:
+def parse_extra_config(ctx: click.Context, param: click.Parameter, values: tuple[str, ...]) -> dict[str, str] | None:
     """Returns COMPONENT.FLAG → value; None if the flag was not given."""
     flags = {}
     for text in filter(None, values):
@@ -20,11 +20,11 @@ def parse_flags(ctx: click.Context, param: click.Parameter, values: tuple[str, .
     return flags if values else None
 
 
-def _option(addition: str = "") -> Callable[[F], F]:
+def _extra_config_option(addition: str = "") -> Callable[[F], F]:
     return click.option(
         "--extra-config",
         multiple=True,
-        callback=parse_flags,
+        callback=parse_extra_config,
         metavar="COMPONENT.FLAG=VALUE",
         help="Set a flag of a component on this machine, such as apiserver.event-ttl=2h. `minik8s COMPONENT --help` "
         "lists the flags; those that take no value cannot be set. May be repeated. Later starts keep these settings, "
@@ -33,10 +33,10 @@ def _option(addition: str = "") -> Callable[[F], F]:
     )
 
 
-extra_config = _option()
+extra_config = _extra_config_option()
 """Decorator that adds the flag to a command, which gets a dict or None."""
 
-extra_config_of_joining = _option(
+extra_config_of_joining = _extra_config_option(
     " A machine that joins with --control-plane also gets the settings of the machine that created the token, except "
     "for those that you set here, and for addresses to listen on."
 )

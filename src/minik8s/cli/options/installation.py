@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 if TYPE_CHECKING:
-    from minik8s.install.installation import Installation
+    from minik8s.install.installation_plan import InstallationPlan
 
 _OPTIONS = (
     click.option(
@@ -52,7 +52,7 @@ class InstallFlags:
     deployments: Sequence[str] = ()
     has_host_network: bool = False
 
-    def load(self, programs: Sequence[Sequence[str]], namespace: str) -> "Installation | None":
+    def load_installation(self, programs: Sequence[Sequence[str]], namespace: str) -> "InstallationPlan | None":
         """Read and check the manifests; None without --install. Raises ClickException."""
         if not self.paths:
             if self.values or self.deployments or self.has_host_network:
@@ -62,7 +62,7 @@ class InstallFlags:
         from minik8s.install.errors import InstallError
 
         try:
-            return project.load(
+            return project.load_installation(
                 self.paths,
                 programs,
                 namespace=namespace,

@@ -2,11 +2,11 @@
 
 import click
 
-from minik8s.api.nodes.node_labels import is_reserved
-from minik8s.cli.options.values import pairs
+from minik8s.api.nodes.node_labels import is_forbidden_for_kubelet
+from minik8s.cli.options.option_types import parse_key_value_pairs
 
 
-def _sysctls(context: click.Context, option: click.Parameter, text: str) -> tuple[str, ...]:
+def _parse_allowed_sysctls(context: click.Context, option: click.Parameter, text: str) -> tuple[str, ...]:
     from minik8s.node.kubelet.pod_admission import sysctls
 
     try:
@@ -15,9 +15,11 @@ def _sysctls(context: click.Context, option: click.Parameter, text: str) -> tupl
         raise click.BadParameter(str(error)) from error
 
 
-def _labels(context: click.Context, option: click.Parameter, text: str) -> str:
+def _validate_node_labels(context: click.Context, option: click.Parameter, text: str) -> str:
     """Refuses labels that the API server does not accept from kubelets: the Node would never be created."""
-    if reserved := sorted(filter(is_reserved, pairs("--node-labels", text, has_empty_values=True))):
+    if reserved := sorted(
+        filter(is_forbidden_for_kubelet, parse_key_value_pairs("--node-labels", text, has_empty_values=True))
+    ):
         raise click.BadParameter(f"kubelets may not set {', '.join(reserved)}")
     return text
 
@@ -25,7 +27,7 @@ def _labels(context: click.Context, option: click.Parameter, text: str) -> str:
 allowed_unsafe_sysctls_flag = click.option(
     "--allowed-unsafe-sysctls",
     default="",
-    callback=_sysctls,
+    callback=_parse_allowed_sysctls,
     metavar="NAME,…",
     help="Sysctls that pods may set in addition to the safe ones, separated by commas. `*` at the end matches the "
     "rest of a name, as in kernel.msg*. Pods with other ones are rejected. `minik8s runtime` sets the sysctls of pods "
@@ -45,7 +47,7 @@ cluster_dir_flag = click.option(
 node_labels_flag = click.option(
     "--node-labels",
     default="",
-    callback=_labels,
+    callback=_validate_node_labels,
     metavar="NAME=VALUE,…",
     help="Labels for the Node (`minik8s nodes`: for each Node), separated by commas, in addition to the standard "
     "ones. They are set at each start; labels that you leave out later stay on the Node. In the domains kubernetes.io "

@@ -11,7 +11,7 @@ from typing import Any
 
 import click
 
-from minik8s.cli.options.values import errors_as_messages, option_group
+from minik8s.cli.options.option_types import errors_as_messages, option_group
 
 _FILE = click.Path(path_type=Path)
 _FLAGS = option_group(
@@ -75,7 +75,7 @@ _LIMITS = option_group(
 )
 
 
-def limit_flags(command: Callable[..., None]) -> Callable[..., None]:
+def image_limit_flags(command: Callable[..., None]) -> Callable[..., None]:
     """Adds the flags; the command gets them as `limits`.
 
     `up` does not have them. Environment variables set them for its nodes.
@@ -89,7 +89,7 @@ def limit_flags(command: Callable[..., None]) -> Callable[..., None]:
         from minik8s.node.runtime.images.limits import ImageLimits
 
         with errors_as_messages(ValueError):
-            layer_bytes = quantity.whole(image_layer_size_max)
+            layer_bytes = quantity.integer_value(image_layer_size_max)
         if layer_bytes <= 0:
             raise click.BadParameter("must be greater than 0, such as 64Gi", param_hint="--image-layer-size-max")
         limits = ImageLimits(layer_bytes, image_layer_files_max, max_concurrent_downloads)
@@ -110,35 +110,35 @@ def registry_flags(command: Callable[..., None]) -> Callable[..., None]:
         **options: Any,
     ) -> None:
         from minik8s.kit.net import proxies
-        from minik8s.node.runtime.errors import RuntimeFault
-        from minik8s.node.runtime.images.registry_hosts import Registries, parse_mirrors
+        from minik8s.node.runtime.errors import CriCallError
+        from minik8s.node.runtime.images.registry_hosts import RegistriesConfig, parse_mirrors
 
         try:
             mirrors = parse_mirrors(registry_mirror)
-        except RuntimeFault as error:
+        except CriCallError as error:
             raise click.ClickException(error.message) from error
-        registries = Registries(
+        registries = RegistriesConfig(
             mirrors,
-            tuple(path.absolute() for path in registry_config or _directories()),
-            tuple(path.absolute() for path in registry_login or _logins()),
-            proxies.of_environment(os.environ),
+            tuple(path.absolute() for path in registry_config or _certs_d_directories()),
+            tuple(path.absolute() for path in registry_login or _auth_file_paths()),
+            proxies.settings_from_environment(os.environ),
         )
         command(*args, registries=registries, **options)
 
     return _FLAGS(with_registries)
 
 
-def _directories() -> list[Path]:
-    own = _path("XDG_CONFIG_HOME", "~/.config") / "minik8s/certs.d"
+def _certs_d_directories() -> list[Path]:
+    own = _path_from_env("XDG_CONFIG_HOME", "~/.config") / "minik8s/certs.d"
     return [own, Path("/etc/containerd/certs.d"), Path("/etc/docker/certs.d")]
 
 
-def _logins() -> list[Path]:
-    files = [_path("DOCKER_CONFIG", "~/.docker") / "config.json"]
+def _auth_file_paths() -> list[Path]:
+    files = [_path_from_env("DOCKER_CONFIG", "~/.docker") / "config.json"]
     if run := os.environ.get("XDG_RUNTIME_DIR"):
         files.append(Path(run) / "containers/auth.json")
-    return [*files, _path("XDG_CONFIG_HOME", "~/.config") / "containers/auth.json"]
+    return [*files, _path_from_env("XDG_CONFIG_HOME", "~/.config") / "containers/auth.json"]
 
 
-def _path(variable: str, default: str) -> Path:
+def _path_from_env(variable: str, default: str) -> Path:
     return Path(os.environ.get(variable) or os.path.expanduser(default))  # noqa: PTH111  # It also works without a home directory.

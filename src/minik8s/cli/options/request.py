@@ -6,11 +6,11 @@ from typing import Any
 
 import click
 
-from minik8s.api.fault_injection.request_filter_parsing import selection
-from minik8s.cli.options.values import option_group
+from minik8s.api.fault_injection.request_filter_parsing import build_request_filter
+from minik8s.cli.options.option_types import option_group
 
 
-def _split(ctx: click.Context, param: click.Parameter, value: str) -> tuple[str, ...]:
+def _split_comma_list(ctx: click.Context, param: click.Parameter, value: str) -> tuple[str, ...]:
     return tuple(filter(None, value.split(",")))
 
 
@@ -18,7 +18,7 @@ _flags = option_group(
     click.option(
         "--verbs",
         default="",
-        callback=_split,
+        callback=_split_comma_list,
         metavar="VERB,…",
         help="Select only requests with these verbs, separated by commas: get, list, watch, create, update, patch, "
         "delete, deletecollection. `minik8s fault api` refuses verbs that its KIND does not affect.  [default: all "
@@ -27,7 +27,7 @@ _flags = option_group(
     click.option(
         "--resources",
         default="",
-        callback=_split,
+        callback=_split_comma_list,
         metavar="NAME,…",
         help="Select only requests for these resources, separated by commas. Write the plural without the API group: "
         "`pods`, which does not include subresources, `pods/status`, or `pods/*` for all subresources.  [default: all "
@@ -65,14 +65,14 @@ _flags = option_group(
 )
 
 
-def request_flags(command: Callable[..., Any]) -> Callable[..., Any]:
+def request_filter_flags(command: Callable[..., Any]) -> Callable[..., Any]:
     """Adds the flags; the command gets a RequestFilter as `meant`."""
 
     @functools.wraps(command)  # wraps keeps the flags that the function already has.
     def called(**flags: Any) -> Any:
         names = ("verbs", "resources", "namespace", "object", "user", "user_agent")
         try:
-            meant = selection(*(flags.pop(name) for name in names))
+            meant = build_request_filter(*(flags.pop(name) for name in names))
         except ValueError as error:
             raise click.UsageError(str(error)) from error
         return command(meant=meant, **flags)

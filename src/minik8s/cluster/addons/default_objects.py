@@ -78,22 +78,22 @@ def ensure_device_classes(api: ApiClient, cluster: Cluster) -> bool:
     return True
 
 
-def ensure_joining(api: ApiClient, cluster: Cluster, authority: bytes) -> bool:
+def ensure_join_objects(api: ApiClient, cluster: Cluster, authority: bytes) -> bool:
     """Create the objects for machines that join, if the cluster allows that. `authority` is the CA certificate
     (PEM)."""
     if not cluster.advertise_address:
         return True
     try:
-        for path, document in join_objects.objects(cluster, base64.b64encode(authority).decode()):
+        for path, document in join_objects.build_join_objects(cluster, base64.b64encode(authority).decode()):
             api.create(path, document)
             if cluster.control_plane_endpoint and path == join_objects.INFO:
-                _follow_endpoint(api, document)
+                _update_cluster_info_url(api, document)
     except (OSError, http.client.HTTPException):
         return False
     return True
 
 
-def _follow_endpoint(api: ApiClient, info: Document) -> None:
+def _update_cluster_info_url(api: ApiClient, info: Document) -> None:
     """Update the URL in `cluster-info` if the cluster has a new endpoint."""
     path = f"{join_objects.INFO}/{info['metadata']['name']}"
     if api.get(path)["data"]["kubeconfig"] != info["data"]["kubeconfig"]:
@@ -101,7 +101,7 @@ def _follow_endpoint(api: ApiClient, info: Document) -> None:
         api.create(join_objects.INFO, info)
 
 
-def ensure_dns(api: ApiClient, cluster: Cluster) -> bool:
+def ensure_dns_service(api: ApiClient, cluster: Cluster) -> bool:
     """Create the Service of the cluster's DNS server, which has no selector, as the server is not a pod."""
     try:
         for path, document in _dns_objects(cluster).items():
@@ -114,7 +114,7 @@ def ensure_dns(api: ApiClient, cluster: Cluster) -> bool:
 def ensure_metrics_rights(api: ApiClient) -> bool:
     """Create the roles of the metrics server and its users."""
     try:
-        for path, document in metrics_roles.rights():
+        for path, document in metrics_roles.roles_and_bindings():
             api.create(path, document)
     except (OSError, http.client.HTTPException):
         return False
@@ -125,9 +125,9 @@ def make_room_for_metrics(api: ApiClient, cluster: Cluster) -> bool:
     """Delete the objects that an earlier release created for our metrics server, unless they were changed to use
     another one."""
     try:
-        apiservice = _metrics(api)
+        apiservice = _metrics_api_service(api)
         if apiservice and apiservice["spec"].get("service", {}).get("port") == cluster.ports["metrics/https"]:
-            for path in metrics_roles.replaced():
+            for path in metrics_roles.obsolete_object_paths():
                 api.delete(path)
     except (OSError, http.client.HTTPException):
         return False
@@ -137,14 +137,14 @@ def make_room_for_metrics(api: ApiClient, cluster: Cluster) -> bool:
 def has_metrics(api: ApiClient) -> bool:
     """Whether metrics are available, or the user has installed another metrics server."""
     try:
-        if _metrics(api) is None:
+        if _metrics_api_service(api) is None:
             api.get(metrics_roles.PATH)
     except (OSError, http.client.HTTPException):
         return False
     return True
 
 
-def _metrics(api: ApiClient) -> Document | None:
+def _metrics_api_service(api: ApiClient) -> Document | None:
     items = api.get(f"{metrics_roles.APISERVICES}?fieldSelector=metadata.name={metrics_roles.APISERVICE}")["items"]
     return next(iter(items), None)
 

@@ -21,7 +21,7 @@ _CSR = "system:certificates.k8s.io:certificatesigningrequests"
 Document = dict[str, Any]
 
 
-def terms(cluster: Cluster) -> JoinConfig:
+def build_join_config(cluster: Cluster) -> JoinConfig:
     """Return the settings of this cluster for joining nodes."""
     return JoinConfig(
         servers=[f"{cluster.host_ip}:{cluster.ports[f'{name}/grpc']}" for name in cluster.apiserver_names],
@@ -32,7 +32,7 @@ def terms(cluster: Cluster) -> JoinConfig:
     )
 
 
-def objects(cluster: Cluster, authority: str) -> list[tuple[str, Document]]:
+def build_join_objects(cluster: Cluster, authority: str) -> list[tuple[str, Document]]:
     """Return all objects as (path, document). `authority` is the cluster's CA certificate in base64."""
     info = {
         "apiVersion": "v1",
@@ -41,28 +41,30 @@ def objects(cluster: Cluster, authority: str) -> list[tuple[str, Document]]:
             {"name": "", "cluster": {"server": cluster.advertised_url, "certificate-authority-data": authority}}
         ],
     }
-    content = msgspec.json.encode(terms(cluster)).decode()
+    content = msgspec.json.encode(build_join_config(cluster)).decode()
     anybody = {"kind": "User", "name": "system:anonymous", "apiGroup": _RBAC}
     newcomers = {"kind": "Group", "name": NEWCOMERS, "apiGroup": _RBAC}
     nodes = {"kind": "Group", "name": _NODES, "apiGroup": _RBAC}
     controllers = {"kind": "User", "name": "system:kube-controller-manager", "apiGroup": _RBAC}
     get_nodes = {"apiGroups": [""], "resources": ["nodes"], "verbs": ["get"]}
     return [
-        *readable("kube-public", "cluster-info", {"kubeconfig": json.dumps(info)}, anybody),
-        *readable("kube-system", TERMS_NAME, {"terms": content}, newcomers),
+        *object_with_reader_role("kube-public", "cluster-info", {"kubeconfig": json.dumps(info)}, anybody),
+        *object_with_reader_role("kube-system", TERMS_NAME, {"terms": content}, newcomers),
         (f"/apis/{_RBAC}/v1/clusterroles", {"metadata": {"name": "kubeadm:get-nodes"}, "rules": [get_nodes]}),
-        _binding("kubeadm:get-nodes", "kubeadm:get-nodes", newcomers),
-        _binding("kubeadm:kubelet-bootstrap", "system:node-bootstrapper", newcomers),
-        _binding("kubeadm:node-autoapprove-bootstrap", f"{_CSR}:nodeclient", newcomers),
-        _binding("kubeadm:node-autoapprove-certificate-rotation", f"{_CSR}:selfnodeclient", nodes),
-        _binding("minik8s:kubelet-serving", "system:certificates.k8s.io:kubelet-serving-approver", controllers),
+        _cluster_role_binding("kubeadm:get-nodes", "kubeadm:get-nodes", newcomers),
+        _cluster_role_binding("kubeadm:kubelet-bootstrap", "system:node-bootstrapper", newcomers),
+        _cluster_role_binding("kubeadm:node-autoapprove-bootstrap", f"{_CSR}:nodeclient", newcomers),
+        _cluster_role_binding("kubeadm:node-autoapprove-certificate-rotation", f"{_CSR}:selfnodeclient", nodes),
+        _cluster_role_binding(
+            "minik8s:kubelet-serving", "system:certificates.k8s.io:kubelet-serving-approver", controllers
+        ),
         # A node that has joined uses one certificate for all of its components.
-        _binding("minik8s:nodes-proxy", "system:node-proxier", nodes),
-        _binding("minik8s:nodes-policy", "system:minik8s:policy", nodes),
+        _cluster_role_binding("minik8s:nodes-proxy", "system:node-proxier", nodes),
+        _cluster_role_binding("minik8s:nodes-policy", "system:minik8s:policy", nodes),
     ]
 
 
-def readable(
+def object_with_reader_role(
     namespace: str,
     name: str,
     data: dict[str, str],
@@ -83,7 +85,7 @@ def readable(
     ]
 
 
-def _binding(name: str, role: str, subject: Document) -> tuple[str, Document]:
+def _cluster_role_binding(name: str, role: str, subject: Document) -> tuple[str, Document]:
     lead = {"kind": "ClusterRole", "name": role, "apiGroup": _RBAC}
     return f"/apis/{_RBAC}/v1/clusterrolebindings", {
         "metadata": {"name": name},

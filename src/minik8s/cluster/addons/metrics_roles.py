@@ -20,23 +20,23 @@ _BINDINGS = f"/apis/{_RBAC}/v1/clusterrolebindings"
 _OWN = "system:minik8s:metrics-server"
 
 
-def rights() -> list[tuple[str, Document]]:
+def roles_and_bindings() -> list[tuple[str, Document]]:
     """Return the roles and bindings, each with the path to create it."""
     read = ["get", "list", "watch"]
     aggregated = {f"{_RBAC}/aggregate-to-{role}": "true" for role in ("view", "edit", "admin")}
-    reader = _role("system:minik8s:metrics-reader", {"metrics.k8s.io": ["pods", "nodes"]}, read)
+    reader = _build_role("system:minik8s:metrics-reader", {"metrics.k8s.io": ["pods", "nodes"]}, read)
     reader["metadata"]["labels"] = aggregated
-    own = _role(_OWN, {"": ["nodes/metrics"]}, ["get"])
+    own = _build_role(_OWN, {"": ["nodes/metrics"]}, ["get"])
     own["rules"].append({"apiGroups": [""], "resources": ["pods", "nodes"], "verbs": read})
     return [
         (_ROLES, reader),
         (_ROLES, own),
-        (_BINDINGS, _binding(_OWN, _OWN)),
-        (_BINDINGS, _binding(f"{_OWN}:auth-delegator", "system:auth-delegator")),
+        (_BINDINGS, _build_role_binding(_OWN, _OWN)),
+        (_BINDINGS, _build_role_binding(f"{_OWN}:auth-delegator", "system:auth-delegator")),
     ]
 
 
-def replaced() -> list[str]:
+def obsolete_object_paths() -> list[str]:
     """Return the paths of objects that earlier releases created for the metrics server, in the order of deletion.
 
     Objects with these names would prevent the installation of metrics-server's own manifests.
@@ -52,12 +52,12 @@ def replaced() -> list[str]:
     ]
 
 
-def _role(name: str, resources: dict[str, list[str]], verbs: list[str]) -> Document:
+def _build_role(name: str, resources: dict[str, list[str]], verbs: list[str]) -> Document:
     rules = [{"apiGroups": [group], "resources": names, "verbs": verbs} for group, names in resources.items()]
     return {"metadata": {"name": name}, "rules": rules}
 
 
-def _binding(name: str, role: str) -> Document:
+def _build_role_binding(name: str, role: str) -> Document:
     return {
         "metadata": {"name": name},
         "roleRef": {"apiGroup": _RBAC, "kind": "ClusterRole", "name": role},

@@ -33,7 +33,7 @@ class ArchiveError(Exception):
     """The file cannot be read. The message contains the reason, and what to do if there is a remedy."""
 
 
-class _Head(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class _ArchiveHeader(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The line after the magic bytes of a backup: the key that decrypts it, or the salt for a passphrase, in hex."""
 
     key: str = ""
@@ -45,27 +45,27 @@ class ArchiveWriter:
 
     def __init__(self, file: BinaryIO, passphrase: str = "") -> None:
         secret = os.urandom(32)
-        head = _Head(salt=secret.hex()) if passphrase else _Head(key=secret.hex())
+        head = _ArchiveHeader(salt=secret.hex()) if passphrase else _ArchiveHeader(key=secret.hex())
         self._file = file
         self._start = _MAGIC + b"%d\n" % FORMAT + msgspec.json.encode(head) + b"\n"
-        self._cipher = AESGCM(_key(secret, passphrase) if passphrase else secret)
+        self._cipher = AESGCM(_derive_key(secret, passphrase) if passphrase else secret)
         self._number = 0
         file.write(self._start)
 
-    def add(self, name: str, pieces: Iterable[bytes]) -> None:
+    def add_part(self, name: str, pieces: Iterable[bytes]) -> None:
         """Write one part."""
-        self._frame(_NAME, name.encode())
+        self._write_frame(_NAME, name.encode())
         for piece in pieces:
             for start in range(0, len(piece), _PIECE_BYTES):
-                self._frame(_DATA, piece[start : start + _PIECE_BYTES])
+                self._write_frame(_DATA, piece[start : start + _PIECE_BYTES])
 
-    def end(self) -> None:
+    def write_end_marker(self) -> None:
         """Mark the end of the file. Without it, the file counts as incomplete."""
-        self._frame(_END, b"")
+        self._write_frame(_END, b"")
 
-    def _frame(self, kind: bytes, data: bytes) -> None:
+    def _write_frame(self, kind: bytes, data: bytes) -> None:
         self._number += 1
-        sealed = self._cipher.encrypt(_nonce(self._number), kind + zlib.compress(data, 1), self._start)
+        sealed = self._cipher.encrypt(_frame_nonce(self._number), kind + zlib.compress(data, 1), self._start)
         self._file.write(_LENGTH.pack(len(sealed)) + sealed)
 
 
@@ -85,34 +85,34 @@ class ArchiveReader:
             )
         line = file.readline(_HEAD_BYTES_MAX)
         try:
-            head = msgspec.json.decode(line, type=_Head)
+            head = msgspec.json.decode(line, type=_ArchiveHeader)
             secret = bytes.fromhex(head.salt or head.key)
             if head.salt and not passphrase:
                 raise ArchiveError("the backup is encrypted: --passphrase-file is missing")
-            self._cipher = AESGCM(_key(secret, passphrase) if head.salt else secret)
+            self._cipher = AESGCM(_derive_key(secret, passphrase) if head.salt else secret)
         except (msgspec.MsgspecError, ValueError) as error:
             raise ArchiveError("the start of the backup is damaged") from error
         self._is_sealed = bool(head.salt)
         self._start = magic + line
         self._number = 0
-        self._next = self._frame()
+        self._next = self._read_frame()
 
-    def parts(self) -> Iterator[tuple[str, IterableFile]]:
+    def read_parts(self) -> Iterator[tuple[str, IterableFile]]:
         """Yield the name and the content of each part. Read a part before you request the next one."""
         while self._next[0] == _NAME:
-            part = IterableFile(self._pieces())
+            part = IterableFile(self._read_data_chunks())
             yield self._next[1].decode(), part
-            part.skip()
+            part.skip_to_end()
         if self._next[0] != _END or self._file.read(1):
             raise ArchiveError("the backup is damaged: there is data after its end")
 
-    def _pieces(self) -> Iterator[bytes]:
-        self._next = self._frame()
+    def _read_data_chunks(self) -> Iterator[bytes]:
+        self._next = self._read_frame()
         while self._next[0] == _DATA:
             yield self._next[1]
-            self._next = self._frame()
+            self._next = self._read_frame()
 
-    def _frame(self) -> tuple[bytes, bytes]:
+    def _read_frame(self) -> tuple[bytes, bytes]:
         self._number += 1
         head = self._file.read(_LENGTH.size)
         length = _LENGTH.unpack(head)[0] if len(head) == _LENGTH.size else 0
@@ -120,7 +120,7 @@ class ArchiveReader:
         if len(head) < _LENGTH.size or (sealed and len(sealed) < length):
             raise ArchiveError("the backup is incomplete: it was not written or not copied completely")
         try:
-            opened = self._cipher.decrypt(_nonce(self._number), sealed, self._start)
+            opened = self._cipher.decrypt(_frame_nonce(self._number), sealed, self._start)
             return opened[:1], zlib.decompress(opened[1:])
         except (InvalidTag, ValueError, zlib.error) as error:
             is_key = self._is_sealed and self._number == 1
@@ -128,9 +128,9 @@ class ArchiveReader:
             raise ArchiveError(f"{why} was changed after it was written: use another backup") from error
 
 
-def _key(salt: bytes, passphrase: str) -> bytes:
+def _derive_key(salt: bytes, passphrase: str) -> bytes:
     return Scrypt(salt=salt, length=32, n=1 << 15, r=8, p=1).derive(passphrase.encode())
 
 
-def _nonce(number: int) -> bytes:
+def _frame_nonce(number: int) -> bytes:
     return number.to_bytes(12, "big")

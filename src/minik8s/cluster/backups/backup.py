@@ -19,7 +19,7 @@ from minik8s.cluster.backups import contents, volumes
 from minik8s.cluster.backups.archive import ArchiveError, ArchiveWriter
 from minik8s.cluster.backups.contents import BackupMetadata
 from minik8s.cluster.clients import store_members
-from minik8s.cluster.directory.certificates import AUTHORITIES, Certificates
+from minik8s.cluster.directory.certificates import AUTHORITIES, ClusterCertificates
 from minik8s.cluster.directory.cluster import RECORD, Cluster, ClusterError
 from minik8s.kit.time.clock import SystemClock
 
@@ -45,7 +45,7 @@ class BackupSummary(msgspec.Struct, frozen=True, kw_only=True):
         return f"cluster {self.cluster} as of {self.made}: revision {self.revision}, {self.keys} keys{more}, {size}"
 
 
-def save(
+def save_backup(
     cluster: Cluster, directory: Path, file: Path, check: Check, *, passphrase: str = "", has_volumes: bool = False
 ) -> BackupSummary:
     """Save a cluster. Raises ClusterError, ArchiveError, CallError, VolumesError, and then creates no file."""
@@ -56,12 +56,12 @@ def save(
         part.unlink(missing_ok=True)
         with os.fdopen(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as target:
             writer = ArchiveWriter(target, passphrase)
-            for name, pieces in _parts(cluster, directory, has_volumes=has_volumes):
-                writer.add(name, pieces)
-            writer.end()
+            for name, pieces in _backup_parts(cluster, directory, has_volumes=has_volumes):
+                writer.add_part(name, pieces)
+            writer.write_end_marker()
             target.flush()
             os.fsync(target.fileno())
-        summary = look(part, check, passphrase)
+        summary = verify_backup(part, check, passphrase)
         part.replace(file)
     except OSError as error:
         raise ClusterError(f"cannot write {file}: {error.strerror or error}") from error
@@ -70,11 +70,11 @@ def save(
     return summary
 
 
-def look(file: Path, check: Check, passphrase: str = "") -> BackupSummary:
+def verify_backup(file: Path, check: Check, passphrase: str = "") -> BackupSummary:
     """Read and check a whole backup. Raises ArchiveError, OSError."""
     results: dict[str, tuple[int, int]] = {}
     with file.open("rb") as source:
-        read = contents.read(source, passphrase)
+        read = contents.read_backup_contents(source, passphrase)
         for name, part in read.parts:
             try:
                 results[name] = check(part) if name == contents.STORE else (0, 0)
@@ -92,18 +92,18 @@ def look(file: Path, check: Check, passphrase: str = "") -> BackupSummary:
     )
 
 
-def name_for(cluster: str, now_s: float) -> str:
+def backup_file_name(cluster: str, now_s: float) -> str:
     """Return the name of a backup in a directory with several. Names of later ones sort after it."""
     return f"{cluster}-{datetime.fromtimestamp(now_s, UTC):%Y%m%dT%H%M%SZ}{SUFFIX}"
 
 
-def surplus(names: Iterable[str], cluster: str, keep: int) -> list[str]:
+def backups_to_delete(names: Iterable[str], cluster: str, keep: int) -> list[str]:
     """Return the names of backups to delete, so that the newest `keep` remain. Ignores other files."""
     pattern = re.compile(re.escape(cluster) + r"-\d{8}T\d{6}Z" + re.escape(SUFFIX))
     return sorted(name for name in names if pattern.fullmatch(name))[:-keep]
 
 
-def _parts(cluster: Cluster, directory: Path, *, has_volumes: bool) -> Iterator[tuple[str, Iterable[bytes]]]:
+def _backup_parts(cluster: Cluster, directory: Path, *, has_volumes: bool) -> Iterator[tuple[str, Iterable[bytes]]]:
     now = datetime.fromtimestamp(SystemClock().now_s(), UTC)
     about = BackupMetadata(made=f"{now:%Y-%m-%dT%H:%M:%SZ}", release=metadata.version("minik8s"))
     yield contents.ABOUT, [msgspec.json.encode(about)]
@@ -111,10 +111,10 @@ def _parts(cluster: Cluster, directory: Path, *, has_volumes: bool) -> Iterator[
     pki = directory / "pki"
     for name in AUTHORITIES:
         yield f"{contents.KEYS}{name}", [(pki / name).read_bytes()]
-    identity = Certificates(cluster, pki).store_client()
+    identity = ClusterCertificates(cluster, pki).store_client_identity()
     urls = [*cluster.store_urls, *(place.client for place in cluster.others.values())]
-    yield contents.STORE, store_members.snapshot(store_members.up_to_date(urls, identity), identity)
+    yield contents.STORE, store_members.stream_snapshot(store_members.up_to_date(urls, identity), identity)
     if has_volumes:
-        yield contents.VOLUMES, volumes.packed(directory / "volumes")
+        yield contents.VOLUMES, volumes.stream_volume_archive(directory / "volumes")
         if (directory / "disks").exists():
-            yield contents.DISKS, volumes.packed(directory / "disks", are_disks=True)
+            yield contents.DISKS, volumes.stream_volume_archive(directory / "disks", are_disks=True)

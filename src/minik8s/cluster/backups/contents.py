@@ -33,24 +33,24 @@ class BackupContents(msgspec.Struct, frozen=True):
     parts: Iterator[tuple[str, BinaryIO]]
 
 
-def read(source: BinaryIO, passphrase: str = "") -> BackupContents:
+def read_backup_contents(source: BinaryIO, passphrase: str = "") -> BackupContents:
     """Read the start of a backup. Raises ArchiveError, as does reading the parts."""
-    parts = ArchiveReader(source, passphrase).parts()
-    about, cluster = _record(parts, ABOUT, BackupMetadata), _record(parts, RECORD, Cluster)
+    parts = ArchiveReader(source, passphrase).read_parts()
+    about, cluster = _decode_next_part(parts, ABOUT, BackupMetadata), _decode_next_part(parts, RECORD, Cluster)
     keys: dict[str, bytes] = {}
     for name, part in parts:
         if not name.startswith(KEYS):
-            return BackupContents(about, cluster, keys, _files(itertools.chain([(name, part)], parts)))
+            return BackupContents(about, cluster, keys, _parts_as_files(itertools.chain([(name, part)], parts)))
         keys[name.removeprefix(KEYS)] = part.read()
     raise ArchiveError("the backup has no store")
 
 
-def _files(parts: Iterator[tuple[str, IterableFile]]) -> Iterator[tuple[str, BinaryIO]]:
+def _parts_as_files(parts: Iterator[tuple[str, IterableFile]]) -> Iterator[tuple[str, BinaryIO]]:
     for name, part in parts:
         yield name, cast(BinaryIO, part)
 
 
-def _record(parts: Iterator[tuple[str, IterableFile]], part_name: str, kind: type[T]) -> T:
+def _decode_next_part(parts: Iterator[tuple[str, IterableFile]], part_name: str, kind: type[T]) -> T:
     for name, part in parts:
         if name == part_name:
             try:

@@ -21,7 +21,7 @@ class IterableFile:
         self._rest = data[end:]
         return data[:end]
 
-    def skip(self) -> None:
+    def skip_to_end(self) -> None:
         """Read to the end without keeping the data. This checks that the rest is complete."""
         for _ in self._pieces:
             pass

@@ -14,16 +14,16 @@ from typing import BinaryIO
 
 import msgspec
 
-from minik8s.cluster.backups import contents, keys_to_drop, volumes
+from minik8s.cluster.backups import contents, keys_dropped_on_restore, volumes
 from minik8s.cluster.backups.archive import ArchiveError
-from minik8s.cluster.backups.keys_to_drop import Selector
+from minik8s.cluster.backups.keys_dropped_on_restore import Selector
 from minik8s.cluster.directory import deletion, node_record
-from minik8s.cluster.directory.addresses import claim_names, is_here, routes
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load, new_token, save
-from minik8s.cluster.directory.requested_settings import check_advertised, check_ip_families, has_its_addresses
-from minik8s.cluster.processes.component_locks import locked
-from minik8s.cluster.processes.supervisor_state import claim
-from minik8s.kit.crypto.tls import write_private
+from minik8s.cluster.directory.addresses import is_local_address, network_lock_names, route_destinations
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster, new_store_token, save_cluster
+from minik8s.cluster.directory.requested_settings import check_advertise_address, check_ip_families, has_its_addresses
+from minik8s.cluster.processes.component_locks import lock_data_directory
+from minik8s.cluster.processes.supervisor_state import reserve_host_wide_name
+from minik8s.kit.crypto.tls import write_private_file
 
 Found = Callable[[BinaryIO, Sequence[Path], Sequence[Selector]], None]
 """Creates the data of a new store's members in these directories from a backup, without the selected keys. Raises
@@ -39,42 +39,42 @@ class RestoreOptions(msgspec.Struct, frozen=True, kw_only=True):
     forget_nodes: bool = False  # delete the nodes of other machines, as those are lost
 
 
-def restore(
+def restore_cluster(
     file: Path, directory: Path, options: RestoreOptions, write_members: Found, passphrase: str = ""
 ) -> Cluster:
     """Restore a cluster, and write its record. `up` can then start it. Raises ClusterError, ArchiveError, VolumesError,
     OSError."""
-    if load(directory) or node_record.load(directory):
+    if load_cluster(directory) or node_record.load(directory):
         again = f"give another --name, or delete that one first: minik8s down --name {directory.name} --delete"
         raise ClusterError(f"there is a cluster {directory.name} already: {again}")
     if directory.exists():
-        with locked(directory.parent):
-            deletion.make_room(directory)
+        with lock_data_directory(directory.parent):
+            deletion.finish_pending_deletion(directory)
         if directory.exists() and {path.name for path in directory.iterdir()} - {"lost+found"}:
             # A failed restore would delete these files.
             raise ClusterError(f"{directory} contains other files: move them, or give another --name")
     with file.open("rb") as source:
-        read = contents.read(source, passphrase)
-        cluster = adapted(read.cluster, directory.name, options)
-        _check_place(cluster)
+        read = contents.read_backup_contents(source, passphrase)
+        cluster = restored_cluster_record(read.cluster, directory.name, options)
+        _check_can_run_here(cluster)
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         try:
-            without = keys_to_drop.addresses()
+            without = keys_dropped_on_restore.machine_address_keys()
             if options.forget_nodes:
-                without += keys_to_drop.nodes_but(cluster.node_names)
+                without += keys_dropped_on_restore.node_keys_except(cluster.node_names)
             for name, part in read.parts:
                 if name == contents.STORE:
                     write_members(part, [directory / member for member in cluster.initial_store_members], without)
                 elif name == contents.VOLUMES:
-                    volumes.unpack(part, directory / "volumes")
+                    volumes.restore_volumes(part, directory / "volumes")
                 elif name == contents.DISKS:
-                    volumes.unpack(part, directory / "disks")
+                    volumes.restore_volumes(part, directory / "disks")
             (directory / "pki").mkdir(mode=0o700)
             for name, data in read.keys.items():
-                write_private(directory / "pki" / name, data)
-            save(cluster, directory)
+                write_private_file(directory / "pki" / name, data)
+            save_cluster(cluster, directory)
         except BaseException as error:
-            with locked(directory.parent):
+            with lock_data_directory(directory.parent):
                 deletion.delete(directory)
             if isinstance(error, ValueError):
                 raise ArchiveError(f"the store in the backup cannot be read: {error}") from error
@@ -85,7 +85,7 @@ def restore(
     return cluster
 
 
-def adapted(old: Cluster, name: str, options: RestoreOptions) -> Cluster:
+def restored_cluster_record(old: Cluster, name: str, options: RestoreOptions) -> Cluster:
     """Return the record of the restored cluster, which runs on this machine only. It keeps its ports if they are free.
     Raises ClusterError.
     """
@@ -104,27 +104,27 @@ def adapted(old: Cluster, name: str, options: RestoreOptions) -> Cluster:
         advertise_address=address,
         store_ip=address if address and not old.links else "127.0.0.1",
         is_rootless=old.engine == "oci" and os.getuid() != 0,
-        token=new_token(),
+        token=new_store_token(),
     )
-    check_advertised(cluster, cluster.nodes)
+    check_advertise_address(cluster, cluster.nodes)
     check_ip_families(cluster)
     return cluster if has_its_addresses(cluster) else msgspec.structs.replace(cluster, ports={})
 
 
-def _check_place(cluster: Cluster) -> None:
+def _check_can_run_here(cluster: Cluster) -> None:
     """Check that the cluster can run on this machine. Raises ClusterError."""
-    if cluster.advertise_address and not is_here(cluster.advertise_address):
+    if cluster.advertise_address and not is_local_address(cluster.advertise_address):
         raise ClusterError(
             f"this machine does not have the address {cluster.advertise_address}, which other machines used for "
             "the cluster: give --advertise-address, an address of this machine"
         )
     try:
-        for name in claim_names(cluster.network, cluster.pod_networks):
-            claim(name).close()
+        for name in network_lock_names(cluster.network, cluster.pod_networks):
+            reserve_host_wide_name(name).close()
     except OSError:
         why = f"the backup's Services have addresses in {cluster.cidr}, which a running cluster uses"
         raise ClusterError(f"{why}: stop that one first (minik8s clusters lists them)") from None
-    for route in routes() if cluster.has_networks and not cluster.is_rootless else ():
+    for route in route_destinations() if cluster.has_networks and not cluster.is_rootless else ():
         if route.overlaps(IPv4Network(cluster.cidr)):
             raise ClusterError(
                 f"the cluster needs the addresses {cluster.cidr}, but this machine has a route to {route}"

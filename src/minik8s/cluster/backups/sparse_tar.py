@@ -45,9 +45,9 @@ class SparseFile(TarInfo):
         return bytes(headers[:-BLOCKSIZE] + last)
 
 
-def add(archive: TarFile, member: SparseFile, file: BinaryIO) -> None:
+def add_sparse_file(archive: TarFile, member: SparseFile, file: BinaryIO) -> None:
     """Add a regular file. If it shrinks meanwhile, the rest is filled with zeros. Raises OSError."""
-    data = extents(file, member.size)
+    data = data_extents(file, member.size)
     if sum(size for _, size in data) < member.size:
         # The last entry tells GNU tar the file's size if the file ends with a hole.
         listed = [*data, (member.size, 0)]
@@ -57,10 +57,10 @@ def add(archive: TarFile, member: SparseFile, file: BinaryIO) -> None:
         member.whole_bytes, member.size = member.size, len(table) + sum(size for _, size in data)
     else:
         table = b""
-    archive.addfile(member, IterableFile(_content(table, file, data)))
+    archive.addfile(member, IterableFile(_sparse_content_chunks(table, file, data)))
 
 
-def extents(file: BinaryIO, size_bytes: int) -> list[Extent]:
+def data_extents(file: BinaryIO, size_bytes: int) -> list[Extent]:
     """Return the extents with data in the first `size_bytes` of a file. Raises OSError."""
     spans, end = [], 0
     while end < size_bytes:
@@ -76,7 +76,7 @@ def extents(file: BinaryIO, size_bytes: int) -> list[Extent]:
     return spans
 
 
-def _content(table: bytes, file: BinaryIO, data: list[Extent]) -> Iterator[bytes]:
+def _sparse_content_chunks(table: bytes, file: BinaryIO, data: list[Extent]) -> Iterator[bytes]:
     if table:
         yield table
     for offset, size in data:

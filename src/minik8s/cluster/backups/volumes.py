@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Protocol, cast
 
 from minik8s.cluster.backups import sparse_tar
-from minik8s.kit.process.python import PYTHON
+from minik8s.kit.process.python_command import PYTHON
 from minik8s.kit.rootless import probe_user_namespaces, run_as_namespace_root
 from minik8s.node.disks import volume_store
 
@@ -36,19 +36,21 @@ class TarSource(Protocol):
         """Read bytes, as from a file."""
 
 
-def packed(root: Path, *, are_disks: bool = False) -> Iterator[bytes]:
+def stream_volume_archive(root: Path, *, are_disks: bool = False) -> Iterator[bytes]:
     """Yield a tar archive of everything below `root`. Raises VolumesError, OSError."""
-    with _start("pack_disks" if are_disks else "pack", root, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+    with _start_tar_process(
+        "pack_disks" if are_disks else "pack", root, stdout=subprocess.PIPE, stderr=subprocess.PIPE
+    ) as process:
         assert process.stdout and process.stderr
         while piece := process.stdout.read(sparse_tar.PIECE_BYTES):
             yield piece
-        _check(process.stderr.read(), process.wait(), root)
+        _check_exit_code(process.stderr.read(), process.wait(), root)
 
 
-def unpack(source: TarSource, root: Path) -> None:
+def restore_volumes(source: TarSource, root: Path) -> None:
     """Restore volumes from a tar archive. Raises VolumesError, OSError."""
     root.mkdir(mode=0o700, parents=True)
-    with _start("extract", root, stdin=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+    with _start_tar_process("extract", root, stdin=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         assert process.stdin and process.stderr
         try:
             while piece := source.read(sparse_tar.PIECE_BYTES):
@@ -56,7 +58,7 @@ def unpack(source: TarSource, root: Path) -> None:
             process.stdin.close()
         except BrokenPipeError:
             pass  # The process reports the reason.
-        _check(process.stderr.read(), process.wait(), root)
+        _check_exit_code(process.stderr.read(), process.wait(), root)
 
 
 def pack(root: Path, still: Still = nullcontext) -> None:
@@ -67,7 +69,7 @@ def pack(root: Path, still: Still = nullcontext) -> None:
         "copybufsize": sparse_tar.PIECE_BYTES,
     }
     with tarfile.open(fileobj=sys.stdout.buffer, mode="w|", **how) as archive:
-        _add(archive, root, root, still)
+        _add_path_to_archive(archive, root, root, still)
 
 
 def pack_disks(root: Path) -> None:
@@ -80,22 +82,22 @@ def extract(root: Path) -> None:
     with tarfile.open(fileobj=sys.stdin.buffer, mode="r|") as archive:
         # Newer versions of Python would change modes and owners. Older ones have no such filters.
         archive.extraction_filter = lambda member, path: member
-        archive.extractall(root, _checked(archive, root.resolve()), numeric_owner=True)  # noqa: S202
+        archive.extractall(root, _safe_archive_members(archive, root.resolve()), numeric_owner=True)  # noqa: S202
 
 
-def _start(what: str, root: Path, **options: Any) -> "subprocess.Popen[bytes]":
+def _start_tar_process(what: str, root: Path, **options: Any) -> "subprocess.Popen[bytes]":
     line = [*PYTHON, "-c", _LINE.format(what), str(root)]
-    has_users = os.getuid() != 0 and not probe_user_namespaces.fault()
+    has_users = os.getuid() != 0 and not probe_user_namespaces.unavailable_reason()
     return run_as_namespace_root.start(line, **options) if has_users else subprocess.Popen(line, **options)
 
 
-def _check(stderr: bytes, code: int, root: Path) -> None:
+def _check_exit_code(stderr: bytes, code: int, root: Path) -> None:
     if code:
         last = stderr.decode(errors="replace").strip().rpartition("\n")[2]
         raise VolumesError(f"the volumes in {root}: {last or f'exit code {code}'}")
 
 
-def _add(archive: tarfile.TarFile, path: Path, root: Path, still: Still) -> None:
+def _add_path_to_archive(archive: tarfile.TarFile, path: Path, root: Path, still: Still) -> None:
     """Add a file, or a directory with its content, with its path below `root` as name."""
     try:
         member = archive.gettarinfo(str(path), arcname=str(path.relative_to(root)))
@@ -106,17 +108,17 @@ def _add(archive: tarfile.TarFile, path: Path, root: Path, still: Still) -> None
         if member.isreg():
             with still(path) as source, source.open("rb") as file:
                 member.size = os.fstat(file.fileno()).st_size  # A disk may have grown meanwhile.
-                sparse_tar.add(archive, cast(sparse_tar.SparseFile, member), file)
+                sparse_tar.add_sparse_file(archive, cast(sparse_tar.SparseFile, member), file)
         elif path != root:
             archive.addfile(member)
         inner = sorted(path.iterdir()) if member.isdir() else []
     except FileNotFoundError:
         return
     for child in inner:
-        _add(archive, child, root, still)
+        _add_path_to_archive(archive, child, root, still)
 
 
-def _checked(archive: tarfile.TarFile, root: Path) -> Iterator[tarfile.TarInfo]:
+def _safe_archive_members(archive: tarfile.TarFile, root: Path) -> Iterator[tarfile.TarInfo]:
     """Yield the members that are below `root`, with links resolved. Devices are omitted, except whiteouts of overlay
     file systems."""
     for member in archive:

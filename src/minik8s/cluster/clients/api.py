@@ -38,17 +38,17 @@ class ApiClient:
     def is_ready(self, timeout_s: float = 2.0) -> bool:
         """Whether the API server reports that it is ready (/readyz)."""
         try:
-            with self._get("/readyz", timeout_s) as response:
+            with self._open_get_response("/readyz", timeout_s) as response:
                 return response.status == 200
         except (OSError, http.client.HTTPException):
             return False
 
     def get(self, path: str, timeout_s: float = 5.0, headers: Mapping[str, str] | None = None) -> Document:
         """Read a JSON document. Raises HTTPException for any status except 200."""
-        document: Document = json.loads(self.text(path, timeout_s, headers))
+        document: Document = json.loads(self.get_text(path, timeout_s, headers))
         return document
 
-    def text(self, path: str, timeout_s: float = 5.0, headers: Mapping[str, str] | None = None) -> str:
+    def get_text(self, path: str, timeout_s: float = 5.0, headers: Mapping[str, str] | None = None) -> str:
         """Read a response as text, such as a log. Raises HTTPException for any status except 200."""
         with self._request("GET", path, timeout_s, headers=headers) as response:
             body = response.read().decode(errors="replace")
@@ -68,7 +68,7 @@ class ApiClient:
         with self._request("POST", path, timeout_s, json.dumps(document)) as response:
             refusal = "" if response.status in (201, 409) else f"{path}: {response.status} {response.read()[:200]!r}"
         # A Service that exists is rejected for its address, which it has itself, before its name is checked.
-        if refusal and not self._has(f"{path}/{document['metadata']['name']}", timeout_s):
+        if refusal and not self._path_responds_ok(f"{path}/{document['metadata']['name']}", timeout_s):
             raise http.client.HTTPException(refusal)
 
     def apply(self, path: str, document: Document, *, manager: str, timeout_s: float = 10.0) -> None:
@@ -96,17 +96,19 @@ class ApiClient:
     def watch(self, path: str, timeout_s: float) -> Iterator[Document]:
         """Yield the events of a watch until the server ends it. Raises TimeoutError if there is no event for
         `timeout_s`."""
-        with self._get(path, timeout_s) as response:
+        with self._open_get_response(path, timeout_s) as response:
             if response.status != 200:
                 raise http.client.HTTPException(f"{path}: {response.status}")
             while line := response.readline():
                 yield json.loads(line)
 
-    def _has(self, path: str, timeout_s: float) -> bool:
-        with self._get(path, timeout_s) as response:
+    def _path_responds_ok(self, path: str, timeout_s: float) -> bool:
+        with self._open_get_response(path, timeout_s) as response:
             return response.status == 200
 
-    def _get(self, path: str, timeout_s: float) -> contextlib.AbstractContextManager[http.client.HTTPResponse]:
+    def _open_get_response(
+        self, path: str, timeout_s: float
+    ) -> contextlib.AbstractContextManager[http.client.HTTPResponse]:
         return self._request("GET", path, timeout_s)
 
     @contextlib.contextmanager

@@ -5,9 +5,9 @@ import socket
 from collections.abc import Callable
 
 from minik8s.cluster.clients.api import ApiClient
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.cluster.processes.namespaces import within
+from minik8s.cluster.processes.namespaces import call_in_network_namespace
 from minik8s.kit.rootless import connect_into_namespace
 
 
@@ -16,22 +16,28 @@ def health_port(cluster: Cluster, component: str) -> int | None:
     return cluster.ports.get(f"{component}/health")
 
 
-def ask_component(cluster: Cluster, certificates: Certificates, component: str, pid: int) -> str:
+def check_component_health(cluster: Cluster, certificates: ClusterCertificates, component: str, pid: int) -> str:
     """Return `ok`, or the problem of a running component."""
     port = health_port(cluster, component)
     if port is None and f"{component}/rest" not in cluster.ports:
         return "ok"  # Components of a joined node have no /readyz: they are healthy while they run.
     if port is None:
-        api = ApiClient(f"https://{cluster.outer_ip}:{cluster.ports[f'{component}/rest']}", certificates.admin())
+        api = ApiClient(
+            f"https://{cluster.outer_ip}:{cluster.ports[f'{component}/rest']}", certificates.admin_identity()
+        )
         return "ok" if api.is_ready() else "/readyz fails"
     # Each network namespace has its own loopback.
     if cluster.is_rootless:
         is_passed_on = f"127.0.0.1:{port}" in cluster.forwards()
-        return ask(port) if is_passed_on else ask(port, lambda: connect_into_namespace.connect(pid, port))
-    return within(pid, lambda: ask(port)) if cluster.has_networks else ask(port)
+        return (
+            check_readyz(port)
+            if is_passed_on
+            else check_readyz(port, lambda: connect_into_namespace.connect(pid, port))
+        )
+    return call_in_network_namespace(pid, lambda: check_readyz(port)) if cluster.has_networks else check_readyz(port)
 
 
-def ask(port: int, connect: Callable[[], socket.socket] | None = None, *, timeout_s: float = 2.0) -> str:
+def check_readyz(port: int, connect: Callable[[], socket.socket] | None = None, *, timeout_s: float = 2.0) -> str:
     """Return `ok`, or the problem that /readyz reports. `connect` opens the connection in another network namespace."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout_s)
     try:

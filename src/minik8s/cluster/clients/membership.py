@@ -6,7 +6,7 @@ All functions raise CallError. The change may have been made even then.
 from collections.abc import Sequence
 from contextlib import suppress
 
-from minik8s.cluster.clients.store_members import CallError, ask_any
+from minik8s.cluster.clients.store_members import CallError, call_any_member
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.kit.crypto.tls import Identity
 from minik8s.wire.etcd import rpc_pb2
@@ -18,7 +18,7 @@ def member_urls(cluster: Cluster, identity: Identity | None) -> dict[str, str]:
     if cluster.advertise_address and not cluster.store:
         urls |= {name: place.client for name, place in cluster.others.items()}
         with suppress(CallError):  # Without a majority, use the last known members.
-            members = StoreMembership(list(urls.values()), identity).members()
+            members = StoreMembership(list(urls.values()), identity).list_members()
             return {member.name: member.clientURLs[0] for member in members if member.clientURLs}
     return urls
 
@@ -29,24 +29,24 @@ class StoreMembership:
     def __init__(self, urls: Sequence[str], identity: Identity | None) -> None:
         self._urls, self._identity = urls, identity
 
-    def members(self) -> list[rpc_pb2.Member]:
+    def list_members(self) -> list[rpc_pb2.Member]:
         """Return the members that a majority agrees on. A member that has not started yet has a URL but no name."""
         request = rpc_pb2.MemberListRequest(linearizable=True)
-        answer = ask_any(self._urls, self._identity, "Cluster/MemberList", request, rpc_pb2.MemberListResponse)
+        answer = call_any_member(self._urls, self._identity, "Cluster/MemberList", request, rpc_pb2.MemberListResponse)
         return list(answer.members)
 
     def add_learner(self, name: str, peer_url: str) -> None:
         """Add a member as a learner. It receives all data, and has no vote yet."""
         scheme, _, address = peer_url.partition("://")
         request = rpc_pb2.MemberAddRequest(peerURLs=[f"{scheme}://{name}@{address}"], isLearner=True)
-        ask_any(self._urls, self._identity, "Cluster/MemberAdd", request, rpc_pb2.MemberAddResponse)
+        call_any_member(self._urls, self._identity, "Cluster/MemberAdd", request, rpc_pb2.MemberAddResponse)
 
     def promote(self, id: int) -> None:
         """Make a learner a voter. Refused until it has caught up."""
         request = rpc_pb2.MemberPromoteRequest(ID=id)
-        ask_any(self._urls, self._identity, "Cluster/MemberPromote", request, rpc_pb2.MemberPromoteResponse)
+        call_any_member(self._urls, self._identity, "Cluster/MemberPromote", request, rpc_pb2.MemberPromoteResponse)
 
     def remove(self, id: int) -> None:
         """Remove a member. Refused if no majority of the others can be reached."""
         request = rpc_pb2.MemberRemoveRequest(ID=id)
-        ask_any(self._urls, self._identity, "Cluster/MemberRemove", request, rpc_pb2.MemberRemoveResponse)
+        call_any_member(self._urls, self._identity, "Cluster/MemberRemove", request, rpc_pb2.MemberRemoveResponse)

@@ -24,9 +24,9 @@ from minik8s.api.fault_injection.request_filter import (
 )
 from minik8s.api.request import Request
 from minik8s.cluster.clients.api import ApiClient
-from minik8s.cluster.directory.certificates import Certificates, is_component
+from minik8s.cluster.directory.certificates import ClusterCertificates, is_component_user
 from minik8s.cluster.directory.cluster import Cluster, ClusterError
-from minik8s.cluster.processes.component_locks import audit_log
+from minik8s.cluster.processes.component_locks import audit_log_path
 from minik8s.kit.data import ids
 from minik8s.kit.time.clock import SystemClock
 
@@ -59,7 +59,7 @@ class LoggedRequest(RequestSummary, frozen=True):
         return self.verb in _WRITES
 
 
-def requests(cluster: Cluster, directory: Path, meant: RequestFilter) -> list[LoggedRequest]:
+def read_logged_requests(cluster: Cluster, directory: Path, meant: RequestFilter) -> list[LoggedRequest]:
     """Return all requests that have a response, in the order of their arrival. Raises ClusterError.
 
     Those of the cluster's own components are only included if the filter names a user.
@@ -69,7 +69,7 @@ def requests(cluster: Cluster, directory: Path, meant: RequestFilter) -> list[Lo
             f"cluster {cluster.name} does not log requests: stop it, and start it with minik8s up --history-limit 100Mi"
         )
     logged = filter(meant.matches, logged_until_now(cluster, directory))
-    return [each for each in logged if meant.user or not is_component(each.user)]
+    return [each for each in logged if meant.user or not is_component_user(each.user)]
 
 
 def logged_until_now(cluster: Cluster, directory: Path) -> list[LoggedRequest]:
@@ -77,7 +77,7 @@ def logged_until_now(cluster: Cluster, directory: Path) -> list[LoggedRequest]:
 
     If an API server runs, its log contains all requests that it has answered before this call.
     """
-    admin = Certificates(cluster, directory / "pki").admin()
+    admin = ClusterCertificates(cluster, directory / "pki").admin_identity()
     logged: list[LoggedRequest] = []
     for name in cluster.apiserver_names:
         mark = ids.new_uuid(ids.system_random())
@@ -85,36 +85,36 @@ def logged_until_now(cluster: Cluster, directory: Path) -> list[LoggedRequest]:
         # A stopped API server has written all of its requests.
         with contextlib.suppress(OSError, http.client.HTTPException):
             api.get("/api/v1/namespaces/default", headers={"Audit-ID": mark})
-            _wait_for(mark, audit_log(directory, name))
-        logged += answered(audit_log(directory, name))
+            _wait_for_marker_request(mark, audit_log_path(directory, name))
+        logged += read_completed_requests(audit_log_path(directory, name))
     return sorted(logged, key=lambda each: each.at)
 
 
-def _wait_for(mark: str, log: Path) -> None:
+def _wait_for_marker_request(mark: str, log: Path) -> None:
     """Wait until the log contains the request `mark`. Requests are logged in order, so earlier ones are there, too."""
     clock = SystemClock()
     deadline_s = clock.monotonic_s() + _WRITTEN_S
-    while mark.encode() not in _end(log):
+    while mark.encode() not in _read_log_tail(log):
         if clock.monotonic_s() > deadline_s:
             raise ClusterError(f"{log}: the API server does not write its log")
         sleep(_LOOK_EVERY_S)
 
 
-def _end(log: Path) -> bytes:
+def _read_log_tail(log: Path) -> bytes:
     with log.open("rb") as lines:
         lines.seek(max(0, log.stat().st_size - _END_BYTES))
         return lines.read()
 
 
-def answered(log: Path) -> Iterator[LoggedRequest]:
+def read_completed_requests(log: Path) -> Iterator[LoggedRequest]:
     """Yield the requests in the log of an API server, including its previous, full file."""
     for file in (*sorted(log.parent.glob(f"{log.stem}-*{log.suffix}")), log):
         with contextlib.suppress(FileNotFoundError), file.open("rb") as lines:
             events = (json.loads(line) for line in lines if line.endswith(b"\n"))
-            yield from (logged_request(event) for event in events if event.get("stage") != STARTED)
+            yield from (parse_audit_event(event) for event in events if event.get("stage") != STARTED)
 
 
-def logged_request(event: dict[str, Any]) -> LoggedRequest:
+def parse_audit_event(event: dict[str, Any]) -> LoggedRequest:
     """Return the request that an event of the audit log describes."""
     about, status = event.get("objectRef", {}), event.get("responseStatus", {})
     user = event.get("impersonatedUser") or event["user"]
@@ -134,7 +134,7 @@ def logged_request(event: dict[str, Any]) -> LoggedRequest:
         has_changed=verb in _WRITES and is_kept,
         at=event["requestReceivedTimestamp"],
         ended_at=event.get("stageTimestamp", ""),
-        path=_path(event["requestURI"], verb, about),
+        path=_request_path(event["requestURI"], verb, about),
         revisions=tuple(map(int, filter(None, notes.get(REVISIONS, "").split(",")))),
         fault=notes.get(FAULT, ""),
         is_lost=RESPONSE_LOST in notes,
@@ -142,7 +142,7 @@ def logged_request(event: dict[str, Any]) -> LoggedRequest:
     )
 
 
-def _path(uri: str, verb: str, about: dict[str, str]) -> str:
+def _request_path(uri: str, verb: str, about: dict[str, str]) -> str:
     """Return the path of a request. Those over gRPC get the path that they would have over REST."""
     if uri.startswith(("/api/", "/apis/")) or not about:
         return uri.partition("?")[0]

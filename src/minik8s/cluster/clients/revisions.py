@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from minik8s.cluster.clients.store_members import CallError, ask_any, watch
+from minik8s.cluster.clients.store_members import CallError, call_any_member, watch_key_range
 from minik8s.kit.crypto.tls import Identity
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from minik8s.wire.etcd.kv_pb2 import KeyValue
@@ -22,7 +22,7 @@ class ObjectVersion(msgspec.Struct, frozen=True):
     is_new: bool = False  # whether the object was created by this revision
 
 
-class Revisions(msgspec.Struct, frozen=True):
+class ObjectVersionRange(msgspec.Struct, frozen=True):
     """Versions of objects after one revision of the store, up to another, in the order of their revisions.
 
     If the store has compacted some of them, it still has what existed at its `oldest` revision. Then the versions begin
@@ -50,7 +50,7 @@ def read_range(
     """
     while True:
         request = rpc.RangeRequest(key=start, range_end=end, limit=_PAGE, revision=revision)
-        response = ask_any(
+        response = call_any_member(
             urls, identity, "KV/Range", request, rpc.RangeResponse, timeout_s=timeout_s, silence_s=timeout_s
         )
         yield from response.kvs
@@ -59,47 +59,47 @@ def read_range(
         start, revision = response.kvs[-1].key + b"\0", revision or response.header.revision
 
 
-def read_revisions(urls: Sequence[str], identity: Identity | None, *, after: int = 0) -> Revisions:
+def read_revisions(urls: Sequence[str], identity: Identity | None, *, after: int = 0) -> ObjectVersionRange:
     """Return all versions of objects after a revision that the store still has. Raises CallError."""
-    newest = ask_any(urls, identity, "KV/Range", rpc.RangeRequest(key=_ROOT), rpc.RangeResponse)
+    newest = call_any_member(urls, identity, "KV/Range", rpc.RangeRequest(key=_ROOT), rpc.RangeResponse)
     last = newest.header.revision
     reasons = []
     for url in urls:
         try:
-            return _read(url, identity, after, last)
+            return _read_member_revisions(url, identity, after, last)
         except CallError as error:
             reasons.append(str(error))
     raise CallError("; ".join(reasons))
 
 
-def _read(url: str, identity: Identity | None, after: int, last: int) -> Revisions:
+def _read_member_revisions(url: str, identity: Identity | None, after: int, last: int) -> ObjectVersionRange:
     base: list[ObjectVersion] = []
-    changes, compacted = _changes(url, identity, after, last)
+    changes, compacted = _read_changes(url, identity, after, last)
     oldest = compacted
     while compacted:
         oldest = compacted
         kvs = read_range([url], identity, _ROOT, _END, revision=compacted)
-        base = sorted((version_of(kv) for kv in kvs), key=lambda version: version.revision)
-        changes, compacted = _changes(url, identity, compacted, last)
-    return Revisions([*base, *changes], after, last, oldest)
+        base = sorted((to_object_version(kv) for kv in kvs), key=lambda version: version.revision)
+        changes, compacted = _read_changes(url, identity, compacted, last)
+    return ObjectVersionRange([*base, *changes], after, last, oldest)
 
 
-def _changes(url: str, identity: Identity | None, after: int, last: int) -> tuple[list[ObjectVersion], int]:
+def _read_changes(url: str, identity: Identity | None, after: int, last: int) -> tuple[list[ObjectVersion], int]:
     """Return the changes from `after` to `last`; or none, and the oldest revision if the first ones are compacted."""
     changes: list[ObjectVersion] = []
     if after >= last:
         return changes, 0
-    with watch(url, identity, _ROOT, _END, first_revision=after + 1, has_progress=True) as responses:
+    with watch_key_range(url, identity, _ROOT, _END, first_revision=after + 1, has_progress=True) as responses:
         for response in responses:
             if response.compact_revision:
                 return [], response.compact_revision
-            changes += map(version_of, (event.kv for event in response.events))
+            changes += map(to_object_version, (event.kv for event in response.events))
             reached = response.events[-1].kv.mod_revision if response.events else response.header.revision
             if reached >= last and not response.created:
                 return [change for change in changes if change.revision <= last], 0
     raise CallError(f"{url.partition('://')[2]}: the watch has ended early")
 
 
-def version_of(kv: KeyValue) -> ObjectVersion:
+def to_object_version(kv: KeyValue) -> ObjectVersion:
     """Return the version in a key-value pair. A deleted key has no value."""
     return ObjectVersion(kv.key.removeprefix(_ROOT).decode(), kv.mod_revision, kv.value, kv.version == 1)

@@ -13,7 +13,7 @@ from minik8s.kit.crypto.tls import Identity
 from minik8s.wire.etcd import rpc_pb2
 
 
-class StoreMember(msgspec.Struct, frozen=True, kw_only=True):
+class StoreMemberStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The status of a store member. `error` contains the reason if it did not respond."""
 
     name: str
@@ -36,7 +36,7 @@ _PROGRESS_EVERY_S = 0.05
 BEHIND_MAX = 2000  # raft entries: under load members are never equal
 
 
-def settled_leader(members: Sequence[StoreMember]) -> StoreMember | None:
+def stable_leader(members: Sequence[StoreMemberStatus]) -> StoreMemberStatus | None:
     """Return the store's leader, if all members respond, agree on it, and are almost up to date."""
     leaders = [member for member in members if member.is_leader]
     behind = max(member.index for member in members) - min(member.index for member in members)
@@ -44,8 +44,8 @@ def settled_leader(members: Sequence[StoreMember]) -> StoreMember | None:
     return leaders[0] if len(leaders) == 1 and is_agreed and behind < BEHIND_MAX else None
 
 
-def why_unsettled(members: Sequence[StoreMember]) -> str:
-    """Return why `settled_leader` finds no leader."""
+def no_stable_leader_reason(members: Sequence[StoreMemberStatus]) -> str:
+    """Return why `stable_leader` finds no leader."""
     if errors := [f"{member.name} does not respond ({member.error})" for member in members if member.error]:
         return "; ".join(errors)
     if len({member.leader for member in members}) > 1 or not any(member.is_leader for member in members):
@@ -53,7 +53,7 @@ def why_unsettled(members: Sequence[StoreMember]) -> str:
     return f"{min(members, key=lambda member: member.index).name} is far behind the leader"
 
 
-def channel(url: str, identity: Identity | None, *, silence_s: float = 10.0) -> grpc.Channel:
+def open_channel(url: str, identity: Identity | None, *, silence_s: float = 10.0) -> grpc.Channel:
     """Open a blocking gRPC channel to one member. During a call, a member that sends nothing for `silence_s` gets a
     ping, and the same time to respond to it. Then the call fails.
     """
@@ -80,7 +80,7 @@ class CallError(Exception):
     """Raised when a gRPC call to the store fails. The message contains the errors of its members."""
 
 
-def ask_any(
+def call_any_member(
     urls: Sequence[str],
     identity: Identity | None,
     method: str,
@@ -112,7 +112,7 @@ def ask_in_turn(
     # A write may have been executed although the response is missing, so it is not repeated at another member.
     passing = {grpc.StatusCode.UNAVAILABLE} | ({grpc.StatusCode.DEADLINE_EXCEEDED} if method in _READS else set())
     for url in urls:
-        with channel(url, identity, silence_s=silence_s) as opened:
+        with open_channel(url, identity, silence_s=silence_s) as opened:
             call = opened.unary_unary(
                 f"/etcdserverpb.{method}",
                 request_serializer=lambda request: request.SerializeToString(),
@@ -129,12 +129,12 @@ def ask_in_turn(
     raise CallError("; ".join(reasons))
 
 
-def stream(
+def stream_from_member(
     url: str, identity: Identity | None, method: str, request: Any, kind: Any, *, silence_s: float = 10.0
 ) -> Iterator[Any]:
     """Yield the responses of one member, messages of `kind`. Another member cannot continue a stream. Raises
     CallError."""
-    with channel(url, identity, silence_s=silence_s) as opened:
+    with open_channel(url, identity, silence_s=silence_s) as opened:
         call = opened.unary_stream(
             f"/etcdserverpb.{method}",
             request_serializer=type(request).SerializeToString,
@@ -147,7 +147,7 @@ def stream(
 
 
 @contextlib.contextmanager
-def watch(
+def watch_key_range(
     url: str,
     identity: Identity | None,
     start: bytes,
@@ -171,7 +171,7 @@ def watch(
             yield rpc_pb2.WatchRequest(progress_request=rpc_pb2.WatchProgressRequest())
         # The member ends the watch when it has all requests.
 
-    with channel(url, identity, silence_s=silence_s) as opened:
+    with open_channel(url, identity, silence_s=silence_s) as opened:
         call = opened.stream_stream(
             "/etcdserverpb.Watch/Watch",
             request_serializer=rpc_pb2.WatchRequest.SerializeToString,
@@ -179,13 +179,13 @@ def watch(
         )
         responses = call(requests())
         try:
-            yield _until_cancelled(responses, url)
+            yield _responses_until_cancelled(responses, url)
         finally:
             is_over.set()
             responses.cancel()
 
 
-def _until_cancelled(responses: Any, url: str) -> Iterator[Any]:
+def _responses_until_cancelled(responses: Any, url: str) -> Iterator[Any]:
     try:
         yield from responses
     except grpc.RpcError as error:
@@ -193,10 +193,10 @@ def _until_cancelled(responses: Any, url: str) -> Iterator[Any]:
             raise CallError(f"{url.partition('://')[2]}: {error.details()}") from error
 
 
-def snapshot(url: str, identity: Identity | None, *, silence_s: float = 10.0) -> Iterator[bytes]:
+def stream_snapshot(url: str, identity: Identity | None, *, silence_s: float = 10.0) -> Iterator[bytes]:
     """Yield a backup of the store from one member. Raises CallError, also if it is incomplete."""
     digest, tail = hashlib.sha256(), b""
-    answers = stream(
+    answers = stream_from_member(
         url,
         identity,
         "Maintenance/Snapshot",
@@ -217,7 +217,7 @@ def up_to_date(urls: Sequence[str], identity: Identity | None) -> str:
     reasons = []
     for url in urls:
         try:
-            ask_any([url], identity, "KV/Range", rpc_pb2.RangeRequest(key=b"\0"), rpc_pb2.RangeResponse)
+            call_any_member([url], identity, "KV/Range", rpc_pb2.RangeRequest(key=b"\0"), rpc_pb2.RangeResponse)
         except CallError as error:
             reasons.append(str(error))
         else:
@@ -225,10 +225,12 @@ def up_to_date(urls: Sequence[str], identity: Identity | None) -> str:
     raise CallError("; ".join(reasons))
 
 
-def ask(url: str, identity: Identity | None, *, name: str = "", timeout_s: float = 2.0) -> StoreMember:
+def fetch_member_status(
+    url: str, identity: Identity | None, *, name: str = "", timeout_s: float = 2.0
+) -> StoreMemberStatus:
     """Return the Status of one member. `name` is the name to use in the result."""
-    with channel(url, identity) as opened:
-        return _status(opened, url, name, timeout_s)
+    with open_channel(url, identity) as opened:
+        return _call_status_rpc(opened, url, name, timeout_s)
 
 
 class MemberConnection:
@@ -244,10 +246,10 @@ class MemberConnection:
     def __exit__(self, *error: object) -> None:
         self._close()
 
-    def status(self, timeout_s: float) -> StoreMember:
+    def status(self, timeout_s: float) -> StoreMemberStatus:
         """Return the Status of the member, or its error."""
-        self._channel = self._channel or channel(self._url, self._identity)
-        member = _status(self._channel, self._url, self._name, timeout_s)
+        self._channel = self._channel or open_channel(self._url, self._identity)
+        member = _call_status_rpc(self._channel, self._url, self._name, timeout_s)
         if member.error:
             self._close()  # A new channel connects at once, while an old one waits longer after each failure.
         return member
@@ -258,7 +260,7 @@ class MemberConnection:
             self._channel = None
 
 
-def _status(opened: grpc.Channel, url: str, name: str, timeout_s: float) -> StoreMember:
+def _call_status_rpc(opened: grpc.Channel, url: str, name: str, timeout_s: float) -> StoreMemberStatus:
     call = opened.unary_unary(
         "/etcdserverpb.Maintenance/Status",
         request_serializer=rpc_pb2.StatusRequest.SerializeToString,
@@ -267,8 +269,8 @@ def _status(opened: grpc.Channel, url: str, name: str, timeout_s: float) -> Stor
     try:
         answer = call(rpc_pb2.StatusRequest(), timeout=timeout_s)
     except grpc.RpcError as error:
-        return StoreMember(name=name, url=url, error=f"{error.code().name}: {error.details()}")
-    return StoreMember(
+        return StoreMemberStatus(name=name, url=url, error=f"{error.code().name}: {error.details()}")
+    return StoreMemberStatus(
         name=name,
         url=url,
         id=answer.header.member_id,

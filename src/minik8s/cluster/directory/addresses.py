@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator
 from ipaddress import IPv4Network
 from pathlib import Path
 
-from minik8s.cluster.processes.supervisor_state import claim
+from minik8s.cluster.processes.supervisor_state import reserve_host_wide_name
 
 # Below Linux's ephemeral ports (from 32768) and Kubernetes' node ports (from 30000), so that no program uses them by
 # chance.
@@ -29,17 +29,17 @@ def free_port(taken: Collection[int], network: int, ip: str = "127.0.0.1") -> in
     The search starts at a different port for each network. So clusters that start at the same time and have different
     data directories do not choose the same port.
     """
-    for port in _from(len(PORTS) * network // NETWORKS.stop, PORTS):
-        if port not in taken and is_free(port, ip):
+    for port in _rotate_numbers(len(PORTS) * network // NETWORKS.stop, PORTS):
+        if port not in taken and is_port_free(port, ip):
             return port
     raise NoFreeAddressError(f"no free port in {PORTS.start}-{PORTS.stop - 1}")
 
 
-def usual_port(ip: str, port: int, taken: Collection[int], network: int) -> int:
+def preferred_or_free_port(ip: str, port: int, taken: Collection[int], network: int) -> int:
     """Return `port` if this user can listen there at `ip`, otherwise a free port. Raises NoFreeAddressError."""
-    if is_free(port, ip):
+    if is_port_free(port, ip):
         return port
-    return free_port(taken, network, ip) if is_here(ip) else free_port(taken, network)
+    return free_port(taken, network, ip) if is_local_address(ip) else free_port(taken, network)
 
 
 def free_network(
@@ -55,23 +55,23 @@ def free_network(
     elsewhere, for clusters that use 10/8 instead of 127/8. Until `promises` is closed, no other process on this machine
     gets the same networks, so that the cluster can start and claim them.
     """
-    for network in _from(rng.randrange(len(NETWORKS)), NETWORKS):
-        pairs = pairs_of(network, pod_networks)
+    for network in _rotate_numbers(rng.randrange(len(NETWORKS)), NETWORKS):
+        pairs = even_network_numbers(network, pod_networks)
         if network % pod_networks or pairs[-1] not in NETWORKS or not set(pairs).isdisjoint(taken):
             continue
         if any(IPv4Network(f"10.{network}.0.0/15").overlaps(route) for route in routed):
             continue
         with contextlib.suppress(OSError), contextlib.ExitStack() as ours:
-            for name in claim_names(network, pod_networks):
-                ours.enter_context(claim(f"{name} promised"))
-                claim(name).close()
+            for name in network_lock_names(network, pod_networks):
+                ours.enter_context(reserve_host_wide_name(f"{name} promised"))
+                reserve_host_wide_name(name).close()
             if promises:
                 promises.push(ours.pop_all())
             return network
     raise NoFreeAddressError(f"all {len(NETWORKS)} pairs of networks in 127/8 are taken: delete a cluster")
 
 
-def routes(table: Path = Path("/proc/net/route")) -> list[IPv4Network]:
+def route_destinations(table: Path = Path("/proc/net/route")) -> list[IPv4Network]:
     """Return the destinations of this machine's routes. Those of half the address space or more (VPNs) are omitted:
     ours take precedence."""
     networks = []
@@ -91,29 +91,29 @@ def has_ipv6(switch: Path = Path("/proc/sys/net/ipv6/conf/default/disable_ipv6")
         return False
 
 
-def pairs_of(network: int, pod_networks: int = 1) -> range:
+def even_network_numbers(network: int, pod_networks: int = 1) -> range:
     """Return the even numbers of a cluster's networks: those for pods, and the one for Services after them."""
     return range(network, network + pod_networks + 1, 2)
 
 
-def claim_name(network: int) -> str:
+def network_lock_name(network: int) -> str:
     """Return the name that a running cluster claims (supervisor_state.claim), so that others do not use its
     addresses."""
     return f"127.{network}.0.0/15"
 
 
-def claim_names(network: int, pod_networks: int = 1) -> list[str]:
+def network_lock_names(network: int, pod_networks: int = 1) -> list[str]:
     """Return the names that a running cluster claims for all of its networks."""
-    return [claim_name(pair) for pair in pairs_of(network, pod_networks)]
+    return [network_lock_name(pair) for pair in even_network_numbers(network, pod_networks)]
 
 
-def _from(first: int, numbers: range) -> Iterator[int]:
+def _rotate_numbers(first: int, numbers: range) -> Iterator[int]:
     """Yield all numbers, starting with the one at position `first`."""
     yield from numbers[first:]
     yield from numbers[:first]
 
 
-def is_free(port: int, ip: str = "127.0.0.1") -> bool:
+def is_port_free(port: int, ip: str = "127.0.0.1") -> bool:
     """Whether this user can listen on a port that no program uses."""
     with socket.socket() as probe, socket.socket(type=socket.SOCK_DGRAM) as datagrams:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -125,7 +125,7 @@ def is_free(port: int, ip: str = "127.0.0.1") -> bool:
         return True
 
 
-def is_here(ip: str) -> bool:
+def is_local_address(ip: str) -> bool:
     """Whether this machine has an IP address."""
     with socket.socket(type=socket.SOCK_DGRAM) as probe:
         try:

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.kit.crypto import jws
-from minik8s.kit.crypto.tls import Authority, Identity, write_private
+from minik8s.kit.crypto.tls import CertificateAuthority, Identity, write_private_file
 
 ADMINISTRATOR = "kubernetes-admin"
 """The user of the kubeconfig that `up` writes."""
@@ -40,41 +40,46 @@ _USERS = {
 }
 
 
-def is_component(user: str) -> bool:
+def is_component_user(user: str) -> bool:
     """Whether a user of the API is a component of the cluster."""
     return user.startswith("system:node:") or user == "system:apiserver" or user in _USERS.values()
 
 
-class Certificates:
+class ClusterCertificates:
     """The certificates of a cluster in `directory`. Each is issued when it is first used. Raises OSError."""
 
     def __init__(self, cluster: Cluster, directory: Path) -> None:
         self._cluster = cluster
         self.directory = directory
-        self._kubernetes = Authority(directory, "ca")
-        self._etcd = Authority(directory, "etcd-ca") if cluster.store is None else None
+        self._kubernetes = CertificateAuthority(directory, "ca")
+        self._etcd = CertificateAuthority(directory, "etcd-ca") if cluster.store is None else None
 
     def issue_all(self) -> None:
         """Issue all certificates that are missing, in several threads: each file is synced to the disk."""
-        self.front_proxy()  # First, as the certificate of the metrics server needs the same CA.
-        issues: list[Callable[[], object]] = [self.accounts_key, self.admin, self.apiserver, self.kubelet_client]
-        issues += [self.store_client, self.metrics_server]
-        issues += [partial(self.store, name) for name in self._cluster.store_names]
-        issues += [partial(self.user, name) for name in _USERS]
-        issues += [partial(self.node, name) for name in self._cluster.node_names]
+        self.front_proxy_identity()  # First, as the certificate of the metrics server needs the same CA.
+        issues: list[Callable[[], object]] = [
+            self.service_account_key,
+            self.admin_identity,
+            self.apiserver_identity,
+            self.kubelet_client_identity,
+        ]
+        issues += [self.store_client_identity, self.metrics_server_identity]
+        issues += [partial(self.store_member_identity, name) for name in self._cluster.store_names]
+        issues += [partial(self.component_identity, name) for name in _USERS]
+        issues += [partial(self.node_identity, name) for name in self._cluster.node_names]
         with ThreadPoolExecutor(_WRITERS) as threads:
             for issued in [threads.submit(issue) for issue in issues]:
                 issued.result()
 
-    def admin(self) -> Identity:
+    def admin_identity(self) -> Identity:
         """Return the administrator's client certificate, for kubectl."""
         return self._kubernetes.issue("admin", user=ADMINISTRATOR, groups=["system:masters"])
 
-    def administrator(self, user: str) -> Identity:
+    def named_admin_identity(self, user: str) -> Identity:
         """Return the client certificate of another administrator, whose requests the log shows under this name."""
         return self._kubernetes.issue(f"admin-{user}", user=user, groups=["system:masters"])
 
-    def apiserver(self) -> Identity:
+    def apiserver_identity(self) -> Identity:
         """Return the serving certificate of all API servers, as clients reach them under the same names."""
         first_service = str(ipaddress.ip_network(self._cluster.service_cidr)[1])
         names = ["kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local"]
@@ -87,32 +92,32 @@ class Certificates:
         hosts = list(dict.fromkeys(filter(None, hosts)))
         return self._kubernetes.issue("apiserver", user="kube-apiserver", hosts=hosts)
 
-    def kubelet_client(self) -> Identity:
+    def kubelet_client_identity(self) -> Identity:
         """Return the client certificate with which API servers connect to kubelets."""
         user, groups = "kube-apiserver-kubelet-client", ["system:masters"]
         return self._kubernetes.issue("apiserver-kubelet-client", user=user, groups=groups)
 
-    def front_proxy(self) -> Identity:
+    def front_proxy_identity(self) -> Identity:
         """Return the client certificate with which API servers connect to extension API servers. It has its own CA."""
-        return Authority(self.directory, "front-proxy-ca").issue("front-proxy-client", user=FRONT_PROXY)
+        return CertificateAuthority(self.directory, "front-proxy-ca").issue("front-proxy-client", user=FRONT_PROXY)
 
-    def metrics_server(self) -> Identity:
+    def metrics_server_identity(self) -> Identity:
         """Return the serving certificate of the metrics server, with the CA of its clients."""
         issued = self._kubernetes.issue("metrics-server", user="metrics-server", hosts=[METRICS_SERVER_NAME])
-        return replace(issued, ca_file=self.front_proxy().ca_file)
+        return replace(issued, ca_file=self.front_proxy_identity().ca_file)
 
-    def authority(self) -> tuple[Path, Path]:
+    def ca_certificate_and_key(self) -> tuple[Path, Path]:
         """Return certificate and key of the CA that issues client certificates for the API."""
         return self._kubernetes.cert_file, self._kubernetes.key_file
 
-    def accounts_key(self) -> Path:
+    def service_account_key(self) -> Path:
         """Return the key that signs ServiceAccount tokens. All API servers and controllers share it."""
         file = self.directory / "sa.key"
         if not file.exists():
-            write_private(file, jws.generate())
+            write_private_file(file, jws.generate_private_key())
         return file
 
-    def store_client(self) -> Identity | None:
+    def store_client_identity(self) -> Identity | None:
         """Return the client certificate with which API servers connect to the store; None for an external etcd without
         TLS."""
         if self._etcd:
@@ -122,16 +127,16 @@ class Certificates:
             return Identity(Path(external.cert_file), Path(external.key_file), Path(external.ca_file))
         return None
 
-    def store(self, name: str) -> Identity:
+    def store_member_identity(self, name: str) -> Identity:
         """Return a store member's certificate for clients and peers. Peers check that it contains the member's name."""
         assert self._etcd is not None, "a given etcd has its own certificates"
         return self._etcd.issue(name, user=name, hosts=dict.fromkeys([*_LOOPBACK, self._cluster.store_ip]))
 
-    def user(self, name: str) -> Identity:
+    def component_identity(self, name: str) -> Identity:
         """Return the client certificate of a component that is not a node."""
         return self._kubernetes.issue(name, user=_USERS[name])
 
-    def own_node(self) -> Identity:
+    def control_plane_node_identity(self) -> Identity:
         """Return the kubelet's serving certificate on a machine of the control plane. No controller would approve it,
         as an API server has the same address.
         """
@@ -139,7 +144,7 @@ class Certificates:
         hosts = [machine, ip, *_LOOPBACK]
         return self._kubernetes.issue("own-node", user=f"system:node:{machine}", groups=["system:nodes"], hosts=hosts)
 
-    def node(self, name: str) -> Identity:
+    def node_identity(self, name: str) -> Identity:
         """Return a kubelet's certificate, as client and as server."""
         hosts = [name, self._cluster.node_ip(name), *_LOOPBACK]
         return self._kubernetes.issue(name, user=f"system:node:{name}", groups=["system:nodes"], hosts=hosts)

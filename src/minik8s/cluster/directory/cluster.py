@@ -1,6 +1,7 @@
 """The record of a cluster (cluster.json): its name, size, ports and networks, and the addresses that follow from them.
 
-Pure, except `load`, `save` and `names`. The command lines of components are in plan/components.py.
+Pure, except `load_cluster`, `save_cluster` and `list_cluster_names`. The command lines of components are in
+plan/components.py.
 """
 
 import math
@@ -12,7 +13,7 @@ from typing import TypeVar
 
 import msgspec
 
-from minik8s.kit.crypto.tls import write_private
+from minik8s.kit.crypto.tls import write_private_file
 from minik8s.kit.process import format_versions
 
 RECORD = "cluster.json"
@@ -38,7 +39,7 @@ class ClusterError(Exception):
     """A cluster cannot be created or read as requested. The message says what to do."""
 
 
-class _Formatted(msgspec.Struct):
+class _RecordFormat(msgspec.Struct):
     """The format number of a record, which is checked before the rest is decoded."""
 
     format: int = 1
@@ -253,7 +254,7 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
 
     def node_pod_cidr(self, node: str) -> str:
         """Return the part of the pod network that belongs to a node."""
-        return f"10.{self.network}.{_number(node)}.0/24"
+        return f"10.{self.network}.{_node_index(node)}.0/24"
 
     @property
     def service_cidr(self) -> str:
@@ -264,37 +265,39 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def pod_cidrs(self) -> str:
         """The range of pods in each IP family, separated by a comma."""
-        return self._with_ipv6(self.pod_cidr, f"{self._ipv6}::/52")
+        return self._join_dual_stack(self.pod_cidr, f"{self._ipv6_prefix}::/52")
 
     @property
     def service_cidrs(self) -> str:
         """The range of Services in each IP family, separated by a comma."""
-        return self._with_ipv6(self.service_cidr, f"{self._ipv6}:ffff::/108")
+        return self._join_dual_stack(self.service_cidr, f"{self._ipv6_prefix}:ffff::/108")
 
     @property
     def load_balancer_cidrs(self) -> str:
         """The range of load balancers in each IP family, separated by a comma."""
-        return self._with_ipv6(self.load_balancer_cidr, f"{self._ipv6}:fffd::/112")
+        return self._join_dual_stack(self.load_balancer_cidr, f"{self._ipv6_prefix}:fffd::/112")
 
     def node_pod_cidrs(self, node: str) -> str:
         """Return the parts of the pod networks that belong to a node, separated by a comma."""
-        return self._with_ipv6(self.node_pod_cidr(node), f"{self._ipv6}:{_number(node):x}::/64")
+        return self._join_dual_stack(self.node_pod_cidr(node), f"{self._ipv6_prefix}:{_node_index(node):x}::/64")
 
     def node_ips(self, node: str) -> list[str]:
         """Return the addresses of a node, with the IPv4 address first."""
-        return self._with_ipv6(self.node_ip(node), f"{self._ipv6}:fffe::{_number(node) + 1:x}").split(",")
+        return self._join_dual_stack(self.node_ip(node), f"{self._ipv6_prefix}:fffe::{_node_index(node) + 1:x}").split(
+            ","
+        )
 
     @property
     def edge_ipv6(self) -> str:
         """As `edge_ip`, for clusters with IPv6 addresses."""
-        return f"{self._ipv6}:fffe::ffff"
+        return f"{self._ipv6_prefix}:fffe::ffff"
 
     @property
-    def _ipv6(self) -> str:
+    def _ipv6_prefix(self) -> str:
         """The prefix /48 of the cluster's IPv6 addresses, which are private addresses (fd00::/8)."""
         return f"fd6d:3873:{self.network:x}"
 
-    def _with_ipv6(self, ipv4: str, ipv6: str) -> str:
+    def _join_dual_stack(self, ipv4: str, ipv6: str) -> str:
         return f"{ipv4},{ip_network(ipv6) if '/' in ipv6 else ipv6}" if self.has_ipv6 else ipv4
 
     @property
@@ -307,16 +310,16 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
         """The addresses of Services of the type LoadBalancer, which this machine can reach."""
         if self.is_rootless:
             return f"127.{self.network}.254.0/24"
-        return f"{self._edge}.254.0/24"
+        return f"{self._edge_network_prefix}.254.0/24"
 
     def node_ip(self, node: str) -> str:
         """Return the address of a node."""
         if self.pod_networks > 1:
-            return str(IPv4Address(f"{self._edge}.{_MANY_NODES_START}.1") + _number(node))
-        return f"{self._edge}.255.{_number(node) + 1}"
+            return str(IPv4Address(f"{self._edge_network_prefix}.{_MANY_NODES_START}.1") + _node_index(node))
+        return f"{self._edge_network_prefix}.255.{_node_index(node) + 1}"
 
     @property
-    def _edge(self) -> str:
+    def _edge_network_prefix(self) -> str:
         """A network whose end is free. On loopback it is the end of the pod network, which nodes do not use."""
         return f"10.{self.network + 1}" if self.has_networks else f"127.{self._last_pod_network}"
 
@@ -396,7 +399,7 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
         return [*names, "dns", "ingress", "ingress/https", "metrics/https", "loadbalancer", "loadbalancer/health"]
 
 
-def pod_networks(nodes: int) -> int:
+def count_pod_networks(nodes: int) -> int:
     """Return how many networks /16 the pods of this many nodes need: a power of two."""
     networks = 1
     while nodes > max_nodes(networks):
@@ -411,11 +414,11 @@ def max_nodes(networks: int) -> int:
     return (networks * 256 - (256 - _MANY_NODES_START)) * 2 ** (_MANY_NODES_MASK_SIZE - 24)
 
 
-def _number(node: str) -> int:
+def _node_index(node: str) -> int:
     return int(node.removeprefix("node-"))
 
 
-def new_token() -> str:
+def new_store_token() -> str:
     """Create a token for a store with the data of another one, so that members of the old store cannot join it by
     mistake."""
     return os.urandom(16).hex()
@@ -431,7 +434,7 @@ def default_data_directory() -> Path:
         raise ClusterError("there is no home directory: give --data-dir") from error
 
 
-def check(
+def check_name_and_size(
     name: str,
     directory: Path,
     *,
@@ -463,17 +466,17 @@ def check(
         raise ClusterError(f"--nodes {nodes}: from 0 to {most}{simulated}")
 
 
-def load(directory: Path) -> Cluster | None:
+def load_cluster(directory: Path) -> Cluster | None:
     """Read the record in a cluster's directory. Returns None if there is none. Raises ClusterError if it is damaged or
     from a later release."""
-    return read(directory / RECORD, Cluster)
+    return read_versioned_record(directory / RECORD, Cluster)
 
 
-def read(file: Path, kind: type[T]) -> T | None:
+def read_versioned_record(file: Path, kind: type[T]) -> T | None:
     """Read a record that has a format number. Raises ClusterError."""
     try:
         data = file.read_bytes()
-        format_versions.check(file, msgspec.json.decode(data, type=_Formatted).format, FORMAT)
+        format_versions.check_format_version(file, msgspec.json.decode(data, type=_RecordFormat).format, FORMAT)
         return msgspec.json.decode(data, type=kind)
     except format_versions.NewerFormat as error:
         raise ClusterError(str(error)) from error
@@ -483,16 +486,16 @@ def read(file: Path, kind: type[T]) -> T | None:
         raise ClusterError(f"{file}: {error}") from error
 
 
-def save(cluster: Cluster, directory: Path) -> None:
+def save_cluster(cluster: Cluster, directory: Path) -> None:
     """Write the record. Raises OSError."""
-    write_private(directory / RECORD, msgspec.json.format(msgspec.json.encode(cluster), indent=2) + b"\n")
+    write_private_file(directory / RECORD, msgspec.json.format(msgspec.json.encode(cluster), indent=2) + b"\n")
 
 
-def image_pool(directory: Path) -> Path:
+def image_pool_directory(directory: Path) -> Path:
     """Return the directory with the image layers that all clusters in the same data directory share."""
     return directory.parent / ".images"
 
 
-def names(data_directory: Path, record: str = RECORD) -> list[str]:
+def list_cluster_names(data_directory: Path, record: str = RECORD) -> list[str]:
     """Return the names of the clusters in a data directory that have a `record`."""
     return sorted(path.parent.name for path in data_directory.glob(f"*/{record}"))

@@ -1,7 +1,8 @@
 """Deletes the data of a cluster. An interrupted deletion is recognized, and finished by the next command.
 
 First the record is renamed, and the renamed file is deleted last. So a directory always contains either a complete
-cluster, or one that is recognized as partly deleted. `down --delete` and `up` hold `component_locks.locked` meanwhile.
+cluster, or one that is recognized as partly deleted. `down --delete` and `up` hold
+`component_locks.lock_data_directory` meanwhile.
 """
 
 import contextlib
@@ -14,13 +15,13 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.cluster.directory.cluster import JOINED_RECORD, RECORD, Cluster, ClusterError, image_pool
+from minik8s.cluster.directory.cluster import JOINED_RECORD, RECORD, Cluster, ClusterError, image_pool_directory
 from minik8s.cluster.directory.kubelet_directories import delete_chosen_directory
-from minik8s.cluster.processes.component_locks import locked
+from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.kit.process.format_versions import NewerFormat
-from minik8s.kit.process.python import PYTHON
+from minik8s.kit.process.python_command import PYTHON
 from minik8s.kit.rootless import run_as_namespace_root
-from minik8s.node.runtime.images.content import own_part
+from minik8s.node.runtime.images.content_store import own_subdirectory
 from minik8s.node.runtime.images.records import ImageRecords
 
 _MARK = "deleted.json"
@@ -35,17 +36,17 @@ _COMMON = frozenset({"logs", "run", "cni", "images", "volumes", "disks", "nodes"
 def delete(directory: Path) -> None:
     """Delete a cluster, or continue to delete it. A directory that is a mount is emptied, but stays. Raises OSError."""
     if os.getuid() == 0:
-        _delete(directory)
+        _delete_contents(directory)
         return
     try:
         if not _is_rootless(directory):
-            _delete(directory)
+            _delete_contents(directory)
             return
     except PermissionError:
         pass  # Containers from images also create files of other users.
     if run_as_namespace_root.run([*PYTHON, "-c", _AGAIN, str(directory)]):
         raise OSError(errno.EPERM, "cannot delete all of it", str(directory))
-    _collect(directory)  # Also delete shared image layers that belong to this user.
+    _prune_image_layers(directory)  # Also delete shared image layers that belong to this user.
 
 
 def delete_files(directory: Path) -> None:
@@ -56,7 +57,7 @@ def delete_files(directory: Path) -> None:
             run_as_namespace_root.run(["rm", "-rf", "--one-file-system", str(directory)])
 
 
-def _delete(directory: Path) -> None:
+def _delete_contents(directory: Path) -> None:
     delete_chosen_directory(directory)  # Its path is in the record.
     for record in (RECORD, JOINED_RECORD):
         with contextlib.suppress(FileNotFoundError):
@@ -66,7 +67,7 @@ def _delete(directory: Path) -> None:
             shutil.rmtree(path)
         elif path.name != _MARK:
             path.unlink()
-    _collect(directory)
+    _prune_image_layers(directory)
     (directory / _MARK).unlink(missing_ok=True)
     try:
         directory.rmdir()
@@ -76,7 +77,7 @@ def _delete(directory: Path) -> None:
 
 
 @contextlib.contextmanager
-def whole(directory: Path) -> Iterator[None]:
+def create_or_roll_back(directory: Path) -> Iterator[None]:
     """Create a directory. If it is new, and the block raises, it is deleted."""
     is_new = not directory.exists()
     directory.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -84,15 +85,15 @@ def whole(directory: Path) -> Iterator[None]:
         yield
     except BaseException:
         if is_new:
-            with locked(directory.parent):
+            with lock_data_directory(directory.parent):
                 delete(directory)
         raise
 
 
-def _collect(directory: Path) -> None:
+def _prune_image_layers(directory: Path) -> None:
     """Delete shared image layers that no cluster needs any more."""
     with contextlib.suppress(NewerFormat):  # A later release can delete them.
-        ImageRecords(own_part(image_pool(directory))).collect()
+        ImageRecords(own_subdirectory(image_pool_directory(directory))).collect_garbage()
 
 
 def _is_rootless(directory: Path) -> bool:
@@ -103,7 +104,7 @@ def _is_rootless(directory: Path) -> bool:
     return False
 
 
-def is_remains(directory: Path) -> bool:
+def has_only_leftovers(directory: Path) -> bool:
     """Whether a directory without a record contains only remains of a cluster."""
     try:
         names = {path.name for path in directory.iterdir()}
@@ -113,12 +114,12 @@ def is_remains(directory: Path) -> bool:
     return _MARK in names or (bool(own) and names <= own | _COMMON)
 
 
-def make_room(directory: Path) -> None:
+def finish_pending_deletion(directory: Path) -> None:
     """Finish an interrupted deletion, so that a new cluster starts without data. Raises ClusterError if there is other
     data."""
     if (directory / _MARK).exists():
         delete(directory)
-    elif is_remains(directory):
+    elif has_only_leftovers(directory):
         again = f"minik8s down --name {directory.name} --delete"
         raise ClusterError(
             f"{directory} has data of a cluster, but no {RECORD}: restore that file, or delete everything: {again}"

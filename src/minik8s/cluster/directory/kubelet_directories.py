@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from minik8s.cluster.directory import node_record
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.kit.linux import kernel, mount_propagation
 
 ROOT_DIR = "kubelet.root-dir"
@@ -38,10 +38,10 @@ def check_kubelet_directory(extra_config: Mapping[str, str], nodes: int) -> None
         )
 
 
-def chosen_directory(directory: Path) -> Path | None:
+def custom_root_directory(directory: Path) -> Path | None:
     """Return the root directory that the user has chosen for the kubelet of a cluster; None without one."""
     with suppress(ClusterError):
-        record = load(directory) or node_record.load(directory)
+        record = load_cluster(directory) or node_record.load(directory)
         chosen = record.extra_config.get(ROOT_DIR, "") if record else ""
         if Path(chosen).is_absolute() and not (isinstance(record, Cluster) and record.engine == "fake"):
             return Path(chosen)
@@ -53,13 +53,13 @@ def claim_chosen_directory(directory: Path) -> None:
 
     Raises OSError.
     """
-    root = chosen_directory(directory)
-    if root and not _owned(root, directory) and not any((root / "pods").glob("*")):
+    root = custom_root_directory(directory)
+    if root and not _is_owned_by_cluster(root, directory) and not any((root / "pods").glob("*")):
         root.mkdir(parents=True, exist_ok=True, mode=0o700)
         (root / _OWNER).write_text(str(directory))
 
 
-def _owned(root: Path, directory: Path) -> bool:
+def _is_owned_by_cluster(root: Path, directory: Path) -> bool:
     with suppress(OSError):
         return (root / _OWNER).read_text() == str(directory)
     return False
@@ -70,15 +70,15 @@ def release_chosen_directory(directory: Path) -> None:
 
     Raises OSError.
     """
-    if (root := chosen_directory(directory)) and _owned(root, directory):
-        kernel.release(root)
+    if (root := custom_root_directory(directory)) and _is_owned_by_cluster(root, directory):
+        kernel.unmount_below(root)
         mount_propagation.stop_propagation(root)
 
 
 def delete_chosen_directory(directory: Path) -> None:
     """Delete what the kubelet of a cluster has outside of the cluster's directory. Raises OSError."""
-    root = chosen_directory(directory)
-    if root is None or not _owned(root, directory):
+    root = custom_root_directory(directory)
+    if root is None or not _is_owned_by_cluster(root, directory):
         return
     for path in (root / name for name in _CONTENT):
         if path.is_dir():

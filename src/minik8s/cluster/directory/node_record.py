@@ -4,9 +4,9 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.cluster.directory.cluster import FORMAT, JOINED_RECORD, ClusterError, read
+from minik8s.cluster.directory.cluster import FORMAT, JOINED_RECORD, ClusterError, read_versioned_record
 from minik8s.cluster.processes.supervisor_state import is_running
-from minik8s.kit.crypto.tls import Identity, write_private
+from minik8s.kit.crypto.tls import Identity, write_private_file
 
 RECORD = JOINED_RECORD
 
@@ -38,15 +38,15 @@ class NodeRecord(msgspec.Struct, frozen=True, kw_only=True):
 def load(directory: Path) -> NodeRecord | None:
     """Read the record in a directory. Returns None if there is none. Raises ClusterError if it is damaged or from a
     later release."""
-    return read(directory / RECORD, NodeRecord)
+    return read_versioned_record(directory / RECORD, NodeRecord)
 
 
 def save(joined: NodeRecord, directory: Path) -> None:
     """Write the record. Raises OSError."""
-    write_private(directory / RECORD, msgspec.json.format(msgspec.json.encode(joined), indent=2) + b"\n")
+    write_private_file(directory / RECORD, msgspec.json.format(msgspec.json.encode(joined), indent=2) + b"\n")
 
 
-def configure(joined: NodeRecord, extra_config: dict[str, str], directory: Path) -> NodeRecord:
+def update_extra_config(joined: NodeRecord, extra_config: dict[str, str], directory: Path) -> NodeRecord:
     """Change the user's flags in the record. Raises ClusterError while the node is running, OSError."""
     if extra_config == joined.extra_config:
         return joined
@@ -58,7 +58,7 @@ def configure(joined: NodeRecord, extra_config: dict[str, str], directory: Path)
     return configured
 
 
-def identity(directory: Path) -> Identity:
+def node_client_identity(directory: Path) -> Identity:
     """Return the client certificate of this node for the API. The kubelet renews it."""
     pki = directory / "pki"
     client = pki / "kubelet-client-current.pem"

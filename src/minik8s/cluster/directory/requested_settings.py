@@ -14,14 +14,14 @@ from minik8s.api import releases
 from minik8s.cluster.directory import deletion, node_record
 from minik8s.cluster.directory.addresses import (
     NoFreeAddressError,
-    claim_names,
+    even_network_numbers,
     free_network,
     free_port,
     has_ipv6,
-    is_free,
-    pairs_of,
-    routes,
-    usual_port,
+    is_port_free,
+    network_lock_names,
+    preferred_or_free_port,
+    route_destinations,
 )
 from minik8s.cluster.directory.cluster import (
     ADVERTISED_NODES_MAX,
@@ -29,16 +29,16 @@ from minik8s.cluster.directory.cluster import (
     Cluster,
     ClusterError,
     ExternalStore,
-    check,
-    load,
+    check_name_and_size,
+    count_pod_networks,
+    list_cluster_names,
+    load_cluster,
     max_nodes,
-    names,
-    pod_networks,
-    save,
+    save_cluster,
 )
 from minik8s.cluster.directory.kubelet_directories import check_kubelet_directory
-from minik8s.cluster.processes.component_locks import locked
-from minik8s.cluster.processes.supervisor_state import claim, is_running, read_state
+from minik8s.cluster.processes.component_locks import lock_data_directory
+from minik8s.cluster.processes.supervisor_state import is_running, read_state, reserve_host_wide_name
 from minik8s.kit.data import ids
 
 ENGINES = ("process", "oci", "fake")
@@ -86,7 +86,7 @@ def resolve_settings(
         raise ClusterError(f"there is no engine {settings.engine!r}; there are {', '.join(ENGINES)}")
     if settings.kubernetes_version:
         try:
-            releases.minor_of(settings.kubernetes_version)
+            releases.parse_minor_version(settings.kubernetes_version)
         except ValueError as error:
             raise ClusterError(f"--kubernetes-version: {error}") from None
     if settings.links and settings.store:
@@ -94,43 +94,51 @@ def resolve_settings(
     if settings.store and settings.stores is not None:
         raise ClusterError("--stores sets the members of the cluster's own store: leave out it or --store-endpoints")
     data_directory = directory.parent
-    if load(directory) is None and node_record.load(directory):
+    if load_cluster(directory) is None and node_record.load(directory):
         raise ClusterError(f"{directory} is for a node of another machine's cluster: give another --name")
-    previous = load(directory)
+    previous = load_cluster(directory)
     if previous is None and directory.exists():
-        with locked(data_directory):
-            deletion.make_room(directory)
-    size = {key: _first(getattr(settings, key), getattr(previous, key, None), _DEFAULT[key]) for key in _DEFAULT}
+        with lock_data_directory(data_directory):
+            deletion.finish_pending_deletion(directory)
+    size = {
+        key: _first_not_none(getattr(settings, key), getattr(previous, key, None), _DEFAULT[key]) for key in _DEFAULT
+    }
     usual = 2 if size["apiservers"] > 1 else 1
-    size |= {key: _first(getattr(settings, key), getattr(previous, key, None), usual) for key in _ELECTED}
+    size |= {key: _first_not_none(getattr(settings, key), getattr(previous, key, None), usual) for key in _ELECTED}
     if previous and previous.machine:
         # It was created on another machine, with stores there.
         size["stores"] = size["stores"] or len(previous.store_names)
     engine = settings.engine or (previous.engine if previous else "process")
-    check(settings.name, directory, **size, engine=engine)
-    _check_kept(previous, settings)
+    check_name_and_size(settings.name, directory, **size, engine=engine)
+    _check_immutable_settings(previous, settings)
     _check_pod_lifecycle(settings.pod_lifecycle, engine)
     if previous:
         size["stores"] = previous.stores  # `replicas` changes the number of a running store.
     if engine != "fake":
         extra_config = previous.extra_config if previous and settings.extra_config is None else settings.extra_config
         check_kubelet_directory(extra_config or {}, size["nodes"])
-    check_advertised(previous or _new(settings, size, 0), size["nodes"])
-    check_ip_families(previous or _new(settings, size, 0), size["nodes"])
+    check_advertise_address(previous or _new_cluster_record(settings, size, 0), size["nodes"])
+    check_ip_families(previous or _new_cluster_record(settings, size, 0), size["nodes"])
     if settings.control_plane_endpoint:
-        check_endpoint(previous or _new(settings, size, 0), settings.control_plane_endpoint)
+        check_endpoint(previous or _new_cluster_record(settings, size, 0), settings.control_plane_endpoint)
     data_directory.mkdir(parents=True, exist_ok=True, mode=0o700)
     directory.mkdir(exist_ok=True, mode=0o700)
-    with locked(data_directory):
-        clusters = [load(data_directory / name) for name in names(data_directory) if name != settings.name]
+    with lock_data_directory(data_directory):
+        clusters = [
+            load_cluster(data_directory / name) for name in list_cluster_names(data_directory) if name != settings.name
+        ]
         neighbours = [record for record in clusters if record]  # A cluster may have been deleted meanwhile.
-        kept = _kept_ports(previous, directory) if previous else {}
-        cluster = _with_addresses(previous, settings, size, kept, neighbours, rng or ids.system_random(), promises)
-        if previous and is_running(directory) and _at_start(cluster) != _at_start(previous):
+        kept = _reusable_ports(previous, directory) if previous else {}
+        cluster = _assign_addresses(previous, settings, size, kept, neighbours, rng or ids.system_random(), promises)
+        if (
+            previous
+            and is_running(directory)
+            and _settings_needing_restart(cluster) != _settings_needing_restart(previous)
+        ):
             again = f"minik8s down --name {settings.name}, then up again"
             raise ClusterError(f"cluster {settings.name} is running; these flags take effect when it starts: {again}")
         if cluster != previous:
-            save(cluster, directory)
+            save_cluster(cluster, directory)
     return cluster
 
 
@@ -138,8 +146,12 @@ def reserve_replica(cluster: Cluster, directory: Path) -> tuple[Cluster, str]:
     """Choose a name and ports for another store member, and record it as changing. Raises ClusterError, OSError."""
     used = {*cluster.initial_store_members, *cluster.store_names}
     name = next(name for number in count() if (name := f"{cluster.store_prefix}{number}") not in used)
-    with locked(directory.parent):
-        clusters = [load(directory.parent / other) for other in names(directory.parent) if other != cluster.name]
+    with lock_data_directory(directory.parent):
+        clusters = [
+            load_cluster(directory.parent / other)
+            for other in list_cluster_names(directory.parent)
+            if other != cluster.name
+        ]
         ports = {listener: port for listener, port in cluster.ports.items() if not listener.startswith(f"{name}/")}
         taken = {port for record in clusters if record for port in record.ports.values()}
         for listener in cluster.of_store(name):
@@ -148,19 +160,19 @@ def reserve_replica(cluster: Cluster, directory: Path) -> tuple[Cluster, str]:
             except NoFreeAddressError as error:
                 raise ClusterError(str(error)) from error
         cluster = msgspec.structs.replace(cluster, ports=ports, changing=name)
-        save(cluster, directory)
+        save_cluster(cluster, directory)
     return cluster, name
 
 
-def _kept_ports(cluster: Cluster, directory: Path) -> dict[str, int]:
+def _reusable_ports(cluster: Cluster, directory: Path) -> dict[str, int]:
     """Return the ports to keep: all except those for browsers that another program uses now."""
     if read_state(directory) is not None:
         return cluster.ports  # The cluster, or processes of a killed supervisor, may use them.
     ip = cluster.ingress_ip
-    return {name: port for name, port in cluster.ports.items() if name not in _MOVABLE or is_free(port, ip)}
+    return {name: port for name, port in cluster.ports.items() if name not in _MOVABLE or is_port_free(port, ip)}
 
 
-def _with_addresses(
+def _assign_addresses(
     previous: Cluster | None,
     settings: RequestedSettings,
     size: dict[str, int],
@@ -171,10 +183,12 @@ def _with_addresses(
 ) -> Cluster:
     try:
         if previous is None:
-            routed = routes() if settings.engine == "oci" else []
-            taken_pairs = {pair for cluster in neighbours for pair in pairs_of(cluster.network, cluster.pod_networks)}
-            network = free_network(taken_pairs, rng, routed, promises, pod_networks(size["nodes"]))
-            cluster = _new(settings, size, network)
+            routed = route_destinations() if settings.engine == "oci" else []
+            taken_pairs = {
+                pair for cluster in neighbours for pair in even_network_numbers(cluster.network, cluster.pod_networks)
+            }
+            network = free_network(taken_pairs, rng, routed, promises, count_pod_networks(size["nodes"]))
+            cluster = _new_cluster_record(settings, size, network)
         else:
             # The directory may have been renamed, or be a copy of another cluster's. Then the name is new.
             cluster = msgspec.structs.replace(
@@ -186,9 +200,11 @@ def _with_addresses(
             if listener not in ports:
                 in_use = taken | set(ports.values())
                 usual = _USUAL_PORTS.get(listener)
-                ip = _address(cluster, listener)
+                ip = _listener_address(cluster, listener)
                 ports[listener] = (
-                    usual_port(ip, usual, in_use, cluster.network) if usual else free_port(in_use, cluster.network)
+                    preferred_or_free_port(ip, usual, in_use, cluster.network)
+                    if usual
+                    else free_port(in_use, cluster.network)
                 )
     except NoFreeAddressError as error:
         raise ClusterError(str(error)) from error
@@ -211,15 +227,15 @@ def _with_addresses(
     )
 
 
-def _at_start(cluster: Cluster) -> tuple[object, ...]:
+def _settings_needing_restart(cluster: Cluster) -> tuple[object, ...]:
     """Return the settings that users can change, and that take effect at the next start."""
     counts = cluster.apiservers, cluster.nodes, cluster.schedulers, cluster.controllers
     endpoint, version = cluster.control_plane_endpoint, cluster.kubernetes_version
     return *counts, cluster.store, cluster.extra_config, endpoint, version, cluster.history_bytes, cluster.pod_lifecycle
 
 
-def _new(settings: RequestedSettings, size: dict[str, int], network: int) -> Cluster:
-    networks = pod_networks(size["nodes"])
+def _new_cluster_record(settings: RequestedSettings, size: dict[str, int], network: int) -> Cluster:
+    networks = count_pod_networks(size["nodes"])
     return Cluster(
         format=2 if networks > 1 or settings.ip_families == "ipv4,ipv6" else 1,
         name=settings.name,
@@ -244,7 +260,7 @@ def _new(settings: RequestedSettings, size: dict[str, int], network: int) -> Clu
     )
 
 
-def _check_kept(previous: Cluster | None, settings: RequestedSettings) -> None:
+def _check_immutable_settings(previous: Cluster | None, settings: RequestedSettings) -> None:
     """Check that the settings do not change what is fixed while the data exists. Raises ClusterError."""
     if previous is None:
         return
@@ -254,7 +270,7 @@ def _check_kept(previous: Cluster | None, settings: RequestedSettings) -> None:
             f"--nodes {settings.nodes}: this machine has joined the control plane of another one, whose nodes have the "
             "same names: to run pods here, join with minik8s join --control-plane --node"
         )
-    if settings.nodes is not None and pod_networks(settings.nodes) > previous.pod_networks:
+    if settings.nodes is not None and count_pod_networks(settings.nodes) > previous.pod_networks:
         most = max_nodes(previous.pod_networks)
         raise ClusterError(f"cluster {settings.name} has pod networks for {most} nodes, not {settings.nodes}: {again}")
     if previous.store and settings.stores not in (None, previous.stores):
@@ -285,7 +301,7 @@ def _check_pod_lifecycle(lifecycle: str | None, engine: str) -> None:
         raise ClusterError(f"--pod-lifecycle short needs --engine fake: the engine {engine} runs real containers")
 
 
-def check_advertised(cluster: Cluster, nodes: int) -> None:
+def check_advertise_address(cluster: Cluster, nodes: int) -> None:
     """Check that other machines can join the cluster, if it should allow that. Raises ClusterError."""
     if not cluster.advertise_address:
         return
@@ -347,14 +363,14 @@ def has_its_addresses(cluster: Cluster) -> bool:
     """Whether the ports and the network of a stopped cluster are still free."""
     try:
         with ExitStack() as claims:
-            for name in claim_names(cluster.network, cluster.pod_networks):
-                claims.enter_context(claim(name))
-            return all(is_free(port, _address(cluster, name)) for name, port in cluster.ports.items())
+            for name in network_lock_names(cluster.network, cluster.pod_networks):
+                claims.enter_context(reserve_host_wide_name(name))
+            return all(is_port_free(port, _listener_address(cluster, name)) for name, port in cluster.ports.items())
     except OSError:
         return False
 
 
-def _address(cluster: Cluster, listener: str) -> str:
+def _listener_address(cluster: Cluster, listener: str) -> str:
     """Return the address at which a listener needs a free port."""
     if listener == "advertised":
         return cluster.advertise_address
@@ -363,5 +379,5 @@ def _address(cluster: Cluster, listener: str) -> str:
     return cluster.ingress_ip if listener in _MOVABLE else "127.0.0.1"
 
 
-def _first(*values: int | None) -> int:
+def _first_not_none(*values: int | None) -> int:
     return next(value for value in values if value is not None)

@@ -28,7 +28,7 @@ class LoggedFault(msgspec.Struct, omit_defaults=True):
     moved_s: float = 0.0  # how far the cluster's time was moved forward at that time
 
 
-def fault_log(directory: Path) -> Path:
+def fault_log_path(directory: Path) -> Path:
     """Return the file with the faults of the cluster in `directory`."""
     return directory / "logs" / "faults.jsonl"
 
@@ -40,9 +40,9 @@ def new_fault(text: str, component: str = "", *, moved_s: float = 0.0) -> Logged
     )
 
 
-def write(directory: Path, fault: LoggedFault) -> None:
+def append_fault(directory: Path, fault: LoggedFault) -> None:
     """Add the present state of a fault. A full disk does not prevent the fault."""
-    path = fault_log(directory)
+    path = fault_log_path(directory)
     with contextlib.suppress(OSError):
         if path.exists() and path.stat().st_size > _BYTES_MAX:
             path.replace(path.with_suffix(".jsonl.1"))
@@ -51,21 +51,21 @@ def write(directory: Path, fault: LoggedFault) -> None:
 
 
 @contextlib.contextmanager
-def recorded(directory: Path, text: str, component: str = "") -> Iterator[LoggedFault]:
+def record_fault(directory: Path, text: str, component: str = "") -> Iterator[LoggedFault]:
     """Record a fault that lasts as long as the block."""
     fault = new_fault(text, component)
-    write(directory, fault)
+    append_fault(directory, fault)
     try:
         yield fault
     finally:
         fault.until_s = MachineClock().now_s()
-        write(directory, fault)
+        append_fault(directory, fault)
 
 
-def read(directory: Path) -> list[LoggedFault]:
+def read_faults(directory: Path) -> list[LoggedFault]:
     """Return the faults of a cluster in the order of their times."""
     faults: dict[str, LoggedFault] = {}
-    path = fault_log(directory)
+    path = fault_log_path(directory)
     for file in (path.with_suffix(".jsonl.1"), path):
         with contextlib.suppress(FileNotFoundError), file.open("rb") as log:
             for line in log:

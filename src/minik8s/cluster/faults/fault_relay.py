@@ -18,13 +18,13 @@ from pathlib import Path
 import msgspec
 from prometheus_client import CollectorRegistry
 
-from minik8s.cluster.faults.socket_owners import Address, has_socket, inode_of
-from minik8s.cluster.processes.component_locks import cut_file, is_held
-from minik8s.cluster.processes.process import children
-from minik8s.cluster.processes.supervisor_state import State, read_state
-from minik8s.kit.net.relay import RelayConnection, join
+from minik8s.cluster.faults.socket_owners import Address, find_socket_inode, has_socket
+from minik8s.cluster.processes.component_locks import is_locked, partition_lock_path
+from minik8s.cluster.processes.process_identity import child_pids
+from minik8s.cluster.processes.supervisor_state import SupervisorState, read_state
+from minik8s.kit.net.relay import RelayConnection, join_connections
 from minik8s.kit.process import health
-from minik8s.kit.process.rename_watcher import renames
+from minik8s.kit.process.rename_watcher import watch_for_renames
 from minik8s.kit.process.run import StartError
 
 _LOOK_EVERY_S = 0.05
@@ -39,7 +39,7 @@ class RelayedPort(msgspec.Struct, frozen=True, kw_only=True):
     is_between_peers: bool  # then it is also cut if the target is; connections of clients are not
 
 
-class CuttableConnection(RelayConnection):
+class PartitionableConnection(RelayConnection):
     """One side of a relayed connection. While the connection is cut, it delays its data, its end and its loss."""
 
     def __init__(self) -> None:
@@ -49,23 +49,23 @@ class CuttableConnection(RelayConnection):
 
     def data_received(self, data: bytes) -> None:
         if self._delayed or self.is_cut():
-            self._delay(partial(super().data_received, data))
+            self._delay_event(partial(super().data_received, data))
         else:
             super().data_received(data)
 
     def eof_received(self) -> bool:
         if self._delayed or self.is_cut():
-            self._delay(self._end_late)
+            self._delay_event(self._deliver_delayed_eof)
             return True  # stay open until then
         return super().eof_received()
 
-    def _end_late(self) -> None:
+    def _deliver_delayed_eof(self) -> None:
         if not super().eof_received():
             self.close()
 
     def connection_lost(self, error: Exception | None) -> None:
         if self._delayed or self.is_cut():
-            self._delay(partial(super().connection_lost, error))
+            self._delay_event(partial(super().connection_lost, error))
         else:
             super().connection_lost(error)
 
@@ -74,19 +74,19 @@ class CuttableConnection(RelayConnection):
         if self.transport:
             self.transport.close()
 
-    def _delay(self, event: Callable[[], object]) -> None:
+    def _delay_event(self, event: Callable[[], object]) -> None:
         if not self._delayed:
-            self._look_later()
+            self._schedule_cut_check()
         self._delayed.append(event)
         if self.transport and not self.transport.is_closing():
             self.transport.pause_reading()
 
-    def _look_later(self) -> None:
-        asyncio.get_running_loop().call_later(_LOOK_EVERY_S, self._look)
+    def _schedule_cut_check(self) -> None:
+        asyncio.get_running_loop().call_later(_LOOK_EVERY_S, self._resume_unless_cut)
 
-    def _look(self) -> None:
+    def _resume_unless_cut(self) -> None:
         if self.is_cut():
-            self._look_later()
+            self._schedule_cut_check()
             return
         delayed, self._delayed = self._delayed, []
         if self.transport and not self.transport.is_closing():
@@ -95,7 +95,7 @@ class CuttableConnection(RelayConnection):
             event()
 
 
-class AcceptedConnection(CuttableConnection):
+class AcceptedConnection(PartitionableConnection):
     """A connection that the relay has accepted. `opened` is called with it."""
 
     def __init__(self, opened: Callable[["AcceptedConnection"], None]) -> None:
@@ -129,7 +129,7 @@ class FaultRelay:
         listening: set[RelayedPort] = set()
         async with contextlib.AsyncExitStack() as servers:
             try:
-                async for _ in renames(self._directory):
+                async for _ in watch_for_renames(self._directory):
                     for route in set(self._find_routes()) - listening:
                         await servers.enter_async_context(await self._listen(route))
                         listening.add(route)
@@ -142,7 +142,7 @@ class FaultRelay:
     async def _listen(self, route: RelayedPort) -> asyncio.Server:
         def opened(client: AcceptedConnection) -> None:
             self._clients.add(client)
-            attempt = asyncio.create_task(self._connect(route, client))
+            attempt = asyncio.create_task(self._connect_to_target(route, client))
             self._connecting.add(attempt)
             attempt.add_done_callback(self._connecting.discard)
 
@@ -152,50 +152,50 @@ class FaultRelay:
         except OSError as error:
             raise StartError(f"cannot listen on 127.0.0.1:{route.port}: {error.strerror}") from error
 
-    async def _connect(self, route: RelayedPort, client: AcceptedConnection) -> None:
+    async def _connect_to_target(self, route: RelayedPort, client: AcceptedConnection) -> None:
         """Connect a client to the target of the route, once the connection is not cut."""
         assert client.transport
-        source = self._owner(client.transport.get_extra_info("peername"), route.port)
+        source = self._find_socket_owner(client.transport.get_extra_info("peername"), route.port)
         if source is None:
             client.close()
             return
         ends = {source, route.target} if route.is_between_peers else {source}
-        cut_files = [cut_file(self._directory, end) for end in ends]
+        cut_files = [partition_lock_path(self._directory, end) for end in ends]
 
         def is_cut() -> bool:
-            return any(map(is_held, cut_files))
+            return any(map(is_locked, cut_files))
 
         client.is_cut = is_cut
-        await _until(lambda: not is_cut())
+        await _wait_until(lambda: not is_cut())
         try:
             loop = asyncio.get_running_loop()
-            _, server = await loop.create_connection(CuttableConnection, "127.0.0.1", route.target_port)
+            _, server = await loop.create_connection(PartitionableConnection, "127.0.0.1", route.target_port)
         except OSError:
             client.close()  # The client notices a broken connection.
             return
         server.is_cut = is_cut
-        join(client, server)
+        join_connections(client, server)
 
-    def _owner(self, client: Address, own_port: int) -> str | None:
+    def _find_socket_owner(self, client: Address, own_port: int) -> str | None:
         """Return the component whose process owns the socket from `client` to `own_port`; None for other programs."""
-        inode, state = inode_of(client, ("127.0.0.1", own_port)), read_state(self._directory)
+        inode, state = find_socket_inode(client, ("127.0.0.1", own_port)), read_state(self._directory)
         if inode is None or state is None:
             return None
-        return next((name for name, pid in _components(state) if has_socket(pid, inode)), None)
+        return next((name for name, pid in _running_component_pids(state) if has_socket(pid, inode)), None)
 
 
-def _components(state: State) -> Iterator[tuple[str, int]]:
+def _running_component_pids(state: SupervisorState) -> Iterator[tuple[str, int]]:
     """Yield the names and pids of the components that run."""
     yield from ((task.name, task.process.pid) for task in state.tasks if task.process)
     # The supervisor records the processes of its fork server only after its own imports. They do not wait for that.
     starting = {task.name for task in state.tasks if not task.process}
-    for pid in children(state.supervisor.pid) if starting else ():
+    for pid in child_pids(state.supervisor.pid) if starting else ():
         with contextlib.suppress(OSError):
             if (name := Path(f"/proc/{pid}/comm").read_text().strip()) in starting:
                 yield name, pid
 
 
-async def _until(is_reached: Callable[[], bool]) -> None:
+async def _wait_until(is_reached: Callable[[], bool]) -> None:
     while True:
         if is_reached():
             return

@@ -15,41 +15,46 @@ from threading import Event
 import msgspec
 
 from minik8s.cluster.clients import health
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.cluster.faults.outage import FaultError, Outage, Probe, until
-from minik8s.cluster.faults.schedule import ScheduledFault, steps
-from minik8s.cluster.faults.split_processes import sharing_components, split_shared_processes
-from minik8s.cluster.processes.component_locks import cut_file, down_file, hold, is_held
-from minik8s.cluster.processes.leftovers import containers
-from minik8s.cluster.processes.process import Process, is_paused
+from minik8s.cluster.faults.outage import FaultError, Outage, OutageProbe, wait_until
+from minik8s.cluster.faults.schedule import ScheduledFault, generate_schedule
+from minik8s.cluster.faults.split_processes import components_sharing_process, split_shared_processes
+from minik8s.cluster.processes.component_locks import (
+    hold_shared_lock,
+    is_locked,
+    keep_down_lock_path,
+    partition_lock_path,
+)
+from minik8s.cluster.processes.leftover_resources import find_container_processes
+from minik8s.cluster.processes.process_identity import Process, is_paused
 from minik8s.cluster.processes.supervisor_state import TaskState, read_state
 from minik8s.kit.time.clock import SystemClock
 
 LEADER = "leader"
 
 
-def components_of(target: str, names: Sequence[str]) -> list[str]:
+def target_components(target: str, names: Sequence[str]) -> list[str]:
     """Return the components that a target names, except for the leader. Raises FaultError."""
     if target in names:
         return [target]
-    if target in _kinds(names):
+    if target in _component_kinds(names):
         return [name for name in names if name.startswith(f"{target}-")]
-    if target in _nodes(names):
+    if target in _node_names(names):
         return [name for name in names if name.endswith(f"-{target}")]
-    raise FaultError(f"there is no target {target!r}; there are {', '.join(targets(names))}")
+    raise FaultError(f"there is no target {target!r}; there are {', '.join(list_fault_targets(names))}")
 
 
-def targets(names: Sequence[str]) -> list[str]:
+def list_fault_targets(names: Sequence[str]) -> list[str]:
     """Return all targets in a cluster with these components."""
-    return list(dict.fromkeys([LEADER, *_kinds(names), *_nodes(names), *names]))
+    return list(dict.fromkeys([LEADER, *_component_kinds(names), *_node_names(names), *names]))
 
 
-def _kinds(names: Sequence[str]) -> list[str]:
+def _component_kinds(names: Sequence[str]) -> list[str]:
     return sorted({name.partition("-")[0] for name in names})
 
 
-def _nodes(names: Sequence[str]) -> list[str]:
+def _node_names(names: Sequence[str]) -> list[str]:
     return [name.removeprefix("kubelet-") for name in names if name.startswith("kubelet-")]
 
 
@@ -61,7 +66,7 @@ def can_be_healthy(names: Collection[str], cluster: Cluster, hit: Collection[str
     return members.issuperset(names) or not set(cluster.apiserver_names).issubset(hit)
 
 
-def needs_split(
+def needs_separate_processes(
     target: str, names: Sequence[str], cluster: Cluster, sharing: Collection[str], unwell: Collection[str]
 ) -> bool:
     """Whether the components `sharing` a process need separate ones before a fault of `target`.
@@ -70,53 +75,53 @@ def needs_split(
     components with another fault.
     """
     try:
-        hit = components_of(target, names)
+        hit = target_components(target, names)
     except FaultError:
         # Standby instances exist only beside separate processes.
         return any(target in cluster.elected(kind) for kind in ("scheduler", "controllers", "cloud"))
     return not set(sharing).isdisjoint(hit) or not can_be_healthy(sharing, cluster, {*hit, *unwell})
 
 
-class _Victims(msgspec.Struct, frozen=True):
+class _AffectedComponents(msgspec.Struct, frozen=True):
     """The components that a fault affects, with their processes."""
 
     names: list[str]
     processes: list[Process]
     title: str  # as messages call them
 
-    def send(self, number: signal.Signals) -> None:
+    def send_signal(self, number: signal.Signals) -> None:
         for process in self.processes:
             process.kill(number)
 
 
-class ClusterFaults:
+class ClusterFaultInjector:
     """Injects faults into a running cluster. Raises FaultError if a target does not exist or does not recover."""
 
     def __init__(self, cluster: Cluster, directory: Path) -> None:
         self._cluster, self._directory = cluster, directory
-        self._certificates = Certificates(cluster, directory / "pki")
-        self._probe = Probe(cluster, directory)
-        self._lasting: list[_Victims] = []
-        self._unwell: list[tuple[_Victims, bool]] = []
+        self._certificates = ClusterCertificates(cluster, directory / "pki")
+        self._probe = OutageProbe(cluster, directory)
+        self._lasting: list[_AffectedComponents] = []
+        self._unwell: list[tuple[_AffectedComponents, bool]] = []
         """Components whose fault has ended, and whether they get new processes."""
 
     def kill(self, target: str) -> Outage:
         """Kill a component (SIGKILL). The supervisor restarts it at once. Returns when writes succeed again."""
-        victims = self._find(target)
+        victims = self._resolve_target(target)
         can_write = self._can_be_well(victims)
-        with self._probe.outage(f"killed {victims.title}", victims.names, can_write=can_write) as outage:
-            victims.send(signal.SIGKILL)
+        with self._probe.measure_outage(f"killed {victims.title}", victims.names, can_write=can_write) as outage:
+            victims.send_signal(signal.SIGKILL)
             outage.begin()
         return outage
 
     def restart(self, target: str) -> list[str]:
         """Restart components one after the other (SIGTERM), each when the previous one is healthy. Returns their
         names."""
-        names = self._find(target).names
+        names = self._resolve_target(target).names
         for name in names:
-            victims = self._find(name)
-            victims.send(signal.SIGTERM)
-            self._until_well(victims, is_new=True)
+            victims = self._resolve_target(name)
+            victims.send_signal(signal.SIGTERM)
+            self._wait_until_healthy(victims, is_new=True)
         return names
 
     def resume(self, target: str) -> list[str]:
@@ -125,60 +130,66 @@ class ClusterFaults:
         `leader` means the paused store members, because a paused leader has a successor.
         """
         if target == LEADER:
-            members = self._processes(self._cluster.store_names)
+            members = self._component_processes(self._cluster.store_names)
             names = [name for name, process in members.items() if is_paused(process)]
             if not names:
                 raise FaultError("no store member is paused")
             return [name for each in names for name in self.resume(each)]
-        victims = self._find(target, is_hit=False)
-        victims.send(signal.SIGCONT)
+        victims = self._resolve_target(target, is_hit=False)
+        victims.send_signal(signal.SIGCONT)
         return victims.names
 
     @contextmanager
     def killed(self, target: str) -> Iterator[Outage]:
         """Kill a component, and keep it stopped until the context ends. Then wait until it is healthy."""
-        victims = self._find(target)
-        with self._fault("killed", victims, is_new=True) as outage, self._held(victims, down_file):
-            victims.send(signal.SIGKILL)
+        victims = self._resolve_target(target)
+        with (
+            self._measure_and_await_recovery("killed", victims, is_new=True) as outage,
+            self._hold_component_locks(victims, keep_down_lock_path),
+        ):
+            victims.send_signal(signal.SIGKILL)
             outage.begin()
             yield outage
 
     @contextmanager
     def paused(self, target: str) -> Iterator[Outage]:
         """Freeze a component until the context ends: connections stay open, but it does not respond."""
-        victims = self._find(target)
-        with self._fault("paused", victims) as outage:
+        victims = self._resolve_target(target)
+        with self._measure_and_await_recovery("paused", victims) as outage:
             try:
-                victims.send(signal.SIGSTOP)
+                victims.send_signal(signal.SIGSTOP)
                 outage.begin()
                 yield outage
             finally:
-                victims.send(signal.SIGCONT)
+                victims.send_signal(signal.SIGCONT)
 
     @contextmanager
     def cut(self, target: str) -> Iterator[Outage]:
         """Cut a store member off from the other members, or an API server from the store."""
-        victims = self._find(target)
+        victims = self._resolve_target(target)
         if not self._cluster.links:
             raise FaultError(
                 f"cluster {self._cluster.name} does not support partitions: make one with minik8s up --fault-injection"
             )
         if unsupported := [name for name in victims.names if not name.startswith(("store-", "apiserver-"))]:
             raise FaultError(f"only links of stores and API servers can be cut, not of {', '.join(unsupported)}")
-        with self._fault("cut off", victims) as outage, self._held(victims, cut_file):
+        with (
+            self._measure_and_await_recovery("cut off", victims) as outage,
+            self._hold_component_locks(victims, partition_lock_path),
+        ):
             outage.begin()
             yield outage
 
-    def scheduled(self, seed: int, over: Event, lasts_s: float = inf) -> Iterator[str]:
+    def run_schedule(self, seed: int, over: Event, lasts_s: float = inf) -> Iterator[str]:
         """Inject the faults of a schedule, until `over` is set. Yields a line for each fault that has ended."""
         clock = SystemClock()
         started_s = clock.monotonic_s()
-        for step in steps(self._cluster, seed):
+        for step in generate_schedule(self._cluster, seed):
             if step.at_s + step.lasts_s > lasts_s or over.wait(max(0.0, started_s + step.at_s - clock.monotonic_s())):
                 return
-            yield f"{step}: {self._perform(step, over)}"
+            yield f"{step}: {self._inject_scheduled_fault(step, over)}"
 
-    def _perform(self, step: ScheduledFault, over: Event) -> str:
+    def _inject_scheduled_fault(self, step: ScheduledFault, over: Event) -> str:
         if step.verb == "restart":
             return f"restarted {', '.join(self.restart(step.target))}"
         fault = {"kill": self.killed, "pause": self.paused, "cut": self.cut}[step.verb]
@@ -186,61 +197,67 @@ class ClusterFaults:
             over.wait(step.lasts_s)
         return str(outage)
 
-    def _find(self, target: str, *, is_hit: bool = True) -> _Victims:
+    def _resolve_target(self, target: str, *, is_hit: bool = True) -> _AffectedComponents:
         """Find the processes of a target, once each component has one. Before a fault (`is_hit`) that concerns
         components in a shared process, these get separate processes."""
-        tasks = self._tasks()
+        tasks = self._read_task_states()
         note = ""
         if target == LEADER:
-            member = self._probe.leader()
+            member = self._probe.wait_for_leader()
             target, note = member.name, f", leader of term {member.term}"
-        sharing = sharing_components(self._directory) if is_hit else []
+        sharing = components_sharing_process(self._directory) if is_hit else []
         # Other programs may have injected faults, too.
-        unwell = [task.name for task in tasks if self._is_unwell(task)] if sharing else []
-        if sharing and needs_split(target, [task.name for task in tasks], self._cluster, sharing, unwell):
+        unwell = [task.name for task in tasks if self._is_down_paused_or_cut(task)] if sharing else []
+        if sharing and needs_separate_processes(target, [task.name for task in tasks], self._cluster, sharing, unwell):
             split_shared_processes(self._directory, self._certificates)
-            tasks = self._tasks()
-        names = components_of(target, [task.name for task in tasks])
+            tasks = self._read_task_states()
+        names = target_components(target, [task.name for task in tasks])
         processes: dict[str, Process] = {}
 
         def all_run() -> bool:
-            processes.update(self._processes(names))
+            processes.update(self._component_processes(names))
             return len(processes) == len(names)
 
-        until(all_run, f"a process of {target}")
+        wait_until(all_run, f"a process of {target}")
         title = ", ".join(f"{name} (pid {process.pid})" for name, process in processes.items()) + note
-        pods = containers(self._directory, target) if f"runtime-{target}" in names else []
-        return _Victims(names, [*processes.values(), *pods], title)
+        pods = find_container_processes(self._directory, target) if f"runtime-{target}" in names else []
+        return _AffectedComponents(names, [*processes.values(), *pods], title)
 
-    def _tasks(self) -> list[TaskState]:
+    def _read_task_states(self) -> list[TaskState]:
         state = read_state(self._directory)
         if state is None or not state.supervisor.is_alive():
             raise FaultError(f"cluster {self._cluster.name} is not running: minik8s up")
         return state.tasks
 
-    def _is_unwell(self, task: TaskState) -> bool:
-        return task.process is None or is_paused(task.process) or is_held(cut_file(self._directory, task.name))
+    def _is_down_paused_or_cut(self, task: TaskState) -> bool:
+        return (
+            task.process is None
+            or is_paused(task.process)
+            or is_locked(partition_lock_path(self._directory, task.name))
+        )
 
-    def _processes(self, names: Iterable[str]) -> dict[str, Process]:
+    def _component_processes(self, names: Iterable[str]) -> dict[str, Process]:
         state = read_state(self._directory)
         tasks = state.tasks if state else []
         return {t.name: t.process for t in tasks if t.name in names and t.process and t.process.is_alive()}
 
     @contextmanager
-    def _held(self, victims: _Victims, file: Callable[[Path, str], Path]) -> Iterator[None]:
+    def _hold_component_locks(self, victims: _AffectedComponents, file: Callable[[Path, str], Path]) -> Iterator[None]:
         with ExitStack() as held:
             for name in victims.names:
-                held.enter_context(hold(file(self._directory, name)))
+                held.enter_context(hold_shared_lock(file(self._directory, name)))
             yield
 
     @contextmanager
-    def _fault(self, what: str, victims: _Victims, *, is_new: bool = False) -> Iterator[Outage]:
+    def _measure_and_await_recovery(
+        self, what: str, victims: _AffectedComponents, *, is_new: bool = False
+    ) -> Iterator[Outage]:
         """Measure the effect of a fault, and wait at its end until all components are healthy.
 
         Components that cannot recover because of another fault are checked at the end of that fault.
         """
         can_write = self._can_be_well(victims)
-        with self._probe.outage(f"{what} {victims.title}", victims.names, can_write=can_write) as outage:
+        with self._probe.measure_outage(f"{what} {victims.title}", victims.names, can_write=can_write) as outage:
             self._lasting.append(victims)
             try:
                 yield outage
@@ -249,21 +266,21 @@ class ClusterFaults:
                 self._unwell.append((victims, is_new))
                 for ended in [each for each in self._unwell if self._can_be_well(each[0])]:
                     self._unwell.remove(ended)
-                    self._until_well(ended[0], is_new=ended[1])
+                    self._wait_until_healthy(ended[0], is_new=ended[1])
 
-    def _can_be_well(self, victims: _Victims) -> bool:
+    def _can_be_well(self, victims: _AffectedComponents) -> bool:
         return can_be_healthy(victims.names, self._cluster, [name for fault in self._lasting for name in fault.names])
 
-    def _until_well(self, victims: _Victims, *, is_new: bool) -> None:
+    def _wait_until_healthy(self, victims: _AffectedComponents, *, is_new: bool) -> None:
         """Wait until the /readyz of each component succeeds; with `is_new`, in new processes."""
 
         def all_well() -> bool:
-            processes = self._processes(victims.names)
+            processes = self._component_processes(victims.names)
             if len(processes) < len(victims.names) or (is_new and set(processes.values()) & set(victims.processes)):
                 return False
             return all(
-                health.ask_component(self._cluster, self._certificates, name, process.pid) == "ok"
+                health.check_component_health(self._cluster, self._certificates, name, process.pid) == "ok"
                 for name, process in processes.items()
             )
 
-        until(all_well, f"{', '.join(victims.names)} to be healthy again")
+        wait_until(all_well, f"{', '.join(victims.names)} to be healthy again")

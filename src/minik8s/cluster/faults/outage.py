@@ -2,7 +2,7 @@
 
 Writes are sent at a constant rate without waiting for each other, so that a hanging write does not hide later ones. If
 store members have the fault, the writes go to the other members; otherwise to the Kubernetes API, as those of a client.
-The waits are measured by `api_clients`.
+The waits are measured by `client_latency`.
 """
 
 import threading
@@ -16,11 +16,17 @@ from typing import Protocol
 import grpc
 
 from minik8s.cluster.clients.api import ApiClient
-from minik8s.cluster.clients.store_members import StoreMember, ask, channel, settled_leader, why_unsettled
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.clients.store_members import (
+    StoreMemberStatus,
+    fetch_member_status,
+    no_stable_leader_reason,
+    open_channel,
+    stable_leader,
+)
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.faults import fault_log
-from minik8s.cluster.faults.api_clients import SequentialClient
+from minik8s.cluster.faults.client_latency import WriteLatencyProbe
 from minik8s.kit.time.clock import MachineClock, SystemClock
 from minik8s.wire.etcd import rpc_pb2
 
@@ -36,7 +42,7 @@ class FaultError(Exception):
     """Raised when a fault's target does not exist, or the cluster does not recover from the fault."""
 
 
-class Write(Protocol):
+class PendingWrite(Protocol):
     """A pending write: a future of gRPC or Python."""
 
     def done(self) -> bool: ...
@@ -46,13 +52,15 @@ class Write(Protocol):
 class Outage:
     """The effect of one fault on writes, measured in the background."""
 
-    def __init__(self, what: str, ways: Sequence[Callable[[], Write]], record: Callable[[float | None], None]) -> None:
+    def __init__(
+        self, what: str, ways: Sequence[Callable[[], PendingWrite]], record: Callable[[float | None], None]
+    ) -> None:
         """`record` is called when the fault takes effect, with None, and when the time without writes is known."""
         self._what, self._ways, self._record = what, ways, record
         self._gap_s: float | None = None
-        self._clients: list[SequentialClient] = []
+        self._clients: list[WriteLatencyProbe] = []
         self._is_over = threading.Event()
-        self._thread = threading.Thread(target=self._measure, daemon=True, name="minik8s-outage")
+        self._thread = threading.Thread(target=self._run_measurement, daemon=True, name="minik8s-outage")
 
     def __str__(self) -> str:
         text = f"{self._what}; writes went on after {self.writes_after_s:.2f} s"
@@ -81,7 +89,7 @@ class Outage:
 
     def add_client(self, api: ApiClient, name: str) -> None:
         """Start a client whose waits are measured, with the Lease `name`. Call it before the fault."""
-        client = SequentialClient(api, name, is_over=self._is_over.is_set, patience_s=SETTLE_S)
+        client = WriteLatencyProbe(api, name, is_over=self._is_over.is_set, patience_s=SETTLE_S)
         client.start()
         self._clients.append(client)
 
@@ -102,16 +110,16 @@ class Outage:
         waits_s = [client.longest_wait_s() for client in self._clients]
         return None if None in waits_s else max(filter(None, waits_s), default=None)
 
-    def _measure(self) -> None:
+    def _run_measurement(self) -> None:
         try:
-            self._measure_gap()
+            self._measure_write_gap()
         finally:
             self._is_over.set()
 
-    def _measure_gap(self) -> None:
+    def _measure_write_gap(self) -> None:
         clock = SystemClock()
         started_s = clock.monotonic_s()
-        writes: list[Write] = []
+        writes: list[PendingWrite] = []
         while self._ways and not any(write.done() and write.exception() is None for write in writes):
             if clock.monotonic_s() - started_s > SETTLE_S:
                 return
@@ -122,20 +130,22 @@ class Outage:
             self._record(self._gap_s)
 
 
-class Probe:
+class OutageProbe:
     """Finds the leader of a running cluster's store, and measures whether writes succeed."""
 
     def __init__(self, cluster: Cluster, directory: Path) -> None:
         self._cluster, self._directory = cluster, directory
-        certificates = Certificates(cluster, directory / "pki")
-        self._store_client, self._admin = certificates.store_client(), certificates.admin()
+        certificates = ClusterCertificates(cluster, directory / "pki")
+        self._store_client, self._admin = certificates.store_client_identity(), certificates.admin_identity()
         self._urls = dict(zip(cluster.store_names, cluster.store_urls, strict=False))
 
-    def members(self) -> list[StoreMember]:
+    def member_statuses(self) -> list[StoreMemberStatus]:
         """Return the status of each member of the store."""
-        return [ask(url, self._store_client, name=name, timeout_s=1.0) for name, url in self._urls.items()]
+        return [
+            fetch_member_status(url, self._store_client, name=name, timeout_s=1.0) for name, url in self._urls.items()
+        ]
 
-    def leader(self) -> StoreMember:
+    def wait_for_leader(self) -> StoreMemberStatus:
         """Return the leader, once all members respond, agree on it, and are almost up to date. Raises FaultError."""
         if not self._urls:
             raise FaultError(
@@ -144,25 +154,25 @@ class Probe:
         clock = SystemClock()
         deadline_s = clock.monotonic_s() + SETTLE_S
         while True:
-            members = self.members()
-            if leader := settled_leader(members):
+            members = self.member_statuses()
+            if leader := stable_leader(members):
                 return leader
             if clock.monotonic_s() > deadline_s:
-                raise FaultError(f"the store has not settled within {SETTLE_S:g} s: {why_unsettled(members)}")
+                raise FaultError(f"the store has not settled within {SETTLE_S:g} s: {no_stable_leader_reason(members)}")
             sleep(0.05)
 
     @contextmanager
-    def outage(self, what: str, hit: Sequence[str], *, can_write: bool = True) -> Iterator[Outage]:
+    def measure_outage(self, what: str, hit: Sequence[str], *, can_write: bool = True) -> Iterator[Outage]:
         """Measure the outage caused by the fault `what` in the components `hit`, until the context ends.
 
         Without `can_write` there is no measurement, as another fault has stopped all writes.
         """
         with ExitStack() as opened:
-            ways: list[Callable[[], Write]] = []
+            ways: list[Callable[[], PendingWrite]] = []
             if can_write:
-                ways = self._store_ways(hit, opened) if set(hit) & set(self._urls) else self._api_ways(opened)
+                ways = self._store_writers(hit, opened) if set(hit) & set(self._urls) else self._api_writers(opened)
             fault = fault_log.new_fault(what, ",".join(hit))
-            outage = Outage(what, ways, lambda gap_s: self._record(fault, gap_s))
+            outage = Outage(what, ways, lambda gap_s: self._log_fault_outcome(fault, gap_s))
             try:
                 # The load balancer gives new connections to the API servers in turn.
                 for number in range(len(self._cluster.apiserver_names) if can_write else 0):
@@ -172,26 +182,26 @@ class Probe:
             finally:
                 fault.writes_after_s = outage.end()
                 fault.until_s = MachineClock().now_s()
-                fault_log.write(self._directory, fault)
+                fault_log.append_fault(self._directory, fault)
 
-    def _record(self, fault: fault_log.LoggedFault, gap_s: float | None) -> None:
+    def _log_fault_outcome(self, fault: fault_log.LoggedFault, gap_s: float | None) -> None:
         if gap_s is None:
             fault.at_s = MachineClock().now_s()
         fault.writes_after_s = gap_s
-        fault_log.write(self._directory, fault)
+        fault_log.append_fault(self._directory, fault)
 
-    def _store_ways(self, hit: Sequence[str], opened: ExitStack) -> list[Callable[[], Write]]:
+    def _store_writers(self, hit: Sequence[str], opened: ExitStack) -> list[Callable[[], PendingWrite]]:
         """Return functions that write through each member without the fault; through all members if there is none."""
         urls = [url for name, url in self._urls.items() if name not in hit] or list(self._urls.values())
-        channels = [opened.enter_context(channel(url, self._store_client)) for url in urls]
+        channels = [opened.enter_context(open_channel(url, self._store_client)) for url in urls]
         for ready in map(grpc.channel_ready_future, channels):
             try:
                 ready.result(timeout=SETTLE_S)
             except grpc.FutureTimeoutError as error:
                 raise FaultError("another member of the store cannot be reached") from error
-        return list(map(_put, channels))
+        return list(map(_make_put_writer, channels))
 
-    def _api_ways(self, opened: ExitStack) -> list[Callable[[], Write]]:
+    def _api_writers(self, opened: ExitStack) -> list[Callable[[], PendingWrite]]:
         """Return a function that sends a dry run of creating a ConfigMap, over a new connection each time."""
         api = ApiClient(self._cluster.api_url, self._admin)
         pool = ThreadPoolExecutor(CALLS_MAX, "minik8s-write")
@@ -200,7 +210,7 @@ class Probe:
         return [lambda: pool.submit(api.create, PROBE_PATH, document)]
 
 
-def _put(opened: grpc.Channel) -> Callable[[], Write]:
+def _make_put_writer(opened: grpc.Channel) -> Callable[[], PendingWrite]:
     call = opened.unary_unary(
         "/etcdserverpb.KV/Put",
         request_serializer=rpc_pb2.PutRequest.SerializeToString,
@@ -210,7 +220,7 @@ def _put(opened: grpc.Channel) -> Callable[[], Write]:
     return lambda: call.future(request, timeout=SETTLE_S)
 
 
-def until(condition: Callable[[], bool], what: str) -> None:
+def wait_until(condition: Callable[[], bool], what: str) -> None:
     """Wait for a condition, for as long as members may take to recover. Raises FaultError."""
     clock = SystemClock()
     deadline_s = clock.monotonic_s() + SETTLE_S

@@ -30,7 +30,7 @@ class ScheduledFault(msgspec.Struct, frozen=True):
         return f"{self.at_s:6.1f} s  {self.verb} {self.target}{lasts}"
 
 
-def steps(cluster: Cluster, seed: int) -> Iterator[ScheduledFault]:
+def generate_schedule(cluster: Cluster, seed: int) -> Iterator[ScheduledFault]:
     """Yield faults in the order of their times, without end."""
     rng = random.Random(seed)  # noqa: S311
     verbs = _VERBS | ({"cut": 3} if cluster.links else {})

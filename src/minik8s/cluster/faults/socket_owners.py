@@ -14,9 +14,9 @@ _ALL = 0xFFFFFFFF  # all states; any cookie
 Address = tuple[str, int]
 
 
-def inode_of(local: Address, remote: Address) -> int | None:
+def find_socket_inode(local: Address, remote: Address) -> int | None:
     """Return the inode of the IPv4 socket that is connected from `local` to `remote`; None if there is none."""
-    return _looked_up(local, remote) or _listed(local[1], remote[1])
+    return _query_kernel_for_inode(local, remote) or _scan_socket_table(local[1], remote[1])
 
 
 def has_socket(pid: int, inode: int) -> bool:
@@ -30,7 +30,7 @@ def has_socket(pid: int, inode: int) -> bool:
     return False
 
 
-def _looked_up(local: Address, remote: Address) -> int | None:
+def _query_kernel_for_inode(local: Address, remote: Address) -> int | None:
     """Ask the kernel for this one socket. Not all kernels support this."""
     request = struct.pack("=BBxxI", socket.AF_INET, socket.IPPROTO_TCP, _ALL)
     request += struct.pack("!HH16s16s", local[1], remote[1], socket.inet_aton(local[0]), socket.inet_aton(remote[0]))
@@ -43,7 +43,7 @@ def _looked_up(local: Address, remote: Address) -> int | None:
     return None
 
 
-def _listed(local_port: int, remote_port: int) -> int | None:
+def _scan_socket_table(local_port: int, remote_port: int) -> int | None:
     """Search the list of all sockets of the machine, which takes ten milliseconds and more."""
     local, remote = f":{local_port:04X}", f":{remote_port:04X}"
     for line in Path("/proc/net/tcp").read_text().splitlines()[1:]:

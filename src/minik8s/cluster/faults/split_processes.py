@@ -10,48 +10,48 @@ import msgspec
 
 from minik8s.cluster import supervisor_plan
 from minik8s.cluster.clients import health
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import load, save
-from minik8s.cluster.faults.outage import FaultError, until
-from minik8s.cluster.processes.process import Process
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import load_cluster, save_cluster
+from minik8s.cluster.faults.outage import FaultError, wait_until
+from minik8s.cluster.processes.process_identity import Process
 from minik8s.cluster.processes.supervisor_state import read_state
-from minik8s.cluster.startup.waiting import StartupError
+from minik8s.cluster.startup.wait_until_ready import StartupError
 
 
-def split_shared_processes(directory: Path, certificates: Certificates) -> None:
+def split_shared_processes(directory: Path, certificates: ClusterCertificates) -> None:
     """Give each component its own process, if some share one. Raises FaultError."""
-    together = sharing_components(directory)
+    together = components_sharing_process(directory)
     if not together:
         return
-    record = load(directory)
+    record = load_cluster(directory)
     assert record is not None
     cluster = msgspec.structs.replace(record, is_compact=False)
     try:
-        save(cluster, directory)
+        save_cluster(cluster, directory)
         supervisor_plan.apply_plan(cluster, directory)
     except (StartupError, OSError) as error:
         raise FaultError(f"cannot run the components of cluster {cluster.name} separately: {error}") from error
 
     def is_apart() -> bool:
         """Whether the components that shared a process are separate and healthy. The others may have another fault."""
-        processes = _processes(directory)
+        processes = _component_processes(directory)
         return all(
             (process := processes.get(name))
             and list(processes.values()).count(process) == 1
-            and health.ask_component(cluster, certificates, name, process.pid) == "ok"
+            and health.check_component_health(cluster, certificates, name, process.pid) == "ok"
             for name in together
         )
 
-    until(is_apart, "each component to run in its own process")
+    wait_until(is_apart, "each component to run in its own process")
 
 
-def sharing_components(directory: Path) -> list[str]:
+def components_sharing_process(directory: Path) -> list[str]:
     """Return the components that share a process with others."""
-    processes = _processes(directory)
+    processes = _component_processes(directory)
     return [name for name, process in processes.items() if list(processes.values()).count(process) > 1]
 
 
-def _processes(directory: Path) -> dict[str, Process]:
+def _component_processes(directory: Path) -> dict[str, Process]:
     """Return the process of each component that has one."""
     state = read_state(directory)
     return {task.name: task.process for task in state.tasks if task.process} if state else {}

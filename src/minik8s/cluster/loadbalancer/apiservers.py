@@ -1,6 +1,7 @@
 """The addresses of a cluster's API servers, from the EndpointSlices of the Service `kubernetes`, cached in a file.
 
-Pure, except `recall` and `remember`. The load balancer of each machine uses them, so no API server has a special role.
+Pure, except `load_cached_addresses` and `save_cached_addresses`. The load balancer of each machine uses them, so no API
+server has a special role.
 """
 
 import contextlib
@@ -11,7 +12,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.discovery_v1 import GRPC_PORT
-from minik8s.kit.crypto.tls import write_private
+from minik8s.kit.crypto.tls import write_private_file
 
 Address = tuple[str, int]
 
@@ -19,7 +20,7 @@ SELECTOR = "kubernetes.io/service-name=kubernetes"
 SLICES = f"/apis/discovery.k8s.io/v1/namespaces/default/endpointslices?labelSelector={SELECTOR.replace('=', '%3D')}"
 
 
-def of_slices(slices: Iterable[Mapping[str, Any]]) -> dict[Address, Address | None]:
+def addresses_from_slices(slices: Iterable[Mapping[str, Any]]) -> dict[Address, Address | None]:
     """Return the REST addresses in EndpointSlices, each with its gRPC address if it is known."""
     addresses: dict[Address, Address | None] = {}
     for slice_ in slices:
@@ -31,12 +32,12 @@ def of_slices(slices: Iterable[Mapping[str, Any]]) -> dict[Address, Address | No
     return addresses
 
 
-def text_of(rest: Address, grpc: Address | None) -> str:
+def format_backend(rest: Address, grpc: Address | None) -> str:
     """Format an address for `minik8s loadbalancer --backends`."""
     return f"{rest[0]}:{rest[1]}" + (f"/{grpc[1]}" if grpc else "")
 
 
-def recall(file: Path) -> dict[Address, Address | None]:
+def load_cached_addresses(file: Path) -> dict[Address, Address | None]:
     """Read the addresses from the file; empty if it cannot be read."""
     with contextlib.suppress(OSError, msgspec.DecodeError):
         pairs = msgspec.json.decode(file.read_bytes(), type=list[tuple[Address, Address | None]])
@@ -44,6 +45,6 @@ def recall(file: Path) -> dict[Address, Address | None]:
     return {}
 
 
-def remember(addresses: Mapping[Address, Address | None], file: Path) -> None:
+def save_cached_addresses(addresses: Mapping[Address, Address | None], file: Path) -> None:
     """Write the addresses to the file. Raises OSError."""
-    write_private(file, msgspec.json.encode(sorted(addresses.items(), key=str)))
+    write_private_file(file, msgspec.json.encode(sorted(addresses.items(), key=str)))

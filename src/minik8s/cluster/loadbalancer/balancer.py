@@ -28,10 +28,16 @@ import msgspec
 from prometheus_client import CollectorRegistry, Counter, Gauge
 from yarl import URL
 
-from minik8s.cluster.loadbalancer.apiservers import SLICES, Address, of_slices, recall, remember
-from minik8s.kit.crypto.tls import Identity, client_context, trusting
+from minik8s.cluster.loadbalancer.apiservers import (
+    SLICES,
+    Address,
+    addresses_from_slices,
+    load_cached_addresses,
+    save_cached_addresses,
+)
+from minik8s.kit.crypto.tls import Identity, client_context, context_trusting_ca
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
-from minik8s.kit.net.bytestream import end_output, send
+from minik8s.kit.net.bytestream import half_close, write_and_drain
 from minik8s.kit.net.http_client import open_session
 from minik8s.kit.process import health
 from minik8s.kit.process.log import get_logger
@@ -42,7 +48,7 @@ log = get_logger(__name__)
 _IP_FREEBIND = 15  # linux/in.h
 
 
-class Config(DataclassCompatible, msgspec.Struct, frozen=True, kw_only=True):
+class LoadBalancerConfig(DataclassCompatible, msgspec.Struct, frozen=True, kw_only=True):
     """The settings of the load balancer."""
 
     listen: Address
@@ -80,7 +86,7 @@ class ApiServerBackends:
         self._next = 0
         self.out: set[Address] = set()
 
-    def order(self) -> list[Address]:
+    def connection_order(self) -> list[Address]:
         """Return the backends in the order in which to try them for one connection: healthy ones in turn, then the
         others."""
         well = [address for address in self.addresses if address not in self.out]
@@ -97,10 +103,10 @@ class ApiServerBalancer:
 
     name = "loadbalancer"
 
-    def __init__(self, config: Config) -> None:
+    def __init__(self, config: LoadBalancerConfig) -> None:
         self._config = config
         self._followed = config.identity if config.follows else None
-        self._grpc = dict.fromkeys(config.backends) | (recall(config.memory) if config.memory else {})
+        self._grpc = dict.fromkeys(config.backends) | (load_cached_addresses(config.memory) if config.memory else {})
         self._grpc |= config.grpc_backends
         self.backends = ApiServerBackends(tuple(self._grpc), own=config.backends if self._followed else ())
         self._connections: set[asyncio.Task[None]] = set()
@@ -127,7 +133,7 @@ class ApiServerBalancer:
             for address in (self._config.listen, self._config.advertised):
                 if address:
                     await servers.enter_async_context(await self._listen(address, lambda backend: backend))
-            for address in await self._virtual():
+            for address in await self._virtual_addresses():
                 with contextlib.suppress(StartError):  # Another load balancer of the user listens there.
                     await servers.enter_async_context(
                         await self._listen(address, lambda backend: backend, may_come_later=True)
@@ -135,15 +141,15 @@ class ApiServerBalancer:
             if self._config.grpc_listen:
                 await servers.enter_async_context(await self._listen(self._config.grpc_listen, self._grpc.get))
             try:
-                async with self._session() as session, asyncio.TaskGroup() as group:
-                    group.create_task(self._probe(session))
+                async with self._open_http_session() as session, asyncio.TaskGroup() as group:
+                    group.create_task(self._run_health_checks(session))
                     if self._followed:
-                        group.create_task(self._follow(self._followed))
+                        group.create_task(self._track_apiserver_addresses(self._followed))
             finally:
                 for connection in self._connections:
                     connection.cancel()
 
-    async def _virtual(self) -> list[Address]:
+    async def _virtual_addresses(self) -> list[Address]:
         """Return the addresses of the user's endpoint that may move to this machine."""
         endpoint, advertised = self._config.endpoint, self._config.advertised
         if endpoint is None or advertised is None or endpoint[1] != advertised[1]:
@@ -153,7 +159,7 @@ class ApiServerBalancer:
                 *endpoint, family=socket.AF_INET, type=socket.SOCK_STREAM
             )
         except OSError as error:
-            log.warning("endpoint not found", endpoint=_text(endpoint), error=str(error))
+            log.warning("endpoint not found", endpoint=_format_address(endpoint), error=str(error))
             return []
         return [(host, endpoint[1]) for host in {str(place[0]) for *_, place in infos} - {advertised[0]}]
 
@@ -162,138 +168,138 @@ class ApiServerBalancer:
     ) -> asyncio.Server:
         """Accept connections at `address`. `face` returns the address of a backend for them. Raises StartError."""
         host, port = address
-        limit, accept = self._config.buffer_bytes, partial(self._accept, face)
+        limit, accept = self._config.buffer_bytes, partial(self._handle_connection, face)
         try:
             if may_come_later:
-                listener = _free_socket(address)
+                listener = _freebind_socket(address)
                 server = await asyncio.start_server(accept, sock=listener, limit=limit, backlog=1024)
             else:
                 server = await asyncio.start_server(accept, host, port, limit=limit, backlog=1024)
         except OSError as error:
             why = "another program listens there" if error.errno == errno.EADDRINUSE else error.strerror
             raise StartError(f"cannot listen on {host}:{port}: {why}") from error
-        log.info("listening", address=_text(address), backends=len(self.backends.addresses))
+        log.info("listening", address=_format_address(address), backends=len(self.backends.addresses))
         return server
 
-    async def _follow(self, identity: Identity) -> None:
+    async def _track_apiserver_addresses(self, identity: Identity) -> None:
         """Update the addresses of the API servers of all machines. Any API server can provide them."""
         timeout = aiohttp.ClientTimeout(total=self._config.probe_timeout_s)
         while True:
-            for address in (*self.backends.order(), *filter(None, [self._config.endpoint])):
+            for address in (*self.backends.connection_order(), *filter(None, [self._config.endpoint])):
                 # Create a new context each time, as certificates are renewed.
                 connector = aiohttp.TCPConnector(ssl=client_context(identity))
                 with contextlib.suppress(OSError, aiohttp.ClientError, ValueError, LookupError):
                     async with (
                         open_session(connector, timeout=timeout, raise_for_status=True) as session,
-                        session.get(URL(f"https://{_text(address)}{SLICES}", encoded=True)) as answer,
+                        session.get(URL(f"https://{_format_address(address)}{SLICES}", encoded=True)) as answer,
                     ):
-                        self._learn(of_slices((await answer.json())["items"]))
+                        self._update_backends(addresses_from_slices((await answer.json())["items"]))
                         break
             await sleep(self._config.follow_interval_s)
 
-    def _learn(self, registered: Mapping[Address, Address | None]) -> None:
+    def _update_backends(self, registered: Mapping[Address, Address | None]) -> None:
         # Use the configured addresses of this machine's own API servers: they may not be registered yet.
         addresses = dict(registered) | {address: self._grpc[address] for address in self._config.backends}
         if addresses == self._grpc:
             return
-        log.info("API servers changed", backends=",".join(map(_text, addresses)))
+        log.info("API servers changed", backends=",".join(map(_format_address, addresses)))
         self._grpc.clear()
         self._grpc.update(addresses)
         self.backends.addresses = tuple(addresses)
         self.backends.out &= addresses.keys()
         if self._config.memory:
             try:
-                remember(addresses, self._config.memory)
+                save_cached_addresses(addresses, self._config.memory)
             except OSError as error:
                 log.warning("cannot save the addresses of the API servers", error=str(error))
 
-    async def _probe(self, session: aiohttp.ClientSession) -> None:
+    async def _run_health_checks(self, session: aiohttp.ClientSession) -> None:
         """Check the health of every backend periodically. Only this function marks a backend as healthy again."""
-        self._stay_awake()
+        self._postpone_idle_mode()
         while True:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(
-                    self._config.rest_interval_s if self._rests() else self._config.probe_interval_s
+                    self._config.rest_interval_s if self._is_idle() else self._config.probe_interval_s
                 ):
                     await self._woken.wait()
             self._woken.clear()
             async with asyncio.TaskGroup() as group:
                 for address in self.backends.addresses:
-                    group.create_task(self._ask(session, address))
+                    group.create_task(self._check_backend_health(session, address))
             if self._first and self._first.done():
                 self._first = None
 
-    def _rests(self) -> bool:
+    def _is_idle(self) -> bool:
         """Whether checks are rare now. Never if there are API servers on other machines, which can disappear without
         notice."""
         can_rest = self._config.ca_file is not None and self._followed is None
         return can_rest and asyncio.get_running_loop().time() >= self._rests_from_s
 
-    def _stay_awake(self) -> None:
+    def _postpone_idle_mode(self) -> None:
         self._rests_from_s = asyncio.get_running_loop().time() + self._config.rest_after_s
 
-    async def _order(self) -> list[Address]:
+    async def _backends_to_try(self) -> list[Address]:
         """Return the backends to try for a new connection, in this order."""
-        if self._rests():
+        if self._is_idle():
             self._first = self._first or asyncio.get_running_loop().create_future()
             self._woken.set()
-        self._stay_awake()
+        self._postpone_idle_mode()
         if (first := self._first) is None:
-            return self.backends.order()
+            return self.backends.connection_order()
         await asyncio.wait([first], timeout=self._config.first_answer_s)
         if not first.done():
             self._first = None
-            return self.backends.order()
-        return sorted(self.backends.order(), key=lambda address: address != first.result())
+            return self.backends.connection_order()
+        return sorted(self.backends.connection_order(), key=lambda address: address != first.result())
 
-    def _session(self) -> aiohttp.ClientSession:
+    def _open_http_session(self) -> aiohttp.ClientSession:
         timeout = aiohttp.ClientTimeout(total=self._config.probe_timeout_s)
         if self._config.ca_file is None:
             return open_session(timeout=timeout)
         try:
             identity, ca_file = self._config.identity, self._config.ca_file
-            context = client_context(identity) if identity else trusting(cafile=str(ca_file))
+            context = client_context(identity) if identity else context_trusting_ca(cafile=str(ca_file))
         except (OSError, ssl.SSLError) as error:
             raise StartError(f"cannot use the certificates for health checks: {error}") from error
         return open_session(aiohttp.TCPConnector(ssl=context), timeout=timeout)
 
-    async def _ask(self, session: aiohttp.ClientSession, address: Address) -> None:
+    async def _check_backend_health(self, session: aiohttp.ClientSession, address: Address) -> None:
         if self._config.ca_file is None:
-            if address in self.backends.out and (opened := await self._connect(address, address)):
+            if address in self.backends.out and (opened := await self._connect_to_backend(address, address)):
                 opened[1].close()
-                self._take_back(address)
+                self._mark_healthy(address)
             return
         try:
-            async with session.get(f"https://{_text(address)}/readyz") as answer:
+            async with session.get(f"https://{_format_address(address)}/readyz") as answer:
                 if answer.status == 200:
-                    self._take_back(address)
+                    self._mark_healthy(address)
                 else:
-                    self._leave_out(address, f"/readyz returns {answer.status}")
+                    self._mark_unhealthy(address, f"/readyz returns {answer.status}")
         except (OSError, aiohttp.ClientError) as error:  # a TimeoutError is an OSError
-            self._leave_out(address, str(error) or "no response from /readyz")
+            self._mark_unhealthy(address, str(error) or "no response from /readyz")
 
-    def _leave_out(self, address: Address, why: str) -> None:
+    def _mark_unhealthy(self, address: Address, why: str) -> None:
         if address not in self.backends.out:
-            log.warning("backend is unhealthy", backend=_text(address), error=why)
+            log.warning("backend is unhealthy", backend=_format_address(address), error=why)
         self.backends.out.add(address)
 
-    def _take_back(self, address: Address) -> None:
+    def _mark_healthy(self, address: Address) -> None:
         if address in self.backends.out:
-            log.info("backend is healthy again", backend=_text(address))
+            log.info("backend is healthy again", backend=_format_address(address))
         self.backends.out.discard(address)
         if self._first and not self._first.done():
             self._first.set_result(address)
 
-    async def _connect(self, address: Address, place: Address) -> tuple[StreamReader, StreamWriter] | None:
+    async def _connect_to_backend(self, address: Address, place: Address) -> tuple[StreamReader, StreamWriter] | None:
         """Connect to a backend. Returns None if that fails, and marks the backend as unhealthy."""
         try:
             async with asyncio.timeout(self._config.connect_timeout_s):
                 return await asyncio.open_connection(*place, limit=self._config.buffer_bytes)
         except OSError as error:  # a TimeoutError is one
-            self._leave_out(address, str(error) or "timeout")
+            self._mark_unhealthy(address, str(error) or "timeout")
             return None
 
-    async def _accept(
+    async def _handle_connection(
         self, face: Callable[[Address], Address | None], reader: StreamReader, writer: StreamWriter
     ) -> None:
         task = asyncio.current_task()
@@ -304,10 +310,10 @@ class ApiServerBalancer:
             return
         self._connections.add(task)
         try:
-            for address in await self._order():
-                if (place := face(address)) and (opened := await self._connect(address, place)):
-                    self._accepted.labels(_text(address)).inc()
-                    await _join((reader, writer), opened)
+            for address in await self._backends_to_try():
+                if (place := face(address)) and (opened := await self._connect_to_backend(address, place)):
+                    self._accepted.labels(_format_address(address)).inc()
+                    await _relay_both_directions((reader, writer), opened)
                     return
             self._refused.inc()
         except asyncio.CancelledError:
@@ -317,7 +323,7 @@ class ApiServerBalancer:
             writer.close()
 
 
-def _free_socket(address: Address) -> socket.socket:
+def _freebind_socket(address: Address) -> socket.socket:
     """Create a socket for an address that this machine may not have yet. Raises OSError."""
     listener = socket.socket()
     try:
@@ -330,24 +336,26 @@ def _free_socket(address: Address) -> socket.socket:
     return listener
 
 
-async def _join(client: tuple[StreamReader, StreamWriter], backend: tuple[StreamReader, StreamWriter]) -> None:
+async def _relay_both_directions(
+    client: tuple[StreamReader, StreamWriter], backend: tuple[StreamReader, StreamWriter]
+) -> None:
     """Forward data in both directions until both ends have closed, or one is gone."""
     try:
         async with asyncio.TaskGroup() as group:
-            group.create_task(_pump(client[0], backend[1]))
-            group.create_task(_pump(backend[0], client[1]))
+            group.create_task(_copy_stream(client[0], backend[1]))
+            group.create_task(_copy_stream(backend[0], client[1]))
     except* OSError:
         pass  # the peers notice a broken connection when the other side is closed
     finally:
         backend[1].close()
 
 
-async def _pump(reader: StreamReader, writer: StreamWriter) -> None:
+async def _copy_stream(reader: StreamReader, writer: StreamWriter) -> None:
     writer.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     while data := await reader.read(64 * 1024):
-        await send(writer, data)  # a slow reader slows down its sender: at most one buffer is kept
-    end_output(writer)
+        await write_and_drain(writer, data)  # a slow reader slows down its sender: at most one buffer is kept
+    half_close(writer)
 
 
-def _text(address: Address) -> str:
+def _format_address(address: Address) -> str:
     return f"{address[0]}:{address[1]}"

@@ -44,7 +44,7 @@ def new_key() -> str:
     return AESGCM.generate_key(256).hex()
 
 
-def seal(bundle: ControlPlaneBundle, key: str) -> dict[str, str]:
+def encrypt_bundle(bundle: ControlPlaneBundle, key: str) -> dict[str, str]:
     """Encrypt the data, and return it as the data of a Secret."""
     nonce = os.urandom(_NONCE_BYTES)
     text = AESGCM(bytes.fromhex(key)).encrypt(nonce, msgspec.json.encode(bundle), _SEAL)
@@ -54,7 +54,7 @@ def seal(bundle: ControlPlaneBundle, key: str) -> dict[str, str]:
     }
 
 
-def unseal(data: Mapping[str, str], key: str) -> ControlPlaneBundle:
+def decrypt_bundle(data: Mapping[str, str], key: str) -> ControlPlaneBundle:
     """Decrypt the data of a Secret. Raises BundleError."""
     again = "minik8s token create --control-plane creates a new one"
     try:
@@ -63,7 +63,7 @@ def unseal(data: Mapping[str, str], key: str) -> ControlPlaneBundle:
     except (KeyError, ValueError) as error:
         raise BundleError(f"the cluster's encrypted certificates are damaged: {again}") from error
     try:
-        format_versions.check("the encrypted set of the cluster's certificates", version, FORMAT)
+        format_versions.check_format_version("the encrypted set of the cluster's certificates", version, FORMAT)
         opened = AESGCM(bytes.fromhex(key)).decrypt(text[:_NONCE_BYTES], text[_NONCE_BYTES:], _SEAL)
     except format_versions.NewerFormat as error:
         raise BundleError(str(error)) from error

@@ -16,16 +16,16 @@ import msgspec
 from minik8s.cluster.clients import health
 from minik8s.cluster.clients.api import ApiClient, is_node_ready
 from minik8s.cluster.directory.kubelet_directories import claim_chosen_directory
-from minik8s.cluster.directory.node_record import NodeRecord, identity
+from minik8s.cluster.directory.node_record import NodeRecord, node_client_identity
 from minik8s.cluster.plan import nodes
-from minik8s.cluster.plan.network import pod_network
-from minik8s.cluster.plan.tasks import STAGE_CLIENT, Flags, configured, task
+from minik8s.cluster.plan.network import pod_cni_config
+from minik8s.cluster.plan.tasks import STAGE_CLIENT, Flags, apply_extra_config, build_task
 from minik8s.cluster.processes.namespaces import HOST, NetworkNamespace
 from minik8s.cluster.processes.pod_cgroups import cgroup_root
-from minik8s.cluster.processes.process import Process
-from minik8s.cluster.processes.supervisor_state import Plan, Task, read_state, spawn
-from minik8s.cluster.startup.waiting import wait_for
-from minik8s.cluster.teardown import forget_network, stop_cluster
+from minik8s.cluster.processes.process_identity import Process
+from minik8s.cluster.processes.supervisor_state import SupervisedTask, SupervisorPlan, read_state, spawn_supervisor
+from minik8s.cluster.startup.wait_until_ready import wait_for
+from minik8s.cluster.teardown import remove_routes_and_rules, stop_cluster
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.routes import PROTOCOL
@@ -35,14 +35,18 @@ _API_PORT, _GRPC_PORT = 6441, 6442  # of this machine's load balancer for the AP
 READY = "the node to be Ready"
 
 
-def plan(joined: NodeRecord, directory: Path) -> Plan:
+def build_node_plan(joined: NodeRecord, directory: Path) -> SupervisorPlan:
     """Return the supervisor's plan for this node."""
     terms = joined.terms
     host = NetworkNamespace(name=HOST, settings={"net/ipv4/ip_forward": "1"}, commands=[blackhole_route(joined)])
-    node_tasks = tasks(joined, directory, f"127.0.0.1:{_GRPC_PORT}" if joined.apiservers else ",".join(terms.servers))
+    node_tasks = build_node_tasks(
+        joined, directory, f"127.0.0.1:{_GRPC_PORT}" if joined.apiservers else ",".join(terms.servers)
+    )
     if joined.apiservers:
-        node_tasks.insert(0, _balancer(joined, directory))
-    return Plan(directory=str(directory), tasks=configured(node_tasks, joined.extra_config), networks=[host])
+        node_tasks.insert(0, _load_balancer_task(joined, directory))
+    return SupervisorPlan(
+        directory=str(directory), tasks=apply_extra_config(node_tasks, joined.extra_config), networks=[host]
+    )
 
 
 def api_url(joined: NodeRecord) -> str:
@@ -55,9 +59,9 @@ def blackhole_route(joined: NodeRecord) -> str:
     return f"route replace unreachable {joined.pod_cidr} proto {PROTOCOL}"
 
 
-def _balancer(joined: NodeRecord, directory: Path) -> Task:
+def _load_balancer_task(joined: NodeRecord, directory: Path) -> SupervisedTask:
     """Return the task of the load balancer for the API servers."""
-    own = identity(directory)
+    own = node_client_identity(directory)
     flags: Flags = {
         "listen": f"127.0.0.1:{_API_PORT}",
         "grpc-listen": f"127.0.0.1:{_GRPC_PORT}",
@@ -68,15 +72,17 @@ def _balancer(joined: NodeRecord, directory: Path) -> Task:
         "remember": directory / "run/apiservers.json",
         "endpoint": joined.url.removeprefix("https://"),  # It may point to other machines later.
     }
-    return task("loadbalancer", "loadbalancer", flags, stage=STAGE_CLIENT)
+    return build_task("loadbalancer", "loadbalancer", flags, stage=STAGE_CLIENT)
 
 
-def tasks(joined: NodeRecord, directory: Path, servers: str, serving: Identity | None = None) -> list[Task]:
+def build_node_tasks(
+    joined: NodeRecord, directory: Path, servers: str, serving: Identity | None = None
+) -> list[SupervisedTask]:
     """Return the tasks of this node. `servers` are the API servers, as a flag for components.
 
     `serving` is the kubelet's certificate. None: the kubelet requests one from the cluster, and renews it.
     """
-    own, terms = identity(directory), joined.terms
+    own, terms = node_client_identity(directory), joined.terms
     rotating: Flags = {"rotate-certificates": None}
     if serving is None:
         rotating["rotate-server-certificates"] = None
@@ -111,17 +117,17 @@ def tasks(joined: NodeRecord, directory: Path, servers: str, serving: Identity |
         routes["gateway"] = terms.gateway
     return [
         # First, as the API may only be reachable over these routes.
-        task("routes", "routes", routes, stage=STAGE_CLIENT, imports=["minik8s.node.routes"]),
-        nodes.runtime(node),
-        nodes.kubelet(node),
-        nodes.proxy(node),
-        nodes.policy(node),
+        build_task("routes", "routes", routes, stage=STAGE_CLIENT, imports=["minik8s.node.routes"]),
+        nodes.runtime_task(node),
+        nodes.kubelet_task(node),
+        nodes.proxy_task(node),
+        nodes.network_policy_task(node),
     ]
 
 
 def is_ready(joined: NodeRecord, api: ApiClient) -> bool:
     """Whether this machine is a Ready node."""
-    if health.ask(KUBELET_HEALTH_PORT) != "ok":  # The status of the Node may be old.
+    if health.check_readyz(KUBELET_HEALTH_PORT) != "ok":  # The status of the Node may be old.
         return False
     try:
         return is_node_ready(api.get(f"/api/v1/nodes/{joined.node}"))
@@ -133,12 +139,12 @@ def write_pod_network(joined: NodeRecord, directory: Path) -> None:
     """Write the CNI configuration of the container runtime. Raises OSError."""
     file = directory / "cni/minik8s.conflist"
     file.parent.mkdir(exist_ok=True)
-    file.write_text(json.dumps(pod_network(joined.pod_cidr, directory / "cni/addresses"), indent=2))
+    file.write_text(json.dumps(pod_cni_config(joined.pod_cidr, directory / "cni/addresses"), indent=2))
 
 
 def start(joined: NodeRecord, directory: Path, wait_s: float) -> None:
     """Start the node's components if they are not running, and wait. Raises StartupError, after stopping them."""
-    api = ApiClient(api_url(joined), identity(directory))
+    api = ApiClient(api_url(joined), node_client_identity(directory))
     ready = partial(is_ready, joined, api)
     state = read_state(directory)
     if state and state.supervisor.is_alive():
@@ -147,10 +153,10 @@ def start(joined: NodeRecord, directory: Path, wait_s: float) -> None:
     stop_cluster(directory)
     claim_chosen_directory(directory)
     write_pod_network(joined, directory)
-    supervisor = spawn(directory, imports=())
+    supervisor = spawn_supervisor(directory, imports=())
     try:
         assert supervisor.stdin is not None
-        supervisor.stdin.write(msgspec.json.encode(plan(joined, directory)))
+        supervisor.stdin.write(msgspec.json.encode(build_node_plan(joined, directory)))
         supervisor.stdin.close()
         wait_for(ready, READY, directory, lambda: supervisor.poll() is None, wait_s, clock=SystemClock())
     except BaseException:
@@ -164,5 +170,5 @@ def stop(joined: NodeRecord, directory: Path) -> list[Process]:
     """Stop the components, and remove their routes and rules from this machine. Returns processes that had to be
     killed."""
     killed = stop_cluster(directory)
-    forget_network(joined.terms.network)
+    remove_routes_and_rules(joined.terms.network)
     return killed

@@ -13,9 +13,9 @@ import msgspec
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 
-from minik8s.cluster.addons.join_objects import NEWCOMERS, readable
+from minik8s.cluster.addons.join_objects import NEWCOMERS, object_with_reader_role
 from minik8s.cluster.clients.api import ApiClient
-from minik8s.cluster.machines.control_plane_bundle import ControlPlaneBundle, new_key, seal
+from minik8s.cluster.machines.control_plane_bundle import ControlPlaneBundle, encrypt_bundle, new_key
 from minik8s.kit.data import ids
 from minik8s.kit.time.clock import SystemClock
 
@@ -70,8 +70,8 @@ def publish_control_plane_bundle(api: ApiClient, token: str, bundle: ControlPlan
     secret = api.get(f"{_SECRETS}/bootstrap-token-{identifier}")["metadata"]
     owner = {"apiVersion": "v1", "kind": "Secret", "name": secret["name"], "uid": secret["uid"]}
     holder = {"kind": "User", "name": f"system:bootstrap:{identifier}", "apiGroup": "rbac.authorization.k8s.io"}
-    name, data = bundle_secret_name(identifier), seal(bundle, key)
-    for path, document in readable("kube-system", name, data, holder, resource="secrets", owner=owner):
+    name, data = bundle_secret_name(identifier), encrypt_bundle(bundle, key)
+    for path, document in object_with_reader_role("kube-system", name, data, holder, resource="secrets", owner=owner):
         api.create(path, document)
     return key
 
@@ -96,7 +96,7 @@ def delete(api: ApiClient, identifier: str) -> None:
     api.delete(f"{_SECRETS}/bootstrap-token-{identifier}")
 
 
-def fingerprint(certificate: bytes) -> str:
+def ca_fingerprint(certificate: bytes) -> str:
     """Return the fingerprint of a CA certificate as kubeadm prints it: the SHA-256 of its public key."""
     key = x509.load_pem_x509_certificate(certificate).public_key()
     der = key.public_bytes(serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)

@@ -10,28 +10,28 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.cluster.directory.addresses import claim_names
-from minik8s.cluster.directory.certificates import FRONT_PROXY, Certificates
+from minik8s.cluster.directory.addresses import network_lock_names
+from minik8s.cluster.directory.certificates import FRONT_PROXY, ClusterCertificates
 from minik8s.cluster.directory.cluster import ADVERTISED_NODES_MAX, NODES_PER_PROCESS, Cluster
 from minik8s.cluster.directory.kubelet_directories import kubelet_directory
 from minik8s.cluster.plan import network_components, nodes, servers
-from minik8s.cluster.plan.network import outside_link, render_networks
-from minik8s.cluster.plan.network_components import gate_path
-from minik8s.cluster.plan.shared_flags import ClusterOnDisk
+from minik8s.cluster.plan.network import outside_interface_names, render_networks
+from minik8s.cluster.plan.network_components import egress_socket_path
+from minik8s.cluster.plan.shared_flags import SharedFlagBuilder
 from minik8s.cluster.plan.tasks import (
     STAGE_CLIENT,
     STAGE_KUBELET,
     STAGE_STORE,
     Flags,
-    configured,
-    sharing,
-    standing_by,
-    task,
-    together,
+    apply_extra_config,
+    as_standby_task,
+    build_task,
+    merge_into_shared_process,
+    share_module_imports,
 )
-from minik8s.cluster.processes.component_locks import time_dir
+from minik8s.cluster.processes.component_locks import clock_offset_directory
 from minik8s.cluster.processes.pod_cgroups import cgroup_root
-from minik8s.cluster.processes.supervisor_state import Plan, Task
+from minik8s.cluster.processes.supervisor_state import SupervisedTask, SupervisorPlan
 
 _SHARED = frozenset({"controllers", "nodes", "metrics", "scheduler", "cloud", "proxy", "dns", "ingress"})
 """The components that share a process in a compact cluster, which has no standby instances of them."""
@@ -44,123 +44,131 @@ _STARTING_NODES_MAX = 40  # simulated nodes that start at the same time, in all 
 _METRIC_RESOLUTION, _AUTOSCALER_PERIOD = "5s", "5s"
 
 
-def plan(
+def build_cluster_plan(
     cluster: Cluster,
     directory: Path,
-    certificates: Certificates,
+    certificates: ClusterCertificates,
     *,
     follow_parent: bool = False,
     has_dns_port: bool = True,
     host_network: str = "/proc/1/ns/net",
-) -> Plan:
+) -> SupervisorPlan:
     """Return the supervisor's plan to run `cluster` in `directory`.
 
     Nodes with networks of their own connect to registries and storage servers from `host_network`, as they have no
     other way out. Resolvers use only port 53. If the user may not listen there, pods find Services in their /etc/hosts.
     """
-    layout = _Layout(
-        ClusterOnDisk(cluster, directory, certificates), has_dns_port=has_dns_port, host_network=host_network
+    layout = _TaskBuilder(
+        SharedFlagBuilder(cluster, directory, certificates), has_dns_port=has_dns_port, host_network=host_network
     )
-    tasks = configured(
-        _in_time(layout.tasks(keeps_fork_server=follow_parent), cluster, directory), cluster.extra_config
+    tasks = apply_extra_config(
+        _add_cluster_time_flag(layout.build_tasks(keeps_fork_server=follow_parent), cluster, directory),
+        cluster.extra_config,
     )
     if cluster.is_compact:
-        tasks = together(tasks, _SHARED)
-    return Plan(
+        tasks = merge_into_shared_process(tasks, _SHARED)
+    return SupervisorPlan(
         directory=str(directory),
-        tasks=sharing(tasks),
-        claims=claim_names(cluster.network, cluster.pod_networks),
+        tasks=share_module_imports(tasks),
+        claims=network_lock_names(cluster.network, cluster.pod_networks),
         networks=render_networks(cluster) if cluster.has_networks else [],
-        chores=[renewal(directory), *([recording(directory)] if cluster.history_limit else [])],
+        chores=[
+            certificate_renewal_task(directory),
+            *([history_recorder_task(directory)] if cluster.history_limit else []),
+        ],
         follow_parent=follow_parent,
-        gate=str(gate_path(directory)) if cluster.is_rootless else "",
-        nameserver=outside_link(cluster)[1] if cluster.is_rootless else "",
+        gate=str(egress_socket_path(directory)) if cluster.is_rootless else "",
+        nameserver=outside_interface_names(cluster)[1] if cluster.is_rootless else "",
     )
 
 
-def _in_time(tasks: Iterable[Task], cluster: Cluster, directory: Path) -> Iterator[Task]:
+def _add_cluster_time_flag(
+    tasks: Iterable[SupervisedTask], cluster: Cluster, directory: Path
+) -> Iterator[SupervisedTask]:
     """Add the flag for the cluster's time to components, if users may move it. The store uses the machine's time."""
-    flag = ["--time-dir", str(time_dir(directory))]
+    flag = ["--time-dir", str(clock_offset_directory(directory))]
     for each in tasks:
         can_move = cluster.links and each.stage != STAGE_STORE and each.name not in ("loadbalancer", "egress")
         yield msgspec.structs.replace(each, args=[*each.args, *flag]) if can_move else each
 
 
-def renewal(directory: Path) -> Task:
+def certificate_renewal_task(directory: Path) -> SupervisedTask:
     """Return the periodic task that renews certificates while the cluster runs."""
     arguments = ["renew", "--due", "--name", directory.name, "--data-dir", str(directory.parent)]
-    return Task(name="certs", module="minik8s.cli.certs", args=arguments)
+    return SupervisedTask(name="certs", module="minik8s.cli.certs", args=arguments)
 
 
-def recording(directory: Path) -> Task:
+def history_recorder_task(directory: Path) -> SupervisedTask:
     """Return the periodic task that saves the versions of objects before the store is compacted."""
     arguments = ["--name", directory.name, "--data-dir", str(directory.parent)]
-    return Task(name="history", module="minik8s.cli.history_recorder", args=arguments, every_s=_HISTORY_S)
+    return SupervisedTask(name="history", module="minik8s.cli.history_recorder", args=arguments, every_s=_HISTORY_S)
 
 
-class _Layout:
+class _TaskBuilder:
     """Generates the tasks of all components of one cluster."""
 
-    def __init__(self, site: ClusterOnDisk, *, has_dns_port: bool, host_network: str) -> None:
+    def __init__(self, site: SharedFlagBuilder, *, has_dns_port: bool, host_network: str) -> None:
         self._site = site
         self._cluster, self._directory, self._certificates = site.cluster, site.directory, site.certificates
         self._has_dns_port, self._host_network = has_dns_port, host_network
 
-    def tasks(self, *, keeps_fork_server: bool) -> Iterator[Task]:
+    def build_tasks(self, *, keeps_fork_server: bool) -> Iterator[SupervisedTask]:
         cluster = self._cluster
         if cluster.is_rootless:
-            yield network_components.proxy(self._site)  # `up` reaches the API through it.
-            yield network_components.egress(self._site)
+            yield network_components.host_proxy_task(self._site)  # `up` reaches the API through it.
+            yield network_components.egress_task(self._site)
         if cluster.machine:
-            yield network_components.routes(self._site)  # Some API servers are only reachable over these routes.
+            yield network_components.routes_task(self._site)  # Some API servers are only reachable over these routes.
         if cluster.links:
-            yield self._links()
+            yield self._fault_relay_task()
         for name in cluster.store_names:
-            yield servers.store(self._site, name, keeps_fork_server=keeps_fork_server)
-        yield from (servers.apiserver(self._site, name) for name in cluster.apiserver_names)
+            yield servers.store_member_task(self._site, name, keeps_fork_server=keeps_fork_server)
+        yield from (servers.apiserver_task(self._site, name) for name in cluster.apiserver_names)
         if cluster.apiservers > 1 or cluster.advertise_address:
-            yield servers.balancer(self._site)
+            yield servers.load_balancer_task(self._site)
         # Before the nodes: a kubelet is Ready only after a controller has assigned its range of pod addresses.
-        yield self._controllers("controllers")
+        yield self._controller_manager_task("controllers")
         if cluster.engine == "fake" and cluster.nodes:
-            yield from map(self._fake_nodes, range(len(cluster.node_agents)))
+            yield from map(self._fake_nodes_task, range(len(cluster.node_agents)))
         else:
             for node in cluster.node_names:
-                yield nodes.runtime(self._node(node))
-                yield nodes.kubelet(self._node(node))
+                yield nodes.runtime_task(self._planned_node(node))
+                yield nodes.kubelet_task(self._planned_node(node))
         if cluster.makes_volumes_apart:
-            yield self._volumes()
-        yield self._metrics()  # The last component that `up` waits for.
-        yield self._scheduler("scheduler")
+            yield self._volume_controllers_task()
+        yield self._metrics_server_task()  # The last component that `up` waits for.
+        yield self._scheduler_task("scheduler")
         if cluster.has_cloud:
-            yield self._cloud("cloud")
+            yield self._cloud_controller_task("cloud")
         if cluster.has_networks:
-            yield from (nodes.proxy(self._node(node)) for node in cluster.node_names)
-            yield from (nodes.policy(self._node(node)) for node in cluster.node_names)
+            yield from (nodes.proxy_task(self._planned_node(node)) for node in cluster.node_names)
+            yield from (nodes.network_policy_task(self._planned_node(node)) for node in cluster.node_names)
         if cluster.machine or not cluster.has_networks:
-            yield network_components.proxy(self._site)
+            yield network_components.host_proxy_task(self._site)
         if cluster.advertise_address and not cluster.machine:
-            yield network_components.routes(self._site)
-        yield network_components.dns(self._site)
-        yield network_components.ingress(self._site)
+            yield network_components.routes_task(self._site)
+        yield network_components.dns_task(self._site)
+        yield network_components.ingress_task(self._site)
         if not cluster.is_compact:
             # Standby instances start last, as nothing waits for them.
-            yield from self._standbys("controllers", self._controllers)
-            yield from self._standbys("scheduler", self._scheduler)
+            yield from self._standby_tasks("controllers", self._controller_manager_task)
+            yield from self._standby_tasks("scheduler", self._scheduler_task)
             if cluster.has_cloud:
-                yield from self._standbys("cloud", self._cloud)
+                yield from self._standby_tasks("cloud", self._cloud_controller_task)
 
-    def _standbys(self, kind: str, make: Callable[[str], Task]) -> Iterator[Task]:
+    def _standby_tasks(self, kind: str, make: Callable[[str], SupervisedTask]) -> Iterator[SupervisedTask]:
         first, *standbys = self._cluster.elected(kind)
-        return (standing_by(make(name), self._site.port(f"{first}/health")) for name in standbys)
+        return (as_standby_task(make(name), self._site.listener_port(f"{first}/health")) for name in standbys)
 
-    def _links(self) -> Task:
-        arguments = [str(self._directory), "--health-port", str(self._site.port("links/health"))]
-        return Task(name="links", module="minik8s.cli.fault_relay", args=arguments, stage=STAGE_STORE, knows_pids=True)
+    def _fault_relay_task(self) -> SupervisedTask:
+        arguments = [str(self._directory), "--health-port", str(self._site.listener_port("links/health"))]
+        return SupervisedTask(
+            name="links", module="minik8s.cli.fault_relay", args=arguments, stage=STAGE_STORE, knows_pids=True
+        )
 
-    def _node(self, name: str) -> nodes.PlannedNode:
+    def _planned_node(self, name: str) -> nodes.PlannedNode:
         cluster, directory = self._cluster, self._directory
-        identity = self._certificates.node(name)
+        identity = self._certificates.node_identity(name)
         agents = ("runtime", "kubelet", "proxy", "policy") if cluster.has_networks else ("runtime", "kubelet")
         return nodes.PlannedNode(
             name=name,
@@ -177,10 +185,13 @@ class _Layout:
             pod_network=directory / "cni" / name,
             serving=identity,
             clients={
-                "kubelet": self._site.client(identity),
-                **{agent: self._site.client(self._certificates.user(agent)) for agent in ("proxy", "policy")},
+                "kubelet": self._site.api_client_flags(identity),
+                **{
+                    agent: self._site.api_client_flags(self._certificates.component_identity(agent))
+                    for agent in ("proxy", "policy")
+                },
             },
-            health_ports={agent: self._site.port(f"{agent}-{name}/health") for agent in agents},
+            health_ports={agent: self._site.listener_port(f"{agent}-{name}/health") for agent in agents},
             own={
                 "proxy": nodes.BETWEEN_MACHINES if cluster.advertise_address else {},
                 "runtime": {"registry-network": self._host_network} if cluster.has_networks else {},
@@ -206,13 +217,13 @@ class _Layout:
         """How long the Leases of nodes last. All simulated nodes together renew at most a hundred in a second."""
         return _NODE_LEASE_S * (len(self._cluster.node_agents) if self._cluster.engine == "fake" else 1)
 
-    def _fake_nodes(self, number: int) -> Task:
+    def _fake_nodes_task(self, number: int) -> SupervisedTask:
         """Return the task of one of the processes that simulate nodes."""
         name = self._cluster.node_agents[number]
         names = self._cluster.node_names[number * NODES_PER_PROCESS : (number + 1) * NODES_PER_PROCESS]
-        proxy = self._certificates.front_proxy()
+        proxy = self._certificates.front_proxy_identity()
         flags: Flags = {
-            "instances": self._site.instances(names),
+            "instances": self._site.node_addresses_flag(names),
             "root-dir": self._directory / "nodes",
             "pod-lifecycle": self._cluster.pod_lifecycle,
             "server": self._cluster.api_servers,
@@ -221,44 +232,46 @@ class _Layout:
             "proxy-client-key-file": proxy.key_file,
             "cluster-dir": "" if number else self._directory,
             "cloud-provider": "external" if self._cluster.has_cloud else "",
-            "health-port": self._site.port(f"{name}/health"),
+            "health-port": self._site.listener_port(f"{name}/health"),
         }
         if self._node_lease_s != _NODE_LEASE_S:
             flags["node-lease-duration"] = f"{self._node_lease_s}s"
             flags["concurrent-starts"] = math.ceil(_STARTING_NODES_MAX / len(self._cluster.node_agents))
         imports = ["minik8s.node.kubelet", "minik8s.node.runtime.server", "minik8s.wire.cri"]
-        return task(name, "nodes", flags, stage=STAGE_KUBELET, imports=imports)
+        return build_task(name, "nodes", flags, stage=STAGE_KUBELET, imports=imports)
 
-    def _controllers(self, name: str) -> Task:
-        flags = self._site.client(self._certificates.user("controllers")) | self._site.lease("controllers")
-        flags |= {"service-account-private-key-file": self._certificates.accounts_key()}
-        certificate, key = self._certificates.authority()
+    def _controller_manager_task(self, name: str) -> SupervisedTask:
+        flags = self._site.api_client_flags(
+            self._certificates.component_identity("controllers")
+        ) | self._site.leader_election_flags("controllers")
+        flags |= {"service-account-private-key-file": self._certificates.service_account_key()}
+        certificate, key = self._certificates.ca_certificate_and_key()
         flags |= {"cluster-signing-cert-file": certificate, "cluster-signing-key-file": key}
         flags |= {"cluster-cidr": self._cluster.pod_cidrs, "node-cidr-mask-size": self._cluster.node_cidr_mask_size}
         if not self._cluster.advertise_address:
-            flags |= self._own_volumes()
+            flags |= self._local_volume_flags()
         if self._node_lease_s != _NODE_LEASE_S:
             flags |= {"node-monitor-grace-period": f"{self._node_lease_s}s"}
         flags |= {"horizontal-pod-autoscaler-sync-period": _AUTOSCALER_PERIOD}
-        flags |= {"health-port": self._site.port(f"{name}/health")}
+        flags |= {"health-port": self._site.listener_port(f"{name}/health")}
         if self._cluster.advertise_address:
             flags |= {"cluster-cidr": self._cluster.joined_pod_cidr, "server-monitor-grace-period": _SERVER_GRACE}
-            flags |= {"apiserver-cert-file": self._certificates.apiserver().cert_file}
+            flags |= {"apiserver-cert-file": self._certificates.apiserver_identity().cert_file}
         imports = ["minik8s.control.controllers"]
-        return task(name, "controllers", flags, stage=STAGE_CLIENT, imports=imports)
+        return build_task(name, "controllers", flags, stage=STAGE_CLIENT, imports=imports)
 
-    def _volumes(self) -> Task:
+    def _volume_controllers_task(self) -> SupervisedTask:
         """The controllers for this machine's volumes run separately, as the active controllers may be on another
         machine."""
-        flags = self._site.client(self._certificates.user("controllers")) | {
+        flags = self._site.api_client_flags(self._certificates.component_identity("controllers")) | {
             "controllers": "localvolumes,localdisks",
             "leader-elect": "false",
-            "health-port": self._site.port("volumes/health"),
+            "health-port": self._site.listener_port("volumes/health"),
         }
-        flags |= self._own_volumes()
-        return task("volumes", "controllers", flags, stage=STAGE_CLIENT, imports=["minik8s.control.controllers"])
+        flags |= self._local_volume_flags()
+        return build_task("volumes", "controllers", flags, stage=STAGE_CLIENT, imports=["minik8s.control.controllers"])
 
-    def _own_volumes(self) -> Flags:
+    def _local_volume_flags(self) -> Flags:
         """Return the flags for controllers that create volumes on this machine."""
         flags: Flags = {"local-volumes-dir": self._directory / "volumes"}
         if self._cluster.nodes and self._cluster.engine != "fake" and not self._cluster.is_rootless:
@@ -266,37 +279,41 @@ class _Layout:
             flags |= {"local-disks-dir": self._directory / "disks", "local-kubelets": ",".join(kubelets)}
         return flags
 
-    def _cloud(self, name: str) -> Task:
+    def _cloud_controller_task(self, name: str) -> SupervisedTask:
         cluster = self._cluster
-        flags = self._site.client(self._certificates.user("cloud")) | self._site.lease("cloud")
+        flags = self._site.api_client_flags(
+            self._certificates.component_identity("cloud")
+        ) | self._site.leader_election_flags("cloud")
         instances = cluster.node_names
         if cluster.machine:
             # All nodes that the first machine can have. The cloud controller there decides which exist.
             instances = [f"node-{number}" for number in range(ADVERTISED_NODES_MAX)]
         flags |= {
             "cloud-provider": "local",
-            "instances": self._site.instances(instances),
+            "instances": self._site.node_addresses_flag(instances),
             "load-balancer-cidr": cluster.load_balancer_cidrs,
             "cluster-cidr": cluster.pod_cidr,
-            "health-port": self._site.port(f"{name}/health"),
+            "health-port": self._site.listener_port(f"{name}/health"),
         }
-        return task(name, "cloud", flags, stage=STAGE_CLIENT, imports=["minik8s.control.cloud"])
+        return build_task(name, "cloud", flags, stage=STAGE_CLIENT, imports=["minik8s.control.cloud"])
 
-    def _scheduler(self, name: str) -> Task:
-        flags = self._site.client(self._certificates.user("scheduler")) | self._site.lease("scheduler")
-        flags |= {"health-port": self._site.port(f"{name}/health")}
-        return task(name, "scheduler", flags, stage=STAGE_CLIENT, imports=["minik8s.control.scheduler"])
+    def _scheduler_task(self, name: str) -> SupervisedTask:
+        flags = self._site.api_client_flags(
+            self._certificates.component_identity("scheduler")
+        ) | self._site.leader_election_flags("scheduler")
+        flags |= {"health-port": self._site.listener_port(f"{name}/health")}
+        return build_task(name, "scheduler", flags, stage=STAGE_CLIENT, imports=["minik8s.control.scheduler"])
 
-    def _metrics(self) -> Task:
-        identity = self._certificates.metrics_server()
-        flags = self._site.client(self._certificates.user("metrics")) | {
+    def _metrics_server_task(self) -> SupervisedTask:
+        identity = self._certificates.metrics_server_identity()
+        flags = self._site.api_client_flags(self._certificates.component_identity("metrics")) | {
             "bind-address": self._cluster.host_ip,
-            "secure-port": self._site.port("metrics/https"),
+            "secure-port": self._site.listener_port("metrics/https"),
             "tls-cert-file": identity.cert_file,
             "tls-private-key-file": identity.key_file,
             "requestheader-client-ca-file": identity.ca_file,
             "requestheader-allowed-names": FRONT_PROXY,
             "metric-resolution": _METRIC_RESOLUTION,
-            "health-port": self._site.port("metrics/health"),
+            "health-port": self._site.listener_port("metrics/health"),
         }
-        return task("metrics", "metrics", flags, stage=STAGE_CLIENT, imports=["minik8s.control.metrics"])
+        return build_task("metrics", "metrics", flags, stage=STAGE_CLIENT, imports=["minik8s.control.metrics"])

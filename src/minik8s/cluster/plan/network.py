@@ -22,7 +22,7 @@ SWITCH = "switch"
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
-def host_link(cluster: Cluster) -> str:
+def host_interface_name(cluster: Cluster) -> str:
     """Return the name of the host's network interface to the nodes."""
     return f"m8s-{cluster.network}"
 
@@ -32,19 +32,19 @@ def render_networks(cluster: Cluster) -> list[NetworkNamespace]:
     if cluster.machine:
         # If this machine is a node, it uses the machine's network. `minik8s routes` creates the routes to the others.
         return [NetworkNamespace(name=HOST, settings={"net/ipv4/ip_forward": "1"})]
-    plugs = [(HOST, host_link(cluster)), *((node, "eth0") for node in cluster.node_names)]
+    plugs = [(HOST, host_interface_name(cluster)), *((node, "eth0") for node in cluster.node_names)]
     switch = ["link add br0 type bridge", "link set br0 up"]
     for owner, link in plugs:
         switch += [f"link add {owner} type veth peer name {link} netns {{{owner}}}", f"link set {owner} master br0 up"]
     return [
-        *([_outside(cluster)] if cluster.is_rootless else []),
+        *([_outside_namespace(cluster)] if cluster.is_rootless else []),
         NetworkNamespace(name=SWITCH, commands=switch),
-        *(_node(cluster, node) for node in cluster.node_names),
-        _host(cluster),
+        *(_node_namespace(cluster, node) for node in cluster.node_names),
+        _host_namespace(cluster),
     ]
 
 
-def _node(cluster: Cluster, node: str) -> NetworkNamespace:
+def _node_namespace(cluster: Cluster, node: str) -> NetworkNamespace:
     return NetworkNamespace(
         name=node,
         # Packets that a node sends back where they came from are correct: its proxy has changed their address.
@@ -56,45 +56,45 @@ def _node(cluster: Cluster, node: str) -> NetworkNamespace:
             f"addr add {cluster.node_ip(node)}/24 dev eth0",
             "link set eth0 up",
             f"route add default via {cluster.host_ip}",
-            *(_route(cluster, other) for other in cluster.node_names if other != node),
-            *(_node_ipv6(cluster, node) if cluster.has_ipv6 else ()),
+            *(_pod_route_command(cluster, other) for other in cluster.node_names if other != node),
+            *(_node_ipv6_commands(cluster, node) if cluster.has_ipv6 else ()),
         ],
     )
 
 
-def _host(cluster: Cluster) -> NetworkNamespace:
-    link = host_link(cluster)
+def _host_namespace(cluster: Cluster) -> NetworkNamespace:
+    link = host_interface_name(cluster)
     commands = [f"addr add {cluster.host_ip}/24 dev {link}", f"link set {link} up"]
-    commands += [_route(cluster, node) for node in cluster.node_names]
+    commands += [_pod_route_command(cluster, node) for node in cluster.node_names]
     if cluster.node_names:
         # Any node can forward to Services. Rules remain when a node's proxy stops, so one node is enough.
         first = cluster.node_ip(cluster.node_names[0])
         commands += [f"route add {cidr} via {first}" for cidr in (cluster.service_cidr, cluster.load_balancer_cidr)]
     if cluster.has_ipv6:
-        commands += _host_ipv6(cluster)
+        commands += _host_ipv6_commands(cluster)
     # The pods of other machines are reached through this machine.
     settings = {"net/ipv4/ip_forward": "1"} if cluster.advertise_address or cluster.is_rootless else {}
     if cluster.is_rootless:
-        here, there = outside_link(cluster)
+        here, there = outside_interface_names(cluster)
         commands += ["link set lo up", f"addr add {here}/30 dev {OUTSIDE}", f"link set {OUTSIDE} up"]
         commands += [f"route add default via {there}"]
     return NetworkNamespace(name=HOST, settings=settings, commands=commands, stale_link=link)
 
 
-def _node_ipv6(cluster: Cluster, node: str) -> list[str]:
+def _node_ipv6_commands(cluster: Cluster, node: str) -> list[str]:
     """Return the commands that give a node its IPv6 address and routes."""
     others = [other for other in cluster.node_names if other != node]
     return [
         f"addr add {cluster.node_ips(node)[1]}/64 dev eth0 nodad",
         f"route add ::/0 via {cluster.edge_ipv6}",
-        *(_route_ipv6(cluster, other) for other in others),
+        *(_ipv6_pod_route_command(cluster, other) for other in others),
     ]
 
 
-def _host_ipv6(cluster: Cluster) -> list[str]:
+def _host_ipv6_commands(cluster: Cluster) -> list[str]:
     """Return the commands with which this machine reaches the IPv6 addresses of nodes, pods and Services."""
-    commands = [f"addr add {cluster.edge_ipv6}/64 dev {host_link(cluster)} nodad"]
-    commands += [_route_ipv6(cluster, node) for node in cluster.node_names]
+    commands = [f"addr add {cluster.edge_ipv6}/64 dev {host_interface_name(cluster)} nodad"]
+    commands += [_ipv6_pod_route_command(cluster, node) for node in cluster.node_names]
     if cluster.node_names:
         first = cluster.node_ips(cluster.node_names[0])[1]
         cidrs = (cidrs.split(",")[1] for cidrs in (cluster.service_cidrs, cluster.load_balancer_cidrs))
@@ -102,14 +102,14 @@ def _host_ipv6(cluster: Cluster) -> list[str]:
     return commands
 
 
-def _route_ipv6(cluster: Cluster, node: str) -> str:
+def _ipv6_pod_route_command(cluster: Cluster, node: str) -> str:
     return f"route add {cluster.node_pod_cidrs(node).split(',')[1]} via {cluster.node_ips(node)[1]}"
 
 
-def _outside(cluster: Cluster) -> NetworkNamespace:
+def _outside_namespace(cluster: Cluster) -> NetworkNamespace:
     """Return the network that a rootless cluster uses as the outside world. `minik8s egress` responds for all addresses
     there."""
-    here, there = outside_link(cluster)
+    here, there = outside_interface_names(cluster)
     port = cluster.ports["egress"]
     lead = f"ip daddr 127.0.0.1 tcp dport {cluster.ports['egress/health']} accept\n"
     lead += f"ip daddr {there} udp dport 53 redirect to :{port}\nip daddr @carried accept\n"
@@ -135,18 +135,18 @@ def _outside(cluster: Cluster) -> NetworkNamespace:
     )
 
 
-def outside_link(cluster: Cluster) -> tuple[str, str]:
+def outside_interface_names(cluster: Cluster) -> tuple[str, str]:
     """Return the two ends of the link to the outside: in the cluster's network, and outside."""
     edge = cluster.host_ip.rpartition(".255.")[0]
     return f"{edge}.253.1", f"{edge}.253.2"
 
 
-def link_cidr(cluster: Cluster) -> str:
+def egress_link_cidr(cluster: Cluster) -> str:
     """Return the addresses for the link to a program that forwards outgoing connections."""
     return f"{cluster.host_ip.rpartition('.255.')[0]}.252.0/24"
 
 
-def _route(cluster: Cluster, node: str) -> str:
+def _pod_route_command(cluster: Cluster, node: str) -> str:
     return f"route add {cluster.node_pod_cidr(node)} via {cluster.node_ip(node)}"
 
 
@@ -156,10 +156,10 @@ def write_pod_networks(cluster: Cluster, directory: Path) -> None:
         file = directory / "cni" / node / "minik8s.conflist"
         file.parent.mkdir(parents=True, exist_ok=True)
         state = directory / "cni" / node / "addresses"
-        file.write_text(json.dumps(pod_network(cluster.node_pod_cidrs(node), state), indent=2))
+        file.write_text(json.dumps(pod_cni_config(cluster.node_pod_cidrs(node), state), indent=2))
 
 
-def pod_network(pod_cidrs: str, state: Path) -> dict[str, Any]:
+def pod_cni_config(pod_cidrs: str, state: Path) -> dict[str, Any]:
     """Return a CNI configuration list in which each pod has its own link to its node, which routes between them.
 
     So the node's firewall rules see the packets between pods, which a bridge would hide. `pod_cidrs` has a range for

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.cluster.directory.cluster import image_pool
-from minik8s.cluster.plan.tasks import STAGE_CLIENT, STAGE_KUBELET, STAGE_RUNTIME, Flags, task
-from minik8s.cluster.processes.supervisor_state import Task
+from minik8s.cluster.directory.cluster import image_pool_directory
+from minik8s.cluster.plan.tasks import STAGE_CLIENT, STAGE_KUBELET, STAGE_RUNTIME, Flags, build_task
+from minik8s.cluster.processes.supervisor_state import SupervisedTask
 from minik8s.kit.crypto.tls import Identity
 
 
@@ -40,17 +40,19 @@ class PlannedNode(msgspec.Struct, frozen=True, kw_only=True):
     cgroup: str = ""  # contains the cgroups of its pods; "": the runtime chooses the cgroups of containers
 
 
-def runtime(node: PlannedNode) -> Task:
+def runtime_task(node: PlannedNode) -> SupervisedTask:
     """Return the task of the container runtime."""
     flags: Flags = {"listen": f"unix://{node.socket}", "root": node.runtime, "engine": node.engine}
-    flags |= {"image-dir": node.images, "image-pool": image_pool(node.images.parent)}
+    flags |= {"image-dir": node.images, "image-pool": image_pool_directory(node.images.parent)}
     if node.engine == "oci":
         # Use our own CNI plugins, so that pods have the same network on every machine.
         flags |= {"cni-conf-dir": node.pod_network, "cni-bin-dir": node.pod_network / "bin"}
-    return _task(node, "runtime", flags, stage=STAGE_RUNTIME, imports=["minik8s.node.runtime", "minik8s.wire.cri"])
+    return _node_component_task(
+        node, "runtime", flags, stage=STAGE_RUNTIME, imports=["minik8s.node.runtime", "minik8s.wire.cri"]
+    )
 
 
-def kubelet(node: PlannedNode) -> Task:
+def kubelet_task(node: PlannedNode) -> SupervisedTask:
     """Return the task of the kubelet."""
     flags: Flags = {
         "hostname-override": node.name,
@@ -67,30 +69,32 @@ def kubelet(node: PlannedNode) -> Task:
         flags["pod-cidr"] = node.pod_cidr
     else:
         flags["no-memory-volumes"] = None  # Pods are programs of this machine, and can read its disk anyway.
-    return _task(node, "kubelet", flags, stage=STAGE_KUBELET)
+    return _node_component_task(node, "kubelet", flags, stage=STAGE_KUBELET)
 
 
 BETWEEN_MACHINES: Flags = {"skip-silent-nodes": "true"}
 """The flags of proxies in clusters with several machines, which can be lost without notice."""
 
 
-def proxy(node: PlannedNode) -> Task:
+def proxy_task(node: PlannedNode) -> SupervisedTask:
     """Return the task of the proxy, which configures the kernel to forward connections to Services."""
     flags: Flags = {"proxy-mode": "nftables", "hostname-override": node.name, "cluster-cidr": node.cluster_cidr}
-    return _task(node, "proxy", flags, stage=STAGE_CLIENT)
+    return _node_component_task(node, "proxy", flags, stage=STAGE_CLIENT)
 
 
-def policy(node: PlannedNode) -> Task:
+def network_policy_task(node: PlannedNode) -> SupervisedTask:
     """Return the task that enforces NetworkPolicies for the node's pods."""
     flags: Flags = {"hostname-override": node.name, "cluster-dns": node.dns_ip}
     if "," in node.cluster_cidr:
         flags["ipv6"] = "true"
-    return _task(node, "policy", flags, stage=STAGE_CLIENT)
+    return _node_component_task(node, "policy", flags, stage=STAGE_CLIENT)
 
 
-def _task(node: PlannedNode, command: str, flags: Flags, *, stage: int, imports: list[str] | None = None) -> Task:
+def _node_component_task(
+    node: PlannedNode, command: str, flags: Flags, *, stage: int, imports: list[str] | None = None
+) -> SupervisedTask:
     flags = node.clients.get(command, {}) | flags | node.own.get(command, {})
     if port := node.health_ports.get(command):
         flags["health-port"] = port
     imports = imports or [f"minik8s.node.{command}"]
-    return task(f"{command}{node.suffix}", command, flags, stage=stage, imports=imports, network=node.network)
+    return build_task(f"{command}{node.suffix}", command, flags, stage=stage, imports=imports, network=node.network)

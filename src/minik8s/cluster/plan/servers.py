@@ -5,17 +5,17 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.directory.certificates import FRONT_PROXY
-from minik8s.cluster.plan.shared_flags import ClusterOnDisk
-from minik8s.cluster.plan.tasks import CRYPTOGRAPHY, STAGE_APISERVER, STAGE_CLIENT, STAGE_STORE, Flags, task
-from minik8s.cluster.processes.component_locks import api_faults, audit_log
-from minik8s.cluster.processes.supervisor_state import Task
+from minik8s.cluster.plan.shared_flags import SharedFlagBuilder
+from minik8s.cluster.plan.tasks import CRYPTOGRAPHY, STAGE_APISERVER, STAGE_CLIENT, STAGE_STORE, Flags, build_task
+from minik8s.cluster.processes.component_locks import api_faults_directory, audit_log_path
+from minik8s.cluster.processes.supervisor_state import SupervisedTask
 
 _ELECTION_TIMEOUT_MS = 1000  # the default of `minik8s store`
 
 
-def store(site: ClusterOnDisk, name: str, *, keeps_fork_server: bool = False) -> Task:
+def store_member_task(site: SharedFlagBuilder, name: str, *, keeps_fork_server: bool = False) -> SupervisedTask:
     """Return the task of a store member."""
-    identity = site.certificates.store(name)
+    identity = site.certificates.store_member_identity(name)
     initial_store_members = site.cluster.initial_store_members
     # A first member always starts with the first members. The log contains all later changes.
     names = initial_store_members if name in initial_store_members else site.cluster.store_names
@@ -23,13 +23,13 @@ def store(site: ClusterOnDisk, name: str, *, keeps_fork_server: bool = False) ->
     if name not in initial_store_members:
         peers |= {peer: place.peer for peer, place in site.cluster.others.items()}
     ip = site.cluster.store_ip
-    client_url = f"https://{ip}:{site.port(f'{name}/client')}"
+    client_url = f"https://{ip}:{site.listener_port(f'{name}/client')}"
     flags: Flags = {
         "name": name,
         "data-dir": site.directory / name,
         "listen-client-urls": client_url,
         "advertise-client-urls": site.cluster.linked_url(f"{name}/client"),
-        "listen-peer-urls": f"https://{ip}:{site.port(f'{name}/peer')}",
+        "listen-peer-urls": f"https://{ip}:{site.listener_port(f'{name}/peer')}",
         "initial-advertise-peer-urls": peers[name],
         "initial-cluster": ",".join(f"{peer}={url}" for peer, url in peers.items()),
         "initial-cluster-state": "new" if name in initial_store_members else "existing",
@@ -43,9 +43,9 @@ def store(site: ClusterOnDisk, name: str, *, keeps_fork_server: bool = False) ->
         "peer-trusted-ca-file": identity.ca_file,
         "peer-client-cert-auth": None,
         "heartbeat-interval": _heartbeat_ms(site.cluster.extra_config.get("store.election-timeout", "")),
-        "listen-metrics-urls": f"http://127.0.0.1:{site.port(f'{name}/health')}",
+        "listen-metrics-urls": f"http://127.0.0.1:{site.listener_port(f'{name}/health')}",
     }
-    member = task(name, "store", flags, stage=STAGE_STORE, imports=["minik8s.store.member"])
+    member = build_task(name, "store", flags, stage=STAGE_STORE, imports=["minik8s.store.member"])
     # A restart after the fork server has ended would import the store again, perhaps from a newer version of minik8s.
     return msgspec.structs.replace(
         member, uses_fork_server=keeps_fork_server, is_first_member=name in initial_store_members
@@ -61,26 +61,26 @@ def _heartbeat_ms(election_timeout: str) -> int:
     return max(1, min(timeout_ms, _ELECTION_TIMEOUT_MS) // 5)
 
 
-def apiserver(site: ClusterOnDisk, name: str) -> Task:
+def apiserver_task(site: SharedFlagBuilder, name: str) -> SupervisedTask:
     """Return the task of an API server."""
     certificates = site.certificates
-    serving, kubelet_client = certificates.apiserver(), certificates.kubelet_client()
-    front_proxy = certificates.front_proxy()
+    serving, kubelet_client = certificates.apiserver_identity(), certificates.kubelet_client_identity()
+    front_proxy = certificates.front_proxy_identity()
     stores = [site.cluster.linked_url(f"{store}/client") for store in site.cluster.store_names]
     stores += [place.client for place in site.cluster.others.values()]
     flags: Flags = {"etcd-servers": ",".join(stores or site.cluster.store_urls)}
     if stores:
         flags["etcd-servers-follow-members"] = None
-    if store := certificates.store_client():
+    if store := certificates.store_client_identity():
         flags |= {"etcd-cafile": store.ca_file, "etcd-certfile": store.cert_file, "etcd-keyfile": store.key_file}
     flags |= {
         "bind-address": site.cluster.host_ip,
-        "secure-port": site.port(f"{name}/rest"),
-        "grpc-port": site.port(f"{name}/grpc"),
+        "secure-port": site.listener_port(f"{name}/rest"),
+        "grpc-port": site.listener_port(f"{name}/grpc"),
         "tls-cert-file": serving.cert_file,
         "tls-private-key-file": serving.key_file,
         "client-ca-file": serving.ca_file,
-        "service-account-signing-key-file": certificates.accounts_key(),
+        "service-account-signing-key-file": certificates.service_account_key(),
         "service-cluster-ip-range": site.cluster.service_cidrs,
         "requestheader-client-ca-file": front_proxy.ca_file,
         "requestheader-allowed-names": FRONT_PROXY,
@@ -92,12 +92,12 @@ def apiserver(site: ClusterOnDisk, name: str) -> Task:
     }
     if not site.cluster.has_networks:
         flags["allow-loopback-endpoints"] = None  # Pods of the process engine have addresses in 127.0.0.0/8.
-    flags |= {"metrics-server": f"{site.cluster.host_ip}:{site.port('metrics/https')}"}
-    flags |= {"metrics-server-ca-file": certificates.authority()[0]}
+    flags |= {"metrics-server": f"{site.cluster.host_ip}:{site.listener_port('metrics/https')}"}
+    flags |= {"metrics-server-ca-file": certificates.ca_certificate_and_key()[0]}
     if site.cluster.links:
-        flags["faults-dir"] = api_faults(site.directory)
+        flags["faults-dir"] = api_faults_directory(site.directory)
     if site.cluster.logs_requests:
-        flags["audit-log-path"] = audit_log(site.directory, name)
+        flags["audit-log-path"] = audit_log_path(site.directory, name)
         flags |= {"audit-policy-file": Path(__file__).with_name("requests.audit.yaml"), "audit-log-maxbackup": 1}
     if site.cluster.engine == "fake":
         flags["pods-run-nothing"] = "true"
@@ -107,28 +107,29 @@ def apiserver(site: ClusterOnDisk, name: str) -> Task:
         flags["kubernetes-version"] = site.cluster.kubernetes_version
     # Otherwise CEL is imported with the first expression, when another version of minik8s may have been installed.
     imports = ["minik8s.control.apiserver.cel", CRYPTOGRAPHY]
-    server = task(name, "apiserver", flags, stage=STAGE_APISERVER, imports=imports)
+    server = build_task(name, "apiserver", flags, stage=STAGE_APISERVER, imports=imports)
     return msgspec.structs.replace(server, uses_fork_server=True)
 
 
-def balancer(site: ClusterOnDisk) -> Task:
+def load_balancer_task(site: SharedFlagBuilder) -> SupervisedTask:
     """Return the task of the load balancer for clients of this machine and other machines."""
     cluster = site.cluster
     backends = [
-        f"{cluster.host_ip}:{site.port(f'{name}/rest')}/{site.port(f'{name}/grpc')}" for name in cluster.apiserver_names
+        f"{cluster.host_ip}:{site.listener_port(f'{name}/rest')}/{site.listener_port(f'{name}/grpc')}"
+        for name in cluster.apiserver_names
     ]
-    identity = site.certificates.user("proxy")  # This user may read EndpointSlices.
+    identity = site.certificates.component_identity("proxy")  # This user may read EndpointSlices.
     flags: Flags = {
-        "listen": f"127.0.0.1:{site.port('loadbalancer')}",
+        "listen": f"127.0.0.1:{site.listener_port('loadbalancer')}",
         "backends": ",".join(backends),
-        "certificate-authority": site.certificates.admin().ca_file,
+        "certificate-authority": site.certificates.admin_identity().ca_file,
         "client-certificate": identity.cert_file,
         "client-key": identity.key_file,
-        "health-port": site.port("loadbalancer/health"),
+        "health-port": site.listener_port("loadbalancer/health"),
     }
     if cluster.advertise_address:
         flags |= {
-            "advertise": f"{cluster.advertise_address}:{site.port('advertised')}",
+            "advertise": f"{cluster.advertise_address}:{site.listener_port('advertised')}",
             "grpc-listen": cluster.api_servers,
             "remember": site.directory / "run/apiservers.json",
         }
@@ -136,4 +137,4 @@ def balancer(site: ClusterOnDisk) -> Task:
         flags["fixed-backends"] = None
     if cluster.control_plane_endpoint:
         flags |= {"endpoint": cluster.advertised_url.removeprefix("https://")}
-    return task("loadbalancer", "loadbalancer", flags, stage=STAGE_CLIENT)
+    return build_task("loadbalancer", "loadbalancer", flags, stage=STAGE_CLIENT)

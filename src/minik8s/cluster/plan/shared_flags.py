@@ -4,10 +4,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.plan.tasks import Flags
-from minik8s.cluster.processes.component_locks import identity_file
+from minik8s.cluster.processes.component_locks import leader_identity_path
 from minik8s.kit.crypto.tls import Identity
 
 # Shorter than upstream's 15/10/2 s, so that users wait less if a leader hangs. If a leader is killed, the next process
@@ -20,23 +20,23 @@ _LEASE: dict[str, object] = {
 
 
 @dataclass(frozen=True, slots=True)
-class ClusterOnDisk:
+class SharedFlagBuilder:
     """A cluster's record, directory and certificates, and the flags that several of its components share."""
 
     cluster: Cluster
     directory: Path
-    certificates: Certificates
+    certificates: ClusterCertificates
 
-    def instances(self, names: Iterable[str]) -> str:
+    def node_addresses_flag(self, names: Iterable[str]) -> str:
         """Return nodes with their addresses, as the value of a flag."""
         return ",".join(f"{node}={ip}" for node in names for ip in self.cluster.node_ips(node))
 
-    def lease(self, kind: str) -> Flags:
+    def leader_election_flags(self, kind: str) -> Flags:
         """Return the flags for leader election. Instances share the identity file: one that can lock it knows that the
         leader is dead, and replaces it."""
-        return _LEASE | {"leader-elect-identity-file": identity_file(self.directory, kind)}
+        return _LEASE | {"leader-elect-identity-file": leader_identity_path(self.directory, kind)}
 
-    def client(self, identity: Identity) -> Flags:
+    def api_client_flags(self, identity: Identity) -> Flags:
         """Return the flags of components that are clients of the API servers."""
         return {
             "server": self.cluster.api_servers,
@@ -45,6 +45,6 @@ class ClusterOnDisk:
             "client-key": identity.key_file,
         }
 
-    def port(self, listener: str) -> int:
+    def listener_port(self, listener: str) -> int:
         """Return the port of a listener from the cluster's record."""
         return self.cluster.ports[listener]

@@ -4,7 +4,7 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 
 import msgspec
 
-from minik8s.cluster.processes.supervisor_state import Task
+from minik8s.cluster.processes.supervisor_state import SupervisedTask
 
 STAGE_STORE, STAGE_APISERVER, STAGE_CLIENT, STAGE_RUNTIME, STAGE_KUBELET = range(5)
 """The stages of a shutdown, from the highest: pods end while their API still runs, and clients stop before servers."""
@@ -23,35 +23,35 @@ Flags = dict[str, object]
 _STANDBY = "minik8s.cli.standby"
 
 
-def task(
+def build_task(
     name: str, command: str, flags: Flags, *, stage: int, imports: list[str] | None = None, network: str = ""
-) -> Task:
+) -> SupervisedTask:
     """Create a task. `flags` keep their order. None stands for a flag without a value."""
     args: list[str] = []
     for flag, value in flags.items():
         args += [f"--{flag}"] if value is None else [f"--{flag}", str(value)]
     module = f"minik8s.cli.{command}"
     imports = [*(imports or ()), *(["minik8s.client.prefork_warmup"] if "server" in flags else ())]
-    return Task(name=name, module=module, args=args, imports=imports, stage=stage, network=network)
+    return SupervisedTask(name=name, module=module, args=args, imports=imports, stage=stage, network=network)
 
 
-def standing_by(task: Task, port: int) -> Task:
+def as_standby_task(task: SupervisedTask, port: int) -> SupervisedTask:
     """Return the task as a standby instance, which starts when the active one, with its health port at `port`, does not
     respond."""
-    args = ["--for", str(port), command_of(task), *task.args]
+    args = ["--for", str(port), task_subcommand(task), *task.args]
     return msgspec.structs.replace(task, module=_STANDBY, args=args)
 
 
-def command_of(task: Task) -> str:
+def task_subcommand(task: SupervisedTask) -> str:
     """Return the sub-command that a task runs, or will run as a standby."""
     return task.args[2] if task.module == _STANDBY else task.module.rpartition(".")[2]
 
 
-def configured(tasks: Iterable[Task], extra: Mapping[str, str]) -> list[Task]:
+def apply_extra_config(tasks: Iterable[SupervisedTask], extra: Mapping[str, str]) -> list[SupervisedTask]:
     """Add the user's flags (COMPONENT.FLAG → value) to the tasks. If a flag is given twice, the last value counts."""
 
-    def own(task: Task) -> list[str]:
-        command = command_of(task)
+    def own(task: SupervisedTask) -> list[str]:
+        command = task_subcommand(task)
         # The command for fake nodes is also a kubelet, so it takes the flags of both.
         prefixes = ("kubelet.", "nodes.") if command == "nodes" else (f"{command}.",)
         return [f"--{place.partition('.')[2]}={value}" for place, value in extra.items() if place.startswith(prefixes)]
@@ -59,7 +59,7 @@ def configured(tasks: Iterable[Task], extra: Mapping[str, str]) -> list[Task]:
     return [msgspec.structs.replace(task, args=[*task.args, *own(task)]) for task in tasks]
 
 
-def sharing(tasks: Sequence[Task]) -> list[Task]:
+def share_module_imports(tasks: Sequence[SupervisedTask]) -> list[SupervisedTask]:
     """Let the first client import the modules of all components that start after the servers.
 
     A process that was forked between two imports gets a private copy of each memory page that the second import writes
@@ -72,14 +72,14 @@ def sharing(tasks: Sequence[Task]) -> list[Task]:
     return [*tasks[:first], *clients, *tasks[first + 1 :]]
 
 
-def together(tasks: Iterable[Task], names: Container[str]) -> list[Task]:
+def merge_into_shared_process(tasks: Iterable[SupervisedTask], names: Container[str]) -> list[SupervisedTask]:
     """Replace the tasks with these names by one that runs all of them in a shared process, at the position of the
     first."""
     tasks = list(tasks)
     shared = [task for task in tasks if task.name in names and not task.network]
     if len(shared) < 2:
         return tasks
-    shared_task = Task(
+    shared_task = SupervisedTask(
         name="together",
         module="minik8s.cli.shared_process",
         args=[msgspec.json.encode([task.module, *task.args]).decode() for task in shared],

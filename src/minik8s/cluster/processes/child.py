@@ -12,9 +12,9 @@ from typing import NoReturn
 
 import click
 
-from minik8s.cluster.processes import member_data
-from minik8s.cluster.processes.namespaces import enter
-from minik8s.cluster.processes.supervisor_state import Task
+from minik8s.cluster.processes import store_data_loss_guard
+from minik8s.cluster.processes.namespaces import enter_network_namespace
+from minik8s.cluster.processes.supervisor_state import SupervisedTask
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rootless import rootless_namespaces
 
@@ -26,7 +26,7 @@ _LATER = "encodings.idna"  # Python imports it for the first connection of a pro
 _preloaded: set[str] = set()
 
 
-def preload(names: Iterable[str]) -> None:
+def preload_modules(names: Iterable[str]) -> None:
     """Import modules, and for packages all modules in them.
 
     This also does work that every child would otherwise repeat in its own memory. An import that fails is repeated by
@@ -37,7 +37,7 @@ def preload(names: Iterable[str]) -> None:
         try:
             module = importlib.import_module(name)
             for folder in getattr(module, "__path__", ()):
-                for submodule in _submodules(name, folder):
+                for submodule in _list_submodules(name, folder):
                     importlib.import_module(submodule)
             if command := getattr(module, "command", None):
                 command.make_parser(click.Context(command))
@@ -46,7 +46,7 @@ def preload(names: Iterable[str]) -> None:
             log.warning("cannot import module before forking", module=name, error=repr(error))
 
 
-def _submodules(package: str, folder: str) -> Iterator[str]:
+def _list_submodules(package: str, folder: str) -> Iterator[str]:
     """Yield the names of all modules in the folder of a package. Like every start of a cluster, this should be fast."""
     with os.scandir(folder) as entries:
         for entry in sorted(entries, key=lambda entry: entry.name):
@@ -54,11 +54,11 @@ def _submodules(package: str, folder: str) -> Iterator[str]:
             if suffix == "py" and name != "__init__":
                 yield f"{package}.{name}"
             elif not suffix and name != "__pycache__" and entry.is_dir():
-                yield from _submodules(f"{package}.{name}", entry.path)
+                yield from _list_submodules(f"{package}.{name}", entry.path)
 
 
-def become(
-    task: Task,
+def run_component_in_child(
+    task: SupervisedTask,
     parent: int,
     log_file: Path,
     held: list[int],
@@ -72,9 +72,9 @@ def become(
         if os.getppid() != (0 if surroundings else parent):  # The parent has no pid in another pid namespace.
             os._exit(0)
         os.setsid()  # a Ctrl-C in the terminal is the supervisor's to handle
-        name_process(task.name)
+        set_process_name(task.name)
         if network is not None:
-            enter(network)
+            enter_network_namespace(network)
         if surroundings and not task.knows_pids:
             surroundings.enter()
         for fd in held:
@@ -86,7 +86,7 @@ def become(
         signal.pthread_sigmask(signal.SIG_SETMASK, ())
         gc.enable()
         if task.is_first_member:
-            _require_data(log_file.parents[1], task.name)
+            _require_member_data(log_file.parents[1], task.name)
         command = importlib.import_module(task.module).command
         command.main(args=task.args, prog_name=f"minik8s {task.name}")
         code = 0
@@ -103,14 +103,14 @@ def become(
             os._exit(code)
 
 
-def _require_data(directory: Path, member: str) -> None:
-    member_data.record(directory, member)
-    if loss := member_data.loss(directory, member):
+def _require_member_data(directory: Path, member: str) -> None:
+    store_data_loss_guard.mark_member_has_data(directory, member)
+    if loss := store_data_loss_guard.data_loss_error(directory, member):
         click.echo(loss, err=True)
         raise SystemExit(1)
 
 
-def name_process(name: str) -> None:
+def set_process_name(name: str) -> None:
     """Set the name that `ps -e` and `top` show: at most 15 bytes."""
     prctl(_PR_SET_NAME, ctypes.c_char_p(name.encode()[:15]))
 

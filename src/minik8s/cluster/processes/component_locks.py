@@ -6,43 +6,53 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from minik8s.kit.process.file_locks import hold, is_held
+from minik8s.kit.process.file_locks import hold_shared_lock, is_locked
 
-__all__ = ["api_faults", "audit_log", "cut_file", "down_file", "hold", "identity_file", "is_held", "locked", "time_dir"]
+__all__ = [
+    "api_faults_directory",
+    "audit_log_path",
+    "clock_offset_directory",
+    "hold_shared_lock",
+    "is_locked",
+    "keep_down_lock_path",
+    "leader_identity_path",
+    "lock_data_directory",
+    "partition_lock_path",
+]
 
 
-def down_file(directory: Path, component: str) -> Path:
+def keep_down_lock_path(directory: Path, component: str) -> Path:
     """While this file is locked, the supervisor of the cluster in `directory` does not restart the component."""
     return directory / "run" / f"{component}.down"
 
 
-def cut_file(directory: Path, component: str) -> Path:
+def partition_lock_path(directory: Path, component: str) -> Path:
     """While this file is locked, the fault relay transfers nothing to or from the component."""
     return directory / "run" / f"{component}.cut"
 
 
-def identity_file(directory: Path, kind: str) -> Path:
+def leader_identity_path(directory: Path, kind: str) -> Path:
     """The file with the identity of the active instance, for example of several schedulers."""
     return directory / "run" / f"{kind}.identity"
 
 
-def api_faults(directory: Path) -> Path:
+def api_faults_directory(directory: Path) -> Path:
     """The directory with the faults that API servers inject while their files are locked."""
     return directory / "run" / "api-faults"
 
 
-def time_dir(directory: Path) -> Path:
+def clock_offset_directory(directory: Path) -> Path:
     """The directory from which components read how far the cluster's time is ahead of the machine's."""
     return directory / "run" / "time"
 
 
-def audit_log(directory: Path, apiserver: str) -> Path:
+def audit_log_path(directory: Path, apiserver: str) -> Path:
     """The audit log in which an API server records the requests of clients."""
     return directory / "run" / f"{apiserver}.requests"
 
 
 @contextlib.contextmanager
-def locked(directory: Path) -> Iterator[None]:
+def lock_data_directory(directory: Path) -> Iterator[None]:
     """Lock a data directory while addresses are chosen or data is deleted there."""
     fd = os.open(directory / ".lock", os.O_RDWR | os.O_CREAT, 0o600)
     try:

@@ -4,8 +4,8 @@ import os
 import signal
 from dataclasses import dataclass
 
-from minik8s.cluster.processes.process import Process
-from minik8s.cluster.processes.supervisor_state import ProcessExit, Task, TaskState
+from minik8s.cluster.processes.process_identity import Process
+from minik8s.cluster.processes.supervisor_state import ProcessExit, SupervisedTask, TaskState
 
 RESTART_FIRST_S = 0.1
 RESTART_MAX_S = 10.0
@@ -21,7 +21,7 @@ def restart_delay_s(failures: int) -> float:
 class ComponentProcess:
     """One process that the supervisor runs, with one component or several that share it."""
 
-    task: Task
+    task: SupervisedTask
     process: Process | None = None
     pid: int = 0
     """The last process that was started for the task, until it is reaped."""
@@ -34,26 +34,26 @@ class ComponentProcess:
     started_at_s: float = 0.0
     exit: ProcessExit | None = None
 
-    def began(self, process: Process | None, at_s: float) -> None:
+    def record_start(self, process: Process | None, at_s: float) -> None:
         """Record a new process, which was started at `at_s`, in seconds since the epoch."""
         self.process, self.started_at_s = process, at_s
         self.created_at_s = self.created_at_s or at_s
 
-    def ended(self, status: int, now_s: float, at_s: float = 0.0) -> float:
+    def record_exit(self, status: int, now_s: float, at_s: float = 0.0) -> float:
         """Record the exit of the process, with the status from waitpid. Returns the delay until its restart.
 
         `now_s` is monotonic, `at_s` the same moment in seconds since the epoch.
         """
         code = os.waitstatus_to_exitcode(status)
         self.exit = ProcessExit(code, self.started_at_s, at_s)
-        self.last_exit = f"signal {_name(-code)}" if code < 0 else f"exit code {code}"
+        self.last_exit = f"signal {_signal_name(-code)}" if code < 0 else f"exit code {code}"
         self.failures = 1 if now_s - self.started_s >= STEADY_S else self.failures + 1
         self.process, self.pid = None, 0
         delay_s = restart_delay_s(self.failures)
         self.due_s = now_s + delay_s
         return delay_s
 
-    def states(self) -> list[TaskState]:
+    def task_states(self) -> list[TaskState]:
         """Return the state of each component in this process."""
         return [
             TaskState(
@@ -67,11 +67,11 @@ class ComponentProcess:
                 started_at_s=self.started_at_s,
                 exit=self.exit,
             )
-            for name in self.task.names
+            for name in self.task.component_names
         ]
 
 
-def _name(number: int) -> str:
+def _signal_name(number: int) -> str:
     try:
         return signal.Signals(number).name
     except ValueError:  # Most real-time signals have no name.

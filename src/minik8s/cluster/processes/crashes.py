@@ -15,13 +15,13 @@ _TRACEBACK = "Traceback (most recent call last):"
 _GROUP_MARGIN = re.compile(r"^ *\| ?")
 
 
-def crashes(directory: Path) -> list[str]:
+def find_crashes(directory: Path) -> list[str]:
     """One line for each crash that the logs of the cluster in `directory` contain."""
     logs = (path for path in sorted((directory / "logs").glob("*.log*")) if not path.is_symlink())
-    return [f"{path.name}: {crash}" for path in logs for crash in crashes_in(path.read_text(errors="replace"))]
+    return [f"{path.name}: {crash}" for path in logs for crash in find_crashes_in_log(path.read_text(errors="replace"))]
 
 
-def crashes_in(log: str) -> Iterator[str]:
+def find_crashes_in_log(log: str) -> Iterator[str]:
     """The crashes that one log contains, tracebacks by their last line."""
     lines = iter(log.splitlines())
     for line in lines:
@@ -30,10 +30,10 @@ def crashes_in(log: str) -> Iterator[str]:
             if reason not in _EXPECTED:
                 yield f"{ended[1]} ended: {reason}"
         elif line.endswith(_TRACEBACK):
-            yield f"traceback: {_exception(lines)}"
+            yield f"traceback: {_exception_line(lines)}"
 
 
-def _exception(lines: Iterator[str]) -> str:
+def _exception_line(lines: Iterator[str]) -> str:
     """The line below a traceback's frames, which are indented."""
     unindented = (_GROUP_MARGIN.sub("", line) for line in lines)
     return next((line for line in unindented if line and not line.startswith(" ")), "cut off")

@@ -16,8 +16,14 @@ from typing import NoReturn
 
 import msgspec
 
-from minik8s.cluster.processes.child import PR_SET_PDEATHSIG, become, name_process, prctl, preload
-from minik8s.cluster.processes.supervisor_state import Plan, Task, log_path
+from minik8s.cluster.processes.child import (
+    PR_SET_PDEATHSIG,
+    prctl,
+    preload_modules,
+    run_component_in_child,
+    set_process_name,
+)
+from minik8s.cluster.processes.supervisor_state import SupervisedTask, SupervisorPlan, log_path
 
 _REQUEST_BYTES_MAX = 1 << 20
 
@@ -25,11 +31,11 @@ _REQUEST_BYTES_MAX = 1 << 20
 class ForkRequest(msgspec.Struct, frozen=True):
     """Asks for a process for a task of the cluster in `directory`."""
 
-    task: Task
+    task: SupervisedTask
     directory: str
 
 
-def can_help(plan: Plan) -> bool:
+def can_use_fork_server(plan: SupervisorPlan) -> bool:
     """Whether a fork server can start tasks of this plan. It does not enter namespaces, or take part in upgrades."""
     is_inside = plan.gate or plan.networks or plan.predecessor
     return not is_inside and any(task.uses_fork_server for task in plan.tasks)
@@ -46,16 +52,16 @@ class ForkServer:
         self.pid = os.fork()
         if self.pid == 0:
             self._requests.close()
-            _serve(requests, supervisor)
+            _serve_fork_requests(requests, supervisor)
         requests.close()
         self.fd = self._requests.fileno()
 
-    def request(self, task: Task, directory: Path) -> None:
+    def request_process(self, task: SupervisedTask, directory: Path) -> None:
         """Ask for a process, without waiting for it."""
-        with suppress(OSError):  # `next_pid` tells that the fork server has ended.
+        with suppress(OSError):  # `wait_for_next_pid` tells that the fork server has ended.
             self._requests.send(msgspec.json.encode(ForkRequest(task, str(directory))))
 
-    def next_pid(self) -> int:
+    def wait_for_next_pid(self) -> int:
         """Wait for the process of the oldest request. Returns its pid, or 0 if it could not be started."""
         try:
             return int(self._requests.recv(32) or 0)
@@ -69,21 +75,21 @@ class ForkServer:
         os.waitpid(self.pid, 0)
 
 
-def _serve(requests: socket.socket, supervisor: int) -> NoReturn:
+def _serve_fork_requests(requests: socket.socket, supervisor: int) -> NoReturn:
     """Fork processes until the supervisor ends."""
     try:
         prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
-        name_process("forkserver")
+        set_process_name("forkserver")
         while os.getppid() == supervisor and (text := requests.recv(_REQUEST_BYTES_MAX)):
             request = msgspec.json.decode(text, type=ForkRequest)
-            preload([request.task.module, *request.task.imports])
+            preload_modules([request.task.module, *request.task.imports])
             gc.freeze()
-            requests.send(b"%d" % _fork(request, supervisor, requests.fileno()))
+            requests.send(b"%d" % _fork_component(request, supervisor, requests.fileno()))
     finally:
         os._exit(0)
 
 
-def _fork(request: ForkRequest, supervisor: int, requests: int) -> int:
+def _fork_component(request: ForkRequest, supervisor: int, requests: int) -> int:
     """Start a process as a child of the supervisor. Returns its pid, or 0 if that failed."""
     pid_reader, pid_writer = os.pipe()
     adopted, not_yet_adopted = os.pipe()  # The component reads from it until the helper is gone.
@@ -96,7 +102,9 @@ def _fork(request: ForkRequest, supervisor: int, requests: int) -> int:
                 os.read(adopted, 1)
                 os.chdir(request.directory)
                 log_file = log_path(Path(request.directory), request.task.name)
-                become(request.task, supervisor, log_file, [requests, adopted, pid_reader, pid_writer], None, None)
+                run_component_in_child(
+                    request.task, supervisor, log_file, [requests, adopted, pid_reader, pid_writer], None, None
+                )
             os.write(pid_writer, b"%d" % pid)
         finally:
             os._exit(0)

@@ -9,9 +9,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from minik8s.cluster.processes.process import usage
+from minik8s.cluster.processes.process_identity import cpu_and_memory_usage
 from minik8s.cluster.processes.supervisor_state import ProcessExit, TaskState, log_path, read_state
-from minik8s.kit.process.rename_watcher import renames
+from minik8s.kit.process.rename_watcher import watch_for_renames
 from minik8s.kit.time.clock import rfc3339
 from minik8s.node.kubelet.pods.host_component import HostComponent
 
@@ -53,30 +53,30 @@ def host_components(tasks: Sequence[TaskState], node: str, directory: Path) -> l
     is_first = not kubelets or kubelets[0] in ("kubelet", f"kubelet-{node}")
     return [
         HostComponent(
-            _manifest(task, name),
-            _status(task),
+            _pod_manifest(task, name),
+            _pod_status(task),
             log_path(directory, task.name),
             task.started_at_s,
-            partial(usage, task.process) if task.process else lambda: None,
+            partial(cpu_and_memory_usage, task.process) if task.process else lambda: None,
         )
         for task in tasks
         if (name := pod_name(task.name, node)) and (is_first or task.name.endswith(f"-{node}"))
     ]
 
 
-async def follow(directory: Path, node: str) -> AsyncIterator[list[HostComponent]]:
+async def watch_host_components(directory: Path, node: str) -> AsyncIterator[list[HostComponent]]:
     """Yield the components that `node` shows, and yield them again whenever the supervisor has written its state."""
-    async for _ in renames(directory, settle_s=_SETTLE_S):
+    async for _ in watch_for_renames(directory, settle_s=_SETTLE_S):
         if state := read_state(directory):
             yield host_components(state.tasks, node, directory)
 
 
-def _container(task: TaskState) -> str:
+def _container_name(task: TaskState) -> str:
     return _UPSTREAM[task.name.partition("-")[0]]
 
 
-def _manifest(task: TaskState, name: str) -> Document:
-    container = _container(task)
+def _pod_manifest(task: TaskState, name: str) -> Document:
+    container = _container_name(task)
     labels = {"component": container, "tier": "control-plane"}
     if container in _ADD_ONS.values():
         labels = {"k8s-app": "kube-dns" if container == "coredns" else container}
@@ -92,7 +92,7 @@ def _manifest(task: TaskState, name: str) -> Document:
                 {
                     "name": container,
                     "image": _IMAGE,
-                    "command": _joined(task.command),
+                    "command": _join_flag_values(task.command),
                     # If there were none, the scheduler would assume some, and prefer other nodes.
                     "resources": {"requests": {"cpu": "0", "memory": "0"}},
                 }
@@ -101,7 +101,7 @@ def _manifest(task: TaskState, name: str) -> Document:
     }
 
 
-def _joined(command: Sequence[str]) -> list[str]:
+def _join_flag_values(command: Sequence[str]) -> list[str]:
     """Return a command line with each flag and its value in one argument, as in manifests of other clusters."""
     joined: list[str] = []
     for word in command:
@@ -112,7 +112,7 @@ def _joined(command: Sequence[str]) -> list[str]:
     return joined
 
 
-def _status(task: TaskState) -> Document:
+def _pod_status(task: TaskState) -> Document:
     """Return the status of a component's pod as kubelets report it, without addresses."""
     created = rfc3339(task.created_at_s) if task.created_at_s else None
     is_running, changed = task.process is not None, created
@@ -120,7 +120,7 @@ def _status(task: TaskState) -> Document:
         changed = rfc3339(task.started_at_s)
     elif task.exit:
         changed = rfc3339(task.exit.ended_at_s)
-    unready = ("False", "ContainersNotReady", f"containers with unready status: [{_container(task)}]", changed)
+    unready = ("False", "ContainersNotReady", f"containers with unready status: [{_container_name(task)}]", changed)
     ready = ("True", None, None, changed) if is_running else unready
     done = ("True", None, None, created)
     conditions = {
@@ -151,7 +151,7 @@ def _status(task: TaskState) -> Document:
 
 
 def _container_status(task: TaskState) -> Document:
-    end = {"terminated": _terminated(task.exit)} if task.exit else {}
+    end = {"terminated": _terminated_state(task.exit)} if task.exit else {}
     state, last_state = end, {}
     if task.process:
         state, last_state = {"running": {"startedAt": rfc3339(task.started_at_s)}}, end
@@ -161,7 +161,7 @@ def _container_status(task: TaskState) -> Document:
         why = f"{task.name} ended {task.failures} times soon after its start, at last with {task.last_exit}"
         state, last_state = {"waiting": {"reason": "CrashLoopBackOff", "message": why}}, end
     return {
-        "name": _container(task),
+        "name": _container_name(task),
         "image": _IMAGE,
         "imageID": "",
         "containerID": f"process://{task.process.pid}" if task.process else "",
@@ -173,7 +173,7 @@ def _container_status(task: TaskState) -> Document:
     }
 
 
-def _terminated(end: ProcessExit) -> Document:
+def _terminated_state(end: ProcessExit) -> Document:
     return {
         "exitCode": end.code if end.code >= 0 else 128 - end.code,
         "reason": "Error" if end.code else "Completed",

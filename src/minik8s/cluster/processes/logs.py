@@ -9,7 +9,7 @@ import os
 import shutil
 from pathlib import Path
 
-from minik8s.cluster.processes.supervisor_state import Task, log_path
+from minik8s.cluster.processes.supervisor_state import SupervisedTask, log_path
 from minik8s.kit.process.log import get_logger
 
 log = get_logger("minik8s.supervisor")
@@ -17,9 +17,9 @@ log = get_logger("minik8s.supervisor")
 LOG_BYTES_MAX = 16 * 2**20  # a full log moves to NAME.log.1, so a component holds at most twice this
 
 
-def prepare_log(directory: Path, task: Task) -> None:
+def prepare_log(directory: Path, task: SupervisedTask) -> None:
     """Prepare the log of a task: components that share a process get links to its log."""
-    for name in task.names:
+    for name in task.component_names:
         log_file = log_path(directory, name)
         with contextlib.suppress(OSError):
             if log_file.is_symlink():
@@ -28,7 +28,7 @@ def prepare_log(directory: Path, task: Task) -> None:
                 log_file.symlink_to(f"{task.name}.log")
 
 
-def cap_logs(directory: Path, bytes_max: int) -> None:
+def rotate_large_logs(directory: Path, bytes_max: int) -> None:
     """Move the content of each log over `bytes_max` to NAME.log.1. Truncating is safe, as the writers append."""
     for path in directory.glob("*.log"):
         with contextlib.suppress(OSError):  # A user may have deleted the log or the file it links to.

@@ -36,43 +36,43 @@ class NetworkNamespaces:
 
     fds: dict[str, int] = field(default_factory=dict)
 
-    def make(self, networks: Sequence[NetworkNamespace]) -> None:
+    def create_namespaces(self, networks: Sequence[NetworkNamespace]) -> None:
         """Create and configure the namespaces. Raises StartError with the error of `ip`."""
         for network in networks:
             if network.name == HOST:
                 self.fds[HOST] = os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
             else:
-                self.fds[network.name] = kernel.new_network()
-        paths = {name: _path(fd) for name, fd in self.fds.items()}
+                self.fds[network.name] = kernel.new_network_namespace()
+        paths = {name: _proc_fd_path(fd) for name, fd in self.fds.items()}
         for network in networks:
             if network.stale_link:
                 subprocess.run(["ip", "link", "delete", network.stale_link], capture_output=True, check=False)
         for network in networks:
-            _set_up(network, paths)
+            _configure_namespace(network, paths)
 
 
-def enter(fd: int) -> None:
+def enter_network_namespace(fd: int) -> None:
     """Move this process, which must have one thread, to a network namespace. Raises OSError."""
-    kernel.enter(Path(f"/proc/self/fd/{fd}"))
+    kernel.enter_namespace(Path(f"/proc/self/fd/{fd}"))
 
 
-def within(pid: int, function: Callable[[], T]) -> T:
+def call_in_network_namespace(pid: int, function: Callable[[], T]) -> T:
     """Call a function in the network namespace of another process. Raises OSError."""
 
     def work() -> T:
-        kernel.enter(Path(f"/proc/{pid}/ns/net"))
+        kernel.enter_namespace(Path(f"/proc/{pid}/ns/net"))
         return function()
 
     return kernel.in_new_thread(work)
 
 
-def _path(fd: int) -> str:
+def _proc_fd_path(fd: int) -> str:
     return f"/proc/{os.getpid()}/fd/{fd}"
 
 
-def _set_up(network: NetworkNamespace, paths: dict[str, str]) -> None:
+def _configure_namespace(network: NetworkNamespace, paths: dict[str, str]) -> None:
     def work() -> "subprocess.CompletedProcess[str]":
-        kernel.enter(Path(paths[network.name]))
+        kernel.enter_namespace(Path(paths[network.name]))
         for name, value in network.settings.items():
             Path("/proc/sys", name).write_text(value)
         lines = "\n".join(line.format_map(paths) for line in network.commands)

@@ -15,18 +15,18 @@ _DIGEST_LENGTH = 8
 
 def cgroup_root(directory: Path, node: str) -> str:
     """Return the --cgroup-root of a node of the cluster in `directory`."""
-    return f"/{_of_cluster(directory)}/{node}"
+    return f"/{_cluster_cgroup_path(directory)}/{node}"
 
 
 def remove_cgroups(directory: Path, hierarchies: Path = HIERARCHIES) -> None:
     """Remove the empty cgroups of the cluster in `directory`."""
     for pattern in ("", "*/"):  # cgroups of version 2, and the controllers of version 1
-        for cgroup in hierarchies.glob(pattern + _of_cluster(directory)):
+        for cgroup in hierarchies.glob(pattern + _cluster_cgroup_path(directory)):
             inner = sorted(path for path in cgroup.rglob("*") if path.is_dir())
             for path in (*reversed(inner), cgroup, cgroup.parent):
                 with suppress(OSError):
                     path.rmdir()
 
 
-def _of_cluster(directory: Path) -> str:
+def _cluster_cgroup_path(directory: Path) -> str:
     return f"{_TOP}/{directory.name}-{sha256(str(directory).encode()).hexdigest()[:_DIGEST_LENGTH]}"

@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import IO
 
-from minik8s.kit.process.python import PYTHON
+from minik8s.kit.process.python_command import PYTHON
 
 
-def start(imports: Iterable[str], output: IO[bytes], *, cwd: Path) -> "subprocess.Popen[bytes]":
+def start_supervisor(imports: Iterable[str], output: IO[bytes], *, cwd: Path) -> "subprocess.Popen[bytes]":
     """Start a supervisor that imports modules and waits for its plan. It has its own session, so that it outlives this
     process."""
     return subprocess.Popen(

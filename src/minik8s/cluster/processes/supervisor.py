@@ -21,27 +21,33 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.cluster.processes.child import PR_SET_CHILD_SUBREAPER, PR_SET_PDEATHSIG, become, prctl, preload
-from minik8s.cluster.processes.component_locks import down_file, is_held
+from minik8s.cluster.processes.child import (
+    PR_SET_CHILD_SUBREAPER,
+    PR_SET_PDEATHSIG,
+    prctl,
+    preload_modules,
+    run_component_in_child,
+)
+from minik8s.cluster.processes.component_locks import is_locked, keep_down_lock_path
 from minik8s.cluster.processes.component_process import ComponentProcess
 from minik8s.cluster.processes.component_process import restart_delay_s as restart_delay_s
-from minik8s.cluster.processes.fork_server import ForkServer, can_help
-from minik8s.cluster.processes.logs import LOG_BYTES_MAX, cap_logs, prepare_log
+from minik8s.cluster.processes.fork_server import ForkServer, can_use_fork_server
+from minik8s.cluster.processes.logs import LOG_BYTES_MAX, prepare_log, rotate_large_logs
 from minik8s.cluster.processes.namespaces import OUTSIDE, NetworkNamespaces
-from minik8s.cluster.processes.process import Process, children, find
+from minik8s.cluster.processes.process_identity import Process, child_pids, find_process
 from minik8s.cluster.processes.signals import next_signal
-from minik8s.cluster.processes.supervisor_handover import Handover, inherit
+from minik8s.cluster.processes.supervisor_handover import SupervisorHandover, inherit_network_namespaces
 from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
 from minik8s.cluster.processes.supervisor_state import (
     PLAN_FILE,
     STATE_FILE,
     SUCCESSOR_FILE,
-    Plan,
-    State,
-    Task,
-    claim,
+    SupervisedTask,
+    SupervisorPlan,
+    SupervisorState,
+    create_state_directories,
     log_path,
-    make_room,
+    reserve_host_wide_name,
 )
 from minik8s.kit.crypto.lazy_trust_store import import_aiohttp
 from minik8s.kit.process import lazy_packages
@@ -64,7 +70,7 @@ PREDECESSOR_CHECK_S = 0.2
 class Supervisor:
     """Runs the components of a Plan until a signal stops it. All waiting is in `next_signal`."""
 
-    plan: Plan
+    plan: SupervisorPlan
     parent: int  # the process that started this one
     fork_server: ForkServer | None = None
     clock: Clock = field(default_factory=SystemClock)
@@ -72,7 +78,7 @@ class Supervisor:
     _held: list[int] = field(default_factory=list)
     _namespaces: NetworkNamespaces = field(default_factory=NetworkNamespaces)
     _confinement: rootless_namespaces.RootlessNamespaces | None = None
-    _succession: Handover | None = None
+    _succession: SupervisorHandover | None = None
     _is_state_written: bool = True
 
     @property
@@ -84,11 +90,11 @@ class Supervisor:
         runs."""
         self._slots = [ComponentProcess(task) for task in self.plan.tasks]
         if self.plan.predecessor:
-            self._succession = Handover(self.directory, self.plan.predecessor)
+            self._succession = SupervisorHandover(self.directory, self.plan.predecessor)
         else:
             self._take_lock()
-            self._take_claims()
-        self._make_surroundings()
+            self._reserve_claimed_names()
+        self._create_namespaces()
         signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
         # Adopt the children of a killed container runtime, so that no process outlives the cluster.
         prctl(PR_SET_CHILD_SUBREAPER, 1)
@@ -100,9 +106,9 @@ class Supervisor:
             self._start_all()
             self._write_state()
             assert threading.active_count() == 1, "an import started a thread: forking is no longer safe"
-            self._watch()
+            self._run_supervision_loop()
         finally:
-            self._stop()
+            self._stop_all_components()
             self._state_file.unlink(missing_ok=True)
             for fd in self._held:
                 os.close(fd)  # Releases the lock, which shows that everything has ended.
@@ -111,27 +117,31 @@ class Supervisor:
     def _state_file(self) -> Path:
         return self.directory / (SUCCESSOR_FILE if self._succession else STATE_FILE)
 
-    def _make_surroundings(self) -> None:
+    def _create_namespaces(self) -> None:
         """Create the namespaces in which components run. Raises StartError, OSError."""
         plan = self.plan
         if plan.predecessor:
-            self._namespaces.fds, self._held = inherit(plan.predecessor.pid, plan.places)
+            self._namespaces.fds, self._held = inherit_network_namespaces(plan.predecessor.pid, plan.places)
             self._held += self._namespaces.fds.values()
             return
         gate = 0
         if plan.gate:
-            gate = rootless_namespaces.confine(
+            gate = rootless_namespaces.enter_new_namespaces(
                 Path(plan.gate), plan.nameserver, self._held, cgroup_delegation.delegated_cgroup()
             )
-        self._namespaces.make(self.plan.networks)
+        self._namespaces.create_namespaces(self.plan.networks)
         self._held += self._namespaces.fds.values()
         if gate:
-            self._confinement = rootless_namespaces.close(gate, self._namespaces.fds[OUTSIDE], self._held)
+            self._confinement = rootless_namespaces.create_pid_namespace(
+                gate, self._namespaces.fds[OUTSIDE], self._held
+            )
             self._held.append(self._confinement.view)
 
-    def _watch(self) -> None:
+    def _run_supervision_loop(self) -> None:
         log_check_s = self.clock.monotonic_s() + LOG_CHECK_S
-        chores_s = {task.name: self.clock.monotonic_s() + self._period_s(task) for task in self.plan.chores}
+        chores_s = {
+            task.name: self.clock.monotonic_s() + self._periodic_task_interval_s(task) for task in self.plan.chores
+        }
         while True:
             waits_s = [log_check_s, *chores_s.values(), *(slot.due_s for slot in self._slots if slot.due_s is not None)]
             if self._succession:
@@ -141,130 +151,134 @@ class Supervisor:
                 waits_s.append(self.clock.monotonic_s() + PREDECESSOR_CHECK_S)
             received = next_signal(SIGNALS, min(waits_s) - self.clock.monotonic_s())
             if received == signal.SIGCHLD:
-                if not self._reap():
+                if not self._reap_children():
                     log.error("the cluster's namespaces have ended; stopping the cluster")
                     return
             elif received == signal.SIGUSR1:
-                self._follow(self.directory / PLAN_FILE)
+                self._apply_new_plan(self.directory / PLAN_FILE)
             elif received:
                 log.info("stopping", signal=received.name)
                 return
             now_s = self.clock.monotonic_s()
             for slot in self._slots:
                 if slot.due_s is not None and slot.due_s <= now_s:
-                    self._restart(slot, now_s)
+                    self._restart_component(slot, now_s)
             for task in self.plan.chores:
                 if now_s >= chores_s[task.name]:
-                    self._fork(task, None)
-                    chores_s[task.name] = now_s + self._period_s(task)
+                    self._fork_component(task, None)
+                    chores_s[task.name] = now_s + self._periodic_task_interval_s(task)
             if now_s >= log_check_s:
-                cap_logs(self.directory / "logs", LOG_BYTES_MAX)
+                rotate_large_logs(self.directory / "logs", LOG_BYTES_MAX)
                 if not self._is_state_written or not self._state_file.exists():
                     self._write_state()
                 log_check_s = now_s + LOG_CHECK_S
 
-    def _period_s(self, chore: Task) -> float:
+    def _periodic_task_interval_s(self, chore: SupervisedTask) -> float:
         return chore.every_s or self.plan.chores_every_s
 
-    def _follow(self, file: Path) -> None:
+    def _apply_new_plan(self, file: Path) -> None:
         """Run the tasks of a new plan. The process that wrote the plan stops those that are not part of it."""
         try:
-            plan = msgspec.json.decode(file.read_bytes(), type=Plan)
+            plan = msgspec.json.decode(file.read_bytes(), type=SupervisorPlan)
         except (OSError, msgspec.DecodeError) as error:
             log.error("cannot read the new plan", file=str(file), error=str(error))
             return
         if self._succession and plan.predecessor is None:
-            self._succeed(self._succession)
+            self._complete_handover(self._succession)
         running = {slot.task.name: slot for slot in self._slots}
         self._slots = [
             running.pop(task.name) if task.name in running else ComponentProcess(task) for task in plan.tasks
         ]
-        names = {name for task in plan.tasks for name in task.names}
-        self._end([slot.process for slot in running.values() if slot.process and names & set(slot.task.names)])
+        names = {name for task in plan.tasks for name in task.component_names}
+        self._stop_replaced_processes(
+            [slot.process for slot in running.values() if slot.process and names & set(slot.task.component_names)]
+        )
         for slot, task in zip(self._slots, plan.tasks, strict=True):
             slot.task = task
             if not slot.pid and slot.due_s is None:
-                self._start(slot)
+                self._start_component(slot)
         for slot in running.values():
             log.info("removed from the plan", component=slot.task.name)
             if slot.process:
                 slot.process.kill(signal.SIGTERM)
             if self._succession:
-                self._succession.give_back(slot.task)
+                self._succession.hand_back_task(slot.task)
         self._write_state()
 
-    def _succeed(self, succession: Handover) -> None:
+    def _complete_handover(self, succession: SupervisorHandover) -> None:
         """Become the only supervisor of the cluster, at the end of an upgrade. Raises StartError."""
-        succession.silence()
+        succession.freeze_old_supervisor()
         former, self._succession = self._state_file, None
         self._write_state()
         former.unlink(missing_ok=True)
-        succession.finish()
+        succession.kill_old_supervisor()
         self._take_lock()
-        self._take_claims()
+        self._reserve_claimed_names()
         log.info("took over from the old supervisor", pid=succession.predecessor.pid)
 
-    def _restart(self, slot: ComponentProcess, now_s: float) -> None:
+    def _restart_component(self, slot: ComponentProcess, now_s: float) -> None:
         """Restart a component, or check again soon if a fault keeps it stopped (`minik8s fault kill --for`)."""
-        if self._succession is None and any(is_held(down_file(self.directory, name)) for name in slot.task.names):
+        if self._succession is None and any(
+            is_locked(keep_down_lock_path(self.directory, name)) for name in slot.task.component_names
+        ):
             slot.due_s = now_s + HELD_CHECK_S
             return
         slot.restarts += 1
-        self._start(slot)
+        self._start_component(slot)
 
-    def _prepare(self, task: Task) -> None:
+    def _preload_task_modules(self, task: SupervisedTask) -> None:
         """Import the modules of a task before its fork, so that processes share memory."""
-        preload([task.module, *task.imports])
+        preload_modules([task.module, *task.imports])
 
     def _start_all(self) -> None:
         """Start all tasks, and import modules while the fork server imports others."""
-        requested = {slot.task.name: slot for slot in self._slots if self._request(slot.task)}
+        requested = {slot.task.name: slot for slot in self._slots if self._request_from_fork_server(slot.task)}
         for slot in self._slots:
             if slot.task.name not in requested:
-                self._start(slot)
+                self._start_component(slot)
         for slot in requested.values():
-            self._started(slot, self._next_pid(slot.task))
+            self._record_process_start(slot, self._wait_for_forked_pid(slot.task))
         if self.fork_server and not self.plan.follow_parent:
             self.fork_server.stop()  # Only programs with several clusters need its memory again.
             self.fork_server = None
 
-    def _start(self, slot: ComponentProcess) -> None:
+    def _start_component(self, slot: ComponentProcess) -> None:
         if self._succession:
-            self._succession.take(slot.task)
-        if self._request(slot.task):
-            pid = self._next_pid(slot.task)
+            self._succession.take_over_task(slot.task)
+        if self._request_from_fork_server(slot.task):
+            pid = self._wait_for_forked_pid(slot.task)
         else:
-            self._prepare(slot.task)
+            self._preload_task_modules(slot.task)
             prepare_log(self.directory, slot.task)
-            pid = self._fork(slot.task, self._confinement)
-        self._started(slot, pid)
+            pid = self._fork_component(slot.task, self._confinement)
+        self._record_process_start(slot, pid)
 
-    def _request(self, task: Task) -> bool:
-        """Let the fork server start a task, if it can. `_next_pid` waits for the process."""
-        if not self.fork_server or not task.uses_fork_server or not can_help(self.plan):
+    def _request_from_fork_server(self, task: SupervisedTask) -> bool:
+        """Let the fork server start a task, if it can. `_wait_for_forked_pid` waits for the process."""
+        if not self.fork_server or not task.uses_fork_server or not can_use_fork_server(self.plan):
             return False
         prepare_log(self.directory, task)
-        self.fork_server.request(task, self.directory)
+        self.fork_server.request_process(task, self.directory)
         return True
 
-    def _next_pid(self, task: Task) -> int:
+    def _wait_for_forked_pid(self, task: SupervisedTask) -> int:
         assert self.fork_server is not None
-        if pid := self.fork_server.next_pid():
+        if pid := self.fork_server.wait_for_next_pid():
             return pid
         log.warning("the fork server has ended; starting a component without it", component=task.name)
-        self._prepare(task)
-        return self._fork(task, self._confinement)
+        self._preload_task_modules(task)
+        return self._fork_component(task, self._confinement)
 
-    def _started(self, slot: ComponentProcess, pid: int) -> None:
+    def _record_process_start(self, slot: ComponentProcess, pid: int) -> None:
         slot.due_s, slot.started_s = None, self.clock.monotonic_s()
-        slot.pid = pid  # `find` returns nothing if it has already ended; `_reap` follows.
-        slot.began(find(pid), self.clock.now_s())
+        slot.pid = pid  # `find_process` returns nothing if it has already ended; `_reap_children` follows.
+        slot.record_start(find_process(pid), self.clock.now_s())
         # Log the command line once: `ps` shows the supervisor's for forked processes.
         command = {} if slot.restarts else {"command": shlex.join([slot.task.module, *slot.task.args])}
         log.info("started", component=slot.task.name, pid=pid, **command)
         self._write_state()
 
-    def _fork(self, task: Task, surroundings: rootless_namespaces.RootlessNamespaces | None) -> int:
+    def _fork_component(self, task: SupervisedTask, surroundings: rootless_namespaces.RootlessNamespaces | None) -> int:
         # Exclude existing objects from garbage collection: the child's collector would write to, and so copy, every
         # shared page.
         gc.freeze()
@@ -272,10 +286,10 @@ class Supervisor:
         if pid == 0:
             network = self._namespaces.fds.get(task.network)
             held = [*self._held, self.fork_server.fd] if self.fork_server else self._held
-            become(task, parent, log_path(self.directory, task.name), held, network, surroundings)
+            run_component_in_child(task, parent, log_path(self.directory, task.name), held, network, surroundings)
         return pid
 
-    def _reap(self) -> bool:
+    def _reap_children(self) -> bool:
         """Record the processes that have exited. Returns False if the namespaces have ended, so that nothing can be
         restarted."""
         surroundings = (self._confinement.keeper, self._confinement.gate) if self._confinement else ()
@@ -290,14 +304,14 @@ class Supervisor:
                 return False
             for slot in self._slots:
                 if slot.pid == pid:
-                    self._ended(slot, status)
+                    self._record_process_exit(slot, status)
 
-    def _ended(self, slot: ComponentProcess, status: int) -> None:
-        delay_s = round(slot.ended(status, self.clock.monotonic_s(), self.clock.now_s()), 1)
+    def _record_process_exit(self, slot: ComponentProcess, status: int) -> None:
+        delay_s = round(slot.record_exit(status, self.clock.monotonic_s(), self.clock.now_s()), 1)
         log.warning("component ended", component=slot.task.name, why=slot.last_exit, restart_in_s=delay_s)
         self._write_state()
 
-    def _end(self, processes: list[Process]) -> None:
+    def _stop_replaced_processes(self, processes: list[Process]) -> None:
         """Stop processes whose components continue in other processes, which need their ports."""
         for process in processes:
             process.kill(signal.SIGTERM)
@@ -307,16 +321,16 @@ class Supervisor:
                 for process in alive:
                     process.kill(signal.SIGKILL)
             next_signal({signal.SIGCHLD}, HELD_CHECK_S)
-            self._reap()
+            self._reap_children()
 
-    def _stop(self) -> None:
+    def _stop_all_components(self) -> None:
         for slot in self._slots:
             slot.due_s = None
         for stage in sorted({slot.task.stage for slot in self._slots}, reverse=True):
             self._stop_processes([s.process for s in self._slots if s.process and s.task.stage == stage])
         # The remaining children were adopted from components that were killed.
         own = {self.fork_server.pid} if self.fork_server else set()
-        self._stop_processes([process for pid in {*children(os.getpid())} - own if (process := find(pid))])
+        self._stop_processes([process for pid in {*child_pids(os.getpid())} - own if (process := find_process(pid))])
 
     def _stop_processes(self, processes: list[Process]) -> None:
         """Send SIGTERM, wait, and then send SIGKILL. A second signal to the supervisor ends the wait."""
@@ -327,15 +341,15 @@ class Supervisor:
             left_s = deadline_s - self.clock.monotonic_s()
             # Limit the wait: a child that has exited raises one SIGCHLD, which may have been received already.
             received = next_signal(SIGNALS, min(0.2, left_s))
-            self._forget_ended()
+            self._discard_zombies()
             if left_s <= 0 or received not in (None, signal.SIGCHLD, signal.SIGUSR1):
                 for process in alive:
                     if process.kill(signal.SIGKILL):
                         log.warning("killed after its grace period", pid=process.pid)
                 deadline_s = self.clock.monotonic_s() + GRACE_S
-        self._forget_ended()
+        self._discard_zombies()
 
-    def _forget_ended(self) -> None:
+    def _discard_zombies(self) -> None:
         while True:
             try:
                 if os.waitpid(-1, os.WNOHANG)[0] == 0:
@@ -344,10 +358,10 @@ class Supervisor:
                 return
 
     def _write_state(self) -> None:
-        own = find(os.getpid())
+        own = find_process(os.getpid())
         assert own is not None
-        tasks = [state for slot in self._slots for state in slot.states()]
-        state = State(supervisor=own, tasks=tasks, follows_plans=True)
+        tasks = [state for slot in self._slots for state in slot.task_states()]
+        state = SupervisorState(supervisor=own, tasks=tasks, follows_plans=True)
         # Replace the file, so that readers never see a part of it. It is not synced, as it is useless after a reboot.
         file = self._state_file
         scratch = file.with_name(f".{file.name}")
@@ -368,10 +382,10 @@ class Supervisor:
         except BlockingIOError as error:
             raise StartError(f"{self.directory}: another supervisor runs this cluster") from error
 
-    def _take_claims(self) -> None:
+    def _reserve_claimed_names(self) -> None:
         for name in self.plan.claims:
             try:
-                self._held.append(claim(name).detach())
+                self._held.append(reserve_host_wide_name(name).detach())
             except OSError as error:
                 why = f"another running cluster on this machine uses {name}: stop it first, or delete one of the two"
                 raise StartError(why) from error
@@ -385,17 +399,17 @@ def main() -> int:
     parent = os.getppid()
     gc.disable()
     import_aiohttp()
-    lazy_packages.package("lightkube")
+    lazy_packages.defer_package_init("lightkube")
     # Import what every plan needs first, while `up` creates certificates.
-    preload(sys.argv[1:])
+    preload_modules(sys.argv[1:])
     plans = os.fdopen(os.dup(0), "rb")
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     fork_server = None
     for text in plans:
-        plan = msgspec.json.decode(text, type=Plan)
+        plan = msgspec.json.decode(text, type=SupervisorPlan)
         try:
-            _move_to(Path(plan.directory))
-            if fork_server is None and can_help(plan):
+            _enter_cluster_directory(Path(plan.directory))
+            if fork_server is None and can_use_fork_server(plan):
                 fork_server = ForkServer()
             supervisor = Supervisor(plan, parent, fork_server)
             supervisor.run()
@@ -407,9 +421,9 @@ def main() -> int:
     return 0
 
 
-def _move_to(directory: Path) -> None:
+def _enter_cluster_directory(directory: Path) -> None:
     """Use the cluster's directory as working directory, and write to its log."""
-    make_room(directory)
+    create_state_directories(directory)
     os.chdir(directory)
     with log_path(directory, "supervisor").open("ab") as own:
         with contextlib.suppress(OSError):  # Fails for logs. The output of a supervisor from the pool is readable.

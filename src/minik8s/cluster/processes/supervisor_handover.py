@@ -12,57 +12,57 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from minik8s.cluster.processes.component_locks import down_file, hold
-from minik8s.cluster.processes.process import Process, wait
-from minik8s.cluster.processes.supervisor_state import Task
+from minik8s.cluster.processes.component_locks import hold_shared_lock, keep_down_lock_path
+from minik8s.cluster.processes.process_identity import Process, wait_for_exit
+from minik8s.cluster.processes.supervisor_state import SupervisedTask
 
 _END_S = 10.0
 
 
 @dataclass(slots=True)
-class Handover:
+class SupervisorHandover:
     """Takes over components from the old supervisor of a cluster for the new one, or gives them back."""
 
     directory: Path
     predecessor: Process
     _taken: dict[str, ExitStack] = field(default_factory=dict)
 
-    def take(self, task: Task) -> None:
+    def take_over_task(self, task: SupervisedTask) -> None:
         """Take over the components of a task: the old supervisor does not start them any more."""
         if task.name not in self._taken:
             held = self._taken[task.name] = ExitStack()
-            for name in task.names:
-                held.enter_context(hold(down_file(self.directory, name)))
+            for name in task.component_names:
+                held.enter_context(hold_shared_lock(keep_down_lock_path(self.directory, name)))
 
-    def give_back(self, task: Task) -> None:
+    def hand_back_task(self, task: SupervisedTask) -> None:
         """Return the components of a task: the old supervisor starts them again."""
         if held := self._taken.pop(task.name, None):
             held.close()
 
-    def silence(self) -> None:
+    def freeze_old_supervisor(self) -> None:
         """Freeze the old supervisor, so that it does not write its state any more."""
         self.predecessor.kill(signal.SIGSTOP)
 
-    def finish(self) -> None:
+    def kill_old_supervisor(self) -> None:
         """Kill the old supervisor. With SIGTERM, it would stop the containers that it has adopted."""
         self.predecessor.kill(signal.SIGKILL)
-        wait([self.predecessor], _END_S)
+        wait_for_exit([self.predecessor], _END_S)
         for held in self._taken.values():
             held.close()
 
 
-def inherit(predecessor: int, places: dict[str, int]) -> tuple[dict[str, int], list[int]]:
+def inherit_network_namespaces(predecessor: int, places: dict[str, int]) -> tuple[dict[str, int], list[int]]:
     """Open the network namespaces of the old supervisor: by name those of the processes in `places`, and all that it
     keeps open. Raises OSError.
     """
-    named = {name: _open(Path(f"/proc/{pid}/ns/net")) for name, pid in places.items()}
+    named = {name: _open_read_only(Path(f"/proc/{pid}/ns/net")) for name, pid in places.items()}
     unnamed = []
     for path in Path(f"/proc/{predecessor}/fd").iterdir():
         with suppress(FileNotFoundError):
             if str(path.readlink()).startswith("net:"):
-                unnamed.append(_open(path))
+                unnamed.append(_open_read_only(path))
     return named, unnamed
 
 
-def _open(path: Path) -> int:
+def _open_read_only(path: Path) -> int:
     return os.open(path, os.O_RDONLY | os.O_CLOEXEC)

@@ -16,7 +16,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from minik8s.cluster.processes.start import start
+from minik8s.cluster.processes.start import start_supervisor
 from minik8s.kit.linux import system_calls
 
 LOCK_FILE = "supervisor.lock"  # held while a supervisor runs the cluster
@@ -45,15 +45,15 @@ _OF_TESTS = (b"PYTEST_CURRENT_TEST=", b"KUBECONFIG=")  # variables that no compo
 _spares: list[tuple["subprocess.Popen[bytes]", threading.Thread]] = []
 
 
-def prepare() -> None:
+def prestart_supervisor() -> None:
     """Start a supervisor for the cluster that this thread will start next."""
     # Until it has a log, its output is stored in memory. It copies it to the log.
     with os.fdopen(system_calls.memfd_create("supervisor"), "r+b") as output:
-        process = start(FIRST_IMPORTS, output, cwd=Path("/"))
+        process = start_supervisor(FIRST_IMPORTS, output, cwd=Path("/"))
     _spares.append((process, threading.current_thread()))
 
 
-def take(directory: Path) -> "subprocess.Popen[bytes]":
+def acquire_supervisor(directory: Path) -> "subprocess.Popen[bytes]":
     """Return a supervisor for the cluster in `directory`: one from the pool that this thread started in the same
     environment, or a new one.
     """
@@ -67,13 +67,13 @@ def take(directory: Path) -> "subprocess.Popen[bytes]":
             _spares.remove(spare)  # From here on, no other thread can end it.
             if process.poll() is None:
                 if _has_our_environment(process.pid):
-                    supervisor_state.make_room(directory)
+                    supervisor_state.create_state_directories(directory)
                     return process
                 _spares.append(spare)
-    return supervisor_state.spawn(directory, FIRST_IMPORTS)
+    return supervisor_state.spawn_supervisor(directory, FIRST_IMPORTS)
 
 
-def give_back(supervisor: "subprocess.Popen[bytes]", directory: Path, starter: threading.Thread) -> None:
+def release_supervisor(supervisor: "subprocess.Popen[bytes]", directory: Path, starter: threading.Thread) -> None:
     """Stop the supervisor's cluster, and return it to the pool for `starter`, the thread that started it."""
     supervisor.terminate()
     if supervisor.stdin and not (directory / LOCK_FILE).exists():
@@ -102,8 +102,8 @@ def _has_our_environment(pid: int) -> bool:
     theirs = Path(f"/proc/{pid}/environ").read_bytes()
     ours = (name + b"=" + value for name, value in os.environb.items())
     # It is empty for a process that is just starting.
-    return not theirs or _relevant(theirs.split(b"\0")) == _relevant(ours)
+    return not theirs or _relevant_env_variables(theirs.split(b"\0")) == _relevant_env_variables(ours)
 
 
-def _relevant(environment: Iterable[bytes]) -> set[bytes]:
+def _relevant_env_variables(environment: Iterable[bytes]) -> set[bytes]:
     return {line for line in environment if line and not line.startswith(_OF_TESTS)}

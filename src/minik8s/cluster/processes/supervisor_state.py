@@ -1,7 +1,7 @@
 """The data exchanged with a supervisor: its Plan, on standard input, and its State, a file in the cluster's directory.
 
-`up` and `join` start supervisors. `status`, `down` and faults read the State. `replan` gives a running supervisor a new
-plan.
+`up` and `join` start supervisors. `status`, `down` and faults read the State. `send_new_plan` gives a running
+supervisor a new plan.
 """
 
 import signal
@@ -13,15 +13,15 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.processes.namespaces import NetworkNamespace
-from minik8s.cluster.processes.process import Process
-from minik8s.cluster.processes.start import start
+from minik8s.cluster.processes.process_identity import Process
+from minik8s.cluster.processes.start import start_supervisor
 
 STATE_FILE = "state.json"
 SUCCESSOR_FILE = "run/successor.json"  # the state of the new supervisor during an upgrade
 PLAN_FILE = "run/plan.json"  # a new plan for a running supervisor
 
 
-class Task(msgspec.Struct, frozen=True, kw_only=True):
+class SupervisedTask(msgspec.Struct, frozen=True, kw_only=True):
     """A process for the supervisor to run: `command` of `module`, a click command, with `args`."""
 
     name: str
@@ -37,19 +37,19 @@ class Task(msgspec.Struct, frozen=True, kw_only=True):
     is_first_member: bool = False  # of the store, which would start a new one without its data (member_data.py)
 
     @property
-    def names(self) -> list[str]:
+    def component_names(self) -> list[str]:
         """The names of the components in this process."""
         return self.parts or [self.name]
 
 
-class Plan(msgspec.Struct, frozen=True, kw_only=True):
+class SupervisorPlan(msgspec.Struct, frozen=True, kw_only=True):
     """What a supervisor runs: processes in the order of their start, their networks, and periodic tasks."""
 
     directory: str
-    tasks: list[Task]
+    tasks: list[SupervisedTask]
     claims: list[str] = []  # names that only one supervisor on this host can hold
     networks: list[NetworkNamespace] = []  # namespaces to create first
-    chores: list[Task] = []  # periodic tasks that end by themselves, outside of all namespaces
+    chores: list[SupervisedTask] = []  # periodic tasks that end by themselves, outside of all namespaces
     chores_every_s: float = 86400.0
     follow_parent: bool = False  # end together with the process that started the supervisor
     gate: str = ""  # socket of the gate, to run everything in a user namespace (kit/rootless); "": do not
@@ -81,19 +81,19 @@ class TaskState(msgspec.Struct, frozen=True, kw_only=True):
     exit: ProcessExit | None = None  # of the process before the current one
 
 
-class State(msgspec.Struct, frozen=True, kw_only=True):
+class SupervisorState(msgspec.Struct, frozen=True, kw_only=True):
     """The state of a supervisor and its components, which it writes to its state file."""
 
     supervisor: Process
     tasks: list[TaskState]
-    follows_plans: bool = False  # False for the first release, which `replan` would end
+    follows_plans: bool = False  # False for the first release, which `send_new_plan` would end
     successor: Process | None = None  # in an upgrade: the new supervisor (supervisor_handover.py)
     taken: list[str] = []  # the tasks that it has taken over
 
 
-def read_state(directory: Path) -> State | None:
+def read_state(directory: Path) -> SupervisorState | None:
     """Read the state of the cluster in a directory. Returns None if there is none or it cannot be read."""
-    state, successor = _read(directory / STATE_FILE), _read(directory / SUCCESSOR_FILE)
+    state, successor = _read_state_file(directory / STATE_FILE), _read_state_file(directory / SUCCESSOR_FILE)
     if state is None or successor is None or not successor.supervisor.is_alive():
         return state
     taken = {task.name: task for task in successor.tasks}
@@ -102,9 +102,9 @@ def read_state(directory: Path) -> State | None:
     return msgspec.structs.replace(state, tasks=tasks, successor=successor.supervisor, taken=names)
 
 
-def _read(file: Path) -> State | None:
+def _read_state_file(file: Path) -> SupervisorState | None:
     try:
-        return msgspec.json.decode(file.read_bytes(), type=State)
+        return msgspec.json.decode(file.read_bytes(), type=SupervisorState)
     except (OSError, msgspec.DecodeError):
         return None
 
@@ -115,7 +115,7 @@ def is_running(directory: Path) -> bool:
     return state is not None and state.supervisor.is_alive()
 
 
-def replan(directory: Path, plan: Plan) -> None:
+def send_new_plan(directory: Path, plan: SupervisorPlan) -> None:
     """Give a new plan to a running supervisor. It starts the tasks that are new, and stops those that are missing.
 
     Other tasks keep running, and use their new flags after their next start. During an upgrade, the new supervisor gets
@@ -133,7 +133,7 @@ def log_path(directory: Path, name: str) -> Path:
     return directory / "logs" / f"{name}.log"
 
 
-def claim(name: str) -> socket.socket:
+def reserve_host_wide_name(name: str) -> socket.socket:
     """Reserve `name` on this host while the socket is open. Raises OSError if another process holds it.
 
     This is an abstract unix socket: it disappears with its process, and is only visible in its network namespace, like
@@ -148,14 +148,14 @@ def claim(name: str) -> socket.socket:
     return held
 
 
-def make_room(directory: Path) -> None:
+def create_state_directories(directory: Path) -> None:
     """Create the directories for logs and state."""
     for name in ("logs", "run"):
         (directory / name).mkdir(mode=0o700, exist_ok=True)
 
 
-def spawn(directory: Path, imports: Iterable[str]) -> "subprocess.Popen[bytes]":
+def spawn_supervisor(directory: Path, imports: Iterable[str]) -> "subprocess.Popen[bytes]":
     """Start a supervisor for the cluster in `directory`. It imports modules, and waits for its plan."""
-    make_room(directory)
+    create_state_directories(directory)
     with log_path(directory, "supervisor").open("ab") as log:
-        return start(imports, log, cwd=directory)
+        return start_supervisor(imports, log, cwd=directory)

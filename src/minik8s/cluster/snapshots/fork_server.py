@@ -16,14 +16,14 @@ from typing import NoReturn
 
 import msgspec
 
-from minik8s.cluster.directory.cluster import load, save
+from minik8s.cluster.directory.cluster import load_cluster, save_cluster
 from minik8s.cluster.processes.child import PR_SET_PDEATHSIG, prctl
-from minik8s.cluster.processes.process import find
-from minik8s.cluster.processes.supervisor_state import STATE_FILE, State, TaskState, make_room
+from minik8s.cluster.processes.process_identity import find_process
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, TaskState, create_state_directories
 from minik8s.cluster.snapshots.fork_requests import SOCKET, ForkRequest, ForkResponse, read_request
 from minik8s.cluster.snapshots.plan import PARTS
 from minik8s.cluster.snapshots.snapshot import NODES, copy_tree
-from minik8s.kit.process.forkable_loop import ForkableLoop, move_files
+from minik8s.kit.process.forkable_loop import ForkableLoop, reopen_files_under
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import MachineClock
 
@@ -57,11 +57,11 @@ def serve_fork_requests(accepted: list[ForkRequest]) -> None:
                 signal.signal(number, handler)
             listener.close()
             with connection:
-                accepted.append(_become_cluster(loop, connection, parent))
+                accepted.append(_turn_fork_into_cluster(loop, connection, parent))
             return
 
 
-def _become_cluster(loop: ForkableLoop, connection: socket.socket, parent: int) -> ForkRequest:
+def _turn_fork_into_cluster(loop: ForkableLoop, connection: socket.socket, parent: int) -> ForkRequest:
     """Turn this process into a cluster of its own, report that, and return the request."""
     try:
         request = read_request(connection)
@@ -69,19 +69,19 @@ def _become_cluster(loop: ForkableLoop, connection: socket.socket, parent: int) 
         if os.getppid() != parent:
             os._exit(0)
         old, new = Path.cwd(), Path(request.directory)
-        _copy_files(old, new)
+        _copy_cluster_files(old, new)
         os.chdir(new)
-        move_files(old, new)
+        reopen_files_under(old, new)
         loop.continue_in_child(connection)
         _write_records(loop, old, new)
         connection.sendall(msgspec.json.encode(ForkResponse()))
         return request
     except (OSError, ValueError) as error:
         log.error("cannot fork", exc_info=True)
-        _fail(connection, str(error))
+        _report_failure_and_exit(connection, str(error))
 
 
-def _fail(connection: socket.socket, why: str) -> NoReturn:
+def _report_failure_and_exit(connection: socket.socket, why: str) -> NoReturn:
     try:
         connection.sendall(msgspec.json.encode(ForkResponse(why)))
         sys.stderr.flush()
@@ -89,19 +89,19 @@ def _fail(connection: socket.socket, why: str) -> NoReturn:
         os._exit(1)
 
 
-def _copy_files(old: Path, new: Path) -> None:
+def _copy_cluster_files(old: Path, new: Path) -> None:
     new.mkdir(mode=0o700, parents=True)
-    make_room(new)
+    create_state_directories(new)
     for name in (NODES, "pki"):
         copy_tree(old / name, new / name)
 
 
 def _write_records(loop: ForkableLoop, old: Path, new: Path) -> None:
     """Write the files by which other programs find this cluster."""
-    cluster, own = load(old), find(os.getpid())
+    cluster, own = load_cluster(old), find_process(os.getpid())
     assert cluster and own
     served = {name: loop.addresses.get(("127.0.0.1", port)) for name, port in cluster.ports.items()}
     ports = {name: address[1] for name, address in served.items() if address}
-    save(msgspec.structs.replace(cluster, name=new.name, ports=ports), new)
-    state = State(supervisor=own, tasks=[TaskState(name=name, process=own) for name in ("store-0", *PARTS)])
+    save_cluster(msgspec.structs.replace(cluster, name=new.name, ports=ports), new)
+    state = SupervisorState(supervisor=own, tasks=[TaskState(name=name, process=own) for name in ("store-0", *PARTS)])
     (new / STATE_FILE).write_bytes(msgspec.json.encode(state))

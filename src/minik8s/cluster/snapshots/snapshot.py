@@ -7,20 +7,20 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.clients import store_members
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.cluster.directory.cluster import NODES_PER_PROCESS, Cluster, ClusterError, new_token, save
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import NODES_PER_PROCESS, Cluster, ClusterError, new_store_token, save_cluster
 from minik8s.cluster.processes import supervisor_pool
 from minik8s.cluster.snapshots.fork_requests import SOCKET
-from minik8s.cluster.snapshots.plan import plan
-from minik8s.cluster.startup.waiting import wait_for
+from minik8s.cluster.snapshots.plan import build_snapshot_plan
+from minik8s.cluster.startup.wait_until_ready import wait_for
 from minik8s.kit.time.clock import SystemClock
-from minik8s.node.runtime.state import State
+from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.wire.cri.api_pb2 import PodSandboxConfig
 
 STORE, NODES = "store.backup", "nodes"
 
 
-def take(cluster: Cluster, directory: Path, target: Path) -> Cluster:
+def take_snapshot(cluster: Cluster, directory: Path, target: Path) -> Cluster:
     """Save the running cluster of `directory` in the new directory `target`, and return the record of its forks.
 
     Raises ClusterError, CallError, OSError.
@@ -37,11 +37,11 @@ def take(cluster: Cluster, directory: Path, target: Path) -> Cluster:
     if cluster.store:
         raise ClusterError(f"cluster {cluster.name} uses an external store, which cannot be forked")
     target.mkdir(mode=0o700, parents=True)
-    identity = Certificates(cluster, directory / "pki").store_client()
+    identity = ClusterCertificates(cluster, directory / "pki").store_client_identity()
     with (target / STORE).open("wb") as file:
-        file.writelines(store_members.snapshot(store_members.up_to_date(cluster.store_urls, identity), identity))
+        file.writelines(store_members.stream_snapshot(store_members.up_to_date(cluster.store_urls, identity), identity))
     shutil.copytree(directory / "pki", target / "pki")
-    _copy_nodes(directory, target, cluster.node_names)
+    _copy_node_state(directory, target, cluster.node_names)
     forked = msgspec.structs.replace(
         cluster,
         name=target.name,
@@ -56,22 +56,24 @@ def take(cluster: Cluster, directory: Path, target: Path) -> Cluster:
         kubeconfig="",
         is_compact=True,
         links=True,
-        token=new_token(),
+        token=new_store_token(),
     )
     # The ports are only names: each fork listens on free ones, and its components reach them by these.
     forked = msgspec.structs.replace(forked, ports={name: 1 + i for i, name in enumerate(forked.listeners())})
-    save(forked, target)
+    save_cluster(forked, target)
     return forked
 
 
-def start(cluster: Cluster, directory: Path, wait_s: float, *, follow_parent: bool) -> "subprocess.Popen[bytes]":
+def start_snapshot_process(
+    cluster: Cluster, directory: Path, wait_s: float, *, follow_parent: bool
+) -> "subprocess.Popen[bytes]":
     """Start the snapshot in `directory`, and return its supervisor once it can be forked. Raises StartupError."""
-    certificates = Certificates(cluster, directory / "pki")
+    certificates = ClusterCertificates(cluster, directory / "pki")
     certificates.issue_all()
     (directory / SOCKET).unlink(missing_ok=True)
-    supervisor = supervisor_pool.take(directory)
+    supervisor = supervisor_pool.acquire_supervisor(directory)
     assert supervisor.stdin
-    wanted = plan(cluster, directory, certificates, follow_parent=follow_parent)
+    wanted = build_snapshot_plan(cluster, directory, certificates, follow_parent=follow_parent)
     try:
         supervisor.stdin.write(msgspec.json.encode(wanted) + b"\n")
         if follow_parent:
@@ -93,7 +95,7 @@ def start(cluster: Cluster, directory: Path, wait_s: float, *, follow_parent: bo
     return supervisor
 
 
-def _copy_nodes(directory: Path, target: Path, names: list[str]) -> None:
+def _copy_node_state(directory: Path, target: Path, names: list[str]) -> None:
     """Copy the state of the nodes' containers, with the paths of their logs in the copy."""
     if not (directory / NODES).exists():
         (target / NODES).mkdir(mode=0o700)  # The cluster has no nodes.
@@ -101,13 +103,13 @@ def _copy_nodes(directory: Path, target: Path, names: list[str]) -> None:
     copy_tree(directory / NODES, target / NODES)
     before = f"{directory}/"
     for name in names:
-        state = State(target / NODES / name / "runtime")
-        for sandbox in state.sandboxes():
+        state = RuntimeStateStore(target / NODES / name / "runtime")
+        for sandbox in state.load_sandboxes():
             config = PodSandboxConfig.FromString(sandbox.config)
             config.log_directory = config.log_directory.removeprefix(before)
             sandbox.config = config.SerializeToString()
             state.save_sandbox(sandbox)
-        for container in state.containers():
+        for container in state.load_containers():
             container.log_path = container.log_path.removeprefix(before)
             state.save_container(container)
 

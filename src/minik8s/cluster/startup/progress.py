@@ -20,15 +20,15 @@ class StartupProgress:
         self._started_s = self._last_s = self.clock.monotonic_s()
 
     @property
-    def total_s(self) -> float:
+    def elapsed_s(self) -> float:
         return self.clock.monotonic_s() - self._started_s
 
-    def say(self, text: str) -> None:
+    def print_line(self, text: str) -> None:
         """Print a line without a time."""
         print(text, file=self.stream, flush=True)
 
-    def reached(self, phase: str, detail: str = "") -> None:
+    def report_phase_done(self, phase: str, detail: str = "") -> None:
         """Print that a phase is complete."""
         now_s = self.clock.monotonic_s()
         took_s, self._last_s = now_s - self._last_s, now_s
-        self.say(f"  {now_s - self._started_s:6.2f} s  {phase:<22} +{took_s:.2f} s  {detail}".rstrip())
+        self.print_line(f"  {now_s - self._started_s:6.2f} s  {phase:<22} +{took_s:.2f} s  {detail}".rstrip())

@@ -17,29 +17,29 @@ import msgspec
 from minik8s.api import releases
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver import resources
-from minik8s.control.apiserver.admission import assembly as admission
-from minik8s.control.apiserver.admission.assembly import AdmissionDependencies
-from minik8s.control.apiserver.admission.dynamic.metrics import HookCall
+from minik8s.control.apiserver.admission import chain_builder as admission
+from minik8s.control.apiserver.admission.chain_builder import AdmissionDependencies
+from minik8s.control.apiserver.admission.dynamic.metrics import WebhookCallSample
 from minik8s.control.apiserver.admission.enabled_plugins import QUOTA, AdmissionConfig
 from minik8s.control.apiserver.admission.object_reader import ObjectReader
 from minik8s.control.apiserver.admission.resource_quota import ResourceQuota
+from minik8s.control.apiserver.aggregation.aggregated_discovery import AggregatedDiscovery
 from minik8s.control.apiserver.aggregation.aggregator import Aggregator
 from minik8s.control.apiserver.aggregation.availability import ApiServiceController
 from minik8s.control.apiserver.aggregation.default_backends import DefaultBackend
-from minik8s.control.apiserver.aggregation.remote_reads import RemoteReads
-from minik8s.control.apiserver.aggregation.remotes import RemoteResources
-from minik8s.control.apiserver.authn import assembly as authn
-from minik8s.control.apiserver.authn.assembly import AuthenticationConfig
+from minik8s.control.apiserver.aggregation.remote_reads import AggregatedApiReader
+from minik8s.control.apiserver.authn import authenticator_builder as authn
+from minik8s.control.apiserver.authn.authenticator_builder import AuthenticationConfig
 from minik8s.control.apiserver.authz import modes
 from minik8s.control.apiserver.authz.rbac import RbacPolicy
 from minik8s.control.apiserver.authz.webhook import WebhookAuthorizer
-from minik8s.control.apiserver.builtin_objects import first_objects
-from minik8s.control.apiserver.builtin_objects.bootstrap import bootstrap, record_addresses
+from minik8s.control.apiserver.builtin_objects import initial_objects
+from minik8s.control.apiserver.builtin_objects.bootstrap import create_builtin_objects, create_missing_ip_addresses
 from minik8s.control.apiserver.builtin_objects.bootstrap_rbac import reconcile
 from minik8s.control.apiserver.extensions.conversion import ConversionWebhook, Converter, NoConversion
 from minik8s.control.apiserver.extensions.crd_controller import CrdController
-from minik8s.control.apiserver.extensions.definitions import Definitions
-from minik8s.control.apiserver.handler import Api
+from minik8s.control.apiserver.extensions.definitions import CrdTracker
+from minik8s.control.apiserver.handler import KubernetesApi
 from minik8s.control.apiserver.reads.reader import Reader
 from minik8s.control.apiserver.reads.watch_cache import WatchCache, WatchCacheConfig
 from minik8s.control.apiserver.request.users import SERVER
@@ -50,19 +50,19 @@ from minik8s.control.apiserver.resources.flowschema import FLOWSCHEMAS
 from minik8s.control.apiserver.rules.endpoint_ip import is_loopback
 from minik8s.control.apiserver.storage.compactor import Compactor
 from minik8s.control.apiserver.storage.leases import EventLeases
-from minik8s.control.apiserver.storage.recent_objects import RecentObjects
+from minik8s.control.apiserver.storage.recent_objects import RecentObjectCache
 from minik8s.control.apiserver.storage.registry import Registry
 from minik8s.control.apiserver.storage.store import Store, StoreError
-from minik8s.control.apiserver.virtual_resources.accessreviews import AccessReviews
-from minik8s.control.apiserver.virtual_resources.bindings import Bindings
-from minik8s.control.apiserver.virtual_resources.componentstatuses import ComponentStatuses
-from minik8s.control.apiserver.virtual_resources.eviction import Evictions
-from minik8s.control.apiserver.virtual_resources.tokenrequests import TokenRequests
-from minik8s.control.apiserver.virtual_resources.userreviews import UserReviews
+from minik8s.control.apiserver.virtual_resources.accessreviews import AccessReviewHandler
+from minik8s.control.apiserver.virtual_resources.authentication_reviews import AuthenticationReviewHandler
+from minik8s.control.apiserver.virtual_resources.bindings import BindingHandler
+from minik8s.control.apiserver.virtual_resources.componentstatuses import ComponentStatusHandler
+from minik8s.control.apiserver.virtual_resources.eviction import EvictionHandler
+from minik8s.control.apiserver.virtual_resources.tokenrequests import TokenRequestHandler
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import WebhookConfig
 from minik8s.control.apiserver.webhooks.webhook_client import WebhookClient
-from minik8s.control.apiserver.writes.admission_pipeline import WriteChecks
-from minik8s.control.apiserver.writes.pipeline import Pipeline
+from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
+from minik8s.control.apiserver.writes.pipeline import WritePipeline
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.net.own_address import reachable_address
@@ -96,7 +96,7 @@ class CoreConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     watch_cache: WatchCacheConfig = msgspec.field(default_factory=WatchCacheConfig)
 
 
-class Core:
+class ApiServerCore:
     """The components of one API server: storage, cache, reads, writes, authentication and admission."""
 
     def __init__(self, config: CoreConfig, store: Store, *, clock: Clock, rng: random.Random) -> None:
@@ -106,19 +106,22 @@ class Core:
         removed = removed_versions_of(config.kubernetes_release)
         stored = (*resources.STORED, *(each for each in removed if each.is_stored and not each.conversion))
         self.served = ServedResources((*resources.ALL, *removed))
-        self.definitions = Definitions(self.served)
+        self.definitions = CrdTracker(self.served)
         self.cache = WatchCache(store, stored, rng=rng, definer=self.definitions, config=config.watch_cache)
         self.registry = Registry(
-            store, rng=rng, recent=RecentObjects(self.cache.recall), known_revision=lambda: self.cache.revision
+            store,
+            rng=rng,
+            recent=RecentObjectCache(self.cache.find_by_store_key),
+            known_revision=lambda: self.cache.revision,
         )
         policy = RbacPolicy(self.cache)
         decider = config.authorization_webhook
         webhook = WebhookAuthorizer(decider, clock=clock, rng=rng) if decider else None
-        self.authorizer = modes.build(config.authorization_modes, self.cache, policy, webhook)
+        self.authorizer = modes.build_authorizer_chain(config.authorization_modes, self.cache, policy, webhook)
         leases = EventLeases(store, clock=clock, event_ttl_s=config.event_ttl_s)
         looks = ObjectReader(self.registry, self.cache, stored)
         self.webhooks = WebhookClient(looks, rng=rng, has_running_pods=config.has_running_pods, proxies=config.proxies)
-        self.hook_observers: list[Callable[[HookCall], None]] = []
+        self.hook_observers: list[Callable[[WebhookCallSample], None]] = []
         self.companions: list[Callable[[], Coroutine[Any, Any, None]]] = []  # run after bootstrap
         self.has_fairness = False  # whether a new cluster gets the default FlowSchemas
         around = AdmissionDependencies(
@@ -133,55 +136,55 @@ class Core:
             observers=self.hook_observers,
         )
         self._closing = around.closing
-        chain = admission.chain(
+        chain = admission.build_admission_chain(
             config.admission,
             around,
             service_cidr=config.service_cidr,
             has_running_pods=config.has_running_pods,
         )
-        quota = ResourceQuota(clock, config.admission.limited_resources) if config.admission.is_on(QUOTA) else None
-        self._gate = WriteChecks(chain, looks, quota=quota)
-        pipeline = Pipeline(self.registry, leases, self._gate, clock=clock, rng=rng)
-        self.api = Api(self.served, Reader(self.registry, self.cache, rng=rng), pipeline, self.authorizer)
-        self.remotes = RemoteResources()
+        quota = ResourceQuota(clock, config.admission.limited_resources) if config.admission.is_enabled(QUOTA) else None
+        self._gate = AdmissionPipeline(chain, looks, quota=quota)
+        pipeline = WritePipeline(self.registry, leases, self._gate, clock=clock, rng=rng)
+        self.api = KubernetesApi(self.served, Reader(self.registry, self.cache, rng=rng), pipeline, self.authorizer)
+        self.remotes = AggregatedDiscovery()
         self.aggregator = Aggregator(
             self.cache, looks, rng.choice, config.stand_ins, has_running_pods=config.has_running_pods
         )
-        self.api.remote_reads = RemoteReads(self.aggregator, self.served)
+        self.api.remote_reads = AggregatedApiReader(self.aggregator, self.served)
         self._looks = looks
-        self.authenticator = authn.build(
+        self.authenticator = authn.build_authenticator(
             config.authentication, looks, self.authorizer, clock=clock, rng=rng, proxies=config.proxies
         )
         self._store = store
         self._rng = rng
-        self._answer_reviews(looks)
+        self._register_virtual_resources(looks)
         self._compactor = Compactor(store, interval_s=config.compaction_interval_s)
 
-    def _answer_reviews(self, looks: ObjectReader) -> None:
+    def _register_virtual_resources(self, looks: ObjectReader) -> None:
         """Registers the handlers of resources that are not stored: reviews, tokens, bindings and evictions."""
-        reviews = UserReviews(self.authenticator, self.clock)
-        self.api.answers["authentication.k8s.io", "tokenreviews"] = reviews.token
-        self.api.answers["authentication.k8s.io", "selfsubjectreviews"] = reviews.oneself
-        access = AccessReviews(self.authorizer)
-        self.api.answers["authorization.k8s.io", "selfsubjectaccessreviews"] = access.oneself
-        self.api.answers["authorization.k8s.io", "selfsubjectrulesreviews"] = access.rules
-        self.api.answers["authorization.k8s.io", "subjectaccessreviews"] = access.subject
-        self.api.answers["authorization.k8s.io", "localsubjectaccessreviews"] = access.local
-        tokens = TokenRequests(self.config.authentication.accounts, looks, self.clock, self._rng)
+        reviews = AuthenticationReviewHandler(self.authenticator, self.clock)
+        self.api.answers["authentication.k8s.io", "tokenreviews"] = reviews.review_token
+        self.api.answers["authentication.k8s.io", "selfsubjectreviews"] = reviews.review_self
+        access = AccessReviewHandler(self.authorizer)
+        self.api.answers["authorization.k8s.io", "selfsubjectaccessreviews"] = access.review_self_access
+        self.api.answers["authorization.k8s.io", "selfsubjectrulesreviews"] = access.review_self_rules
+        self.api.answers["authorization.k8s.io", "subjectaccessreviews"] = access.review_subject_access
+        self.api.answers["authorization.k8s.io", "localsubjectaccessreviews"] = access.review_local_access
+        tokens = TokenRequestHandler(self.config.authentication.accounts, looks, self.clock, self._rng)
         self.api.answers["", "serviceaccounts/token"] = tokens.create
-        self.api.answers["", "bindings"] = Bindings(self.api.pipeline).answer
-        self.api.answers["", "componentstatuses"] = ComponentStatuses(self._store, looks, self.clock).answer
-        self.api.answers["", "pods/eviction"] = Evictions(
+        self.api.answers["", "bindings"] = BindingHandler(self.api.pipeline).bind_pod
+        self.api.answers["", "componentstatuses"] = ComponentStatusHandler(self._store, looks, self.clock).get_or_list
+        self.api.answers["", "pods/eviction"] = EvictionHandler(
             self.api.pipeline, self._gate, self.registry, looks, clock=self.clock
-        ).answer
+        ).evict_pod
 
-    def _converter(self, definition: Document) -> Converter:
+    def _custom_resource_converter(self, definition: Document) -> Converter:
         """Returns the converter between the versions of a custom resource."""
         if definition["spec"]["conversion"]["strategy"] == "Webhook":
             return ConversionWebhook(definition, self.webhooks, self._rng)
         return NoConversion()
 
-    def not_ready(self) -> str | None:
+    def not_ready_reason(self) -> str | None:
         """Returns why the API server is not ready, or None if it is ready."""
         if not self.cache.filled.is_set():
             return "the watch cache has not been filled yet"
@@ -195,20 +198,20 @@ class Core:
             for close in (*self._closing, self.authorizer.close, self.authenticator.close):
                 stack.push_async_callback(close)
             group = await stack.enter_async_context(asyncio.TaskGroup())
-            self.definitions.converter = self._converter
+            self.definitions.converter = self._custom_resource_converter
             group.create_task(self.cache.run())
             group.create_task(self._compactor.run())
             group.create_task(
                 CrdController(self.definitions, self.api.as_user(SERVER), clock=self.clock, rng=self._rng).run()
             )
-            group.create_task(self._ask_version())
+            group.create_task(self._read_store_version())
             await self._bootstrap()
             for run in self.companions:
                 group.create_task(run())
             if self.config.has_api_services:
-                group.create_task(self._api_services().run())
+                group.create_task(self._make_api_service_controller().run())
 
-    def _api_services(self) -> ApiServiceController:
+    def _make_api_service_controller(self) -> ApiServiceController:
         handler = self.api.as_user(SERVER)
         keeper = ApiServiceController(
             self.served,
@@ -231,10 +234,10 @@ class Core:
         handler = self.api.as_user(SERVER)
         while not self.is_bootstrapped:
             try:
-                await bootstrap(
+                await create_builtin_objects(
                     handler,
                     service_cidr=self.config.service_cidr,
-                    bind_address=self._own_address(),
+                    bind_address=self._advertised_address(),
                     secure_port=self.config.secure_port,
                     grpc_port=self.config.grpc_port,
                     now=timestamp(self.clock),
@@ -245,27 +248,29 @@ class Core:
                     await self.api.reader.wait_until_current()  # The authorizer reads the cache.
                 first_policy.set()
                 self.api.first_policy = None
-                await record_addresses(handler, self._looks)
+                await create_missing_ip_addresses(handler, self._looks)
                 self.is_bootstrapped = True
             except StatusError as error:
                 log.warning("cannot create the built-in objects yet; retrying", error=error.message)
-                await sleep(backoff.next_s())
+                await sleep(backoff.next_delay_s())
 
     async def _create_first_objects(self) -> None:
         """Creates the default FlowSchemas and the local APIServices, if there are none. Raises StatusError."""
         now, objects = timestamp(self.clock), []
-        if self.has_fairness and not self.cache.kind(FLOWSCHEMAS).entries:
-            objects += first_objects.of_fairness(now)
-        if self.config.has_api_services and not self.cache.kind(APISERVICES).entries:
-            objects += first_objects.of_api_services(self.served, now)
-        await first_objects.create(self.registry, objects, now, self._rng)  # Another API server may be faster.
+        if self.has_fairness and not self.cache.kind_cache(FLOWSCHEMAS).entries:
+            objects += initial_objects.default_flow_control_objects(now)
+        if self.config.has_api_services and not self.cache.kind_cache(APISERVICES).entries:
+            objects += initial_objects.of_api_services(self.served, now)
+        await initial_objects.create_in_batches(
+            self.registry, objects, now, self._rng
+        )  # Another API server may be faster.
 
-    def _own_address(self) -> str:
+    def _advertised_address(self) -> str:
         """The endpoint address for the Service `kubernetes`. Empty for a loopback address, unless these are allowed."""
         address = reachable_address(self.config.bind_address)
         return "" if is_loopback(address) and not self.config.admission.allow_loopback_endpoints else address
 
-    async def _ask_version(self) -> None:
+    async def _read_store_version(self) -> None:
         """Reads the version of the store, which says whether its progress notifications are reliable.
 
         Until the version is known, they count as unreliable.
@@ -277,7 +282,7 @@ class Core:
                 return
             except StoreError as error:
                 log.debug("cannot read the version of the store yet", error=str(error))
-                await sleep(backoff.next_s())
+                await sleep(backoff.next_delay_s())
 
 
 def removed_versions_of(minor: int) -> Sequence[Resource]:
@@ -286,7 +291,7 @@ def removed_versions_of(minor: int) -> Sequence[Resource]:
         return ()
     from minik8s.control.apiserver import removed_versions  # Imported late, because it is rarely needed.
 
-    return removed_versions.served_by(minor)
+    return removed_versions.resources_served_by(minor)
 
 
 def is_progress_sound(version: str) -> bool:

@@ -15,19 +15,19 @@ import msgspec
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, Request, Response
-from minik8s.control.apiserver.audit.event import Origin
+from minik8s.control.apiserver.audit.event import RequestOrigin
 from minik8s.control.apiserver.authn.authenticator import Authenticator
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
-from minik8s.control.apiserver.handler import Api
-from minik8s.control.apiserver.reads.converted import ConvertedWatcher
+from minik8s.control.apiserver.handler import KubernetesApi
+from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher
-from minik8s.control.apiserver.request.authorization import of_request
+from minik8s.control.apiserver.request.authorization import attributes_from_request
 from minik8s.control.apiserver.request.users import ANONYMOUS, User
 from minik8s.control.apiserver.request_lifecycle import RequestContext, RequestLifecycle
 from minik8s.kit.data import ids
 from minik8s.kit.rpc.limits import RpcLimits
 from minik8s.kit.rpc.methods import Method, StreamingMethod, UnaryMethod
-from minik8s.kit.rpc.protobuf import decoded, resolving
+from minik8s.kit.rpc.protobuf_calls import decode_message, method_resolver
 from minik8s.kit.rpc.server import RpcServer
 from minik8s.kit.rpc.server_call import ServerCall
 from minik8s.kit.rpc.status import RpcError, StatusCode
@@ -85,7 +85,7 @@ class GrpcServer:
 
     def __init__(
         self,
-        api: Api,
+        api: KubernetesApi,
         authenticator: Authenticator,
         calls: RequestLifecycle,
         context: ssl.SSLContext,
@@ -97,10 +97,12 @@ class GrpcServer:
         self._authenticator = authenticator
         self._calls = calls
         self._rng = rng
-        self._methods: dict[str, Method] = {f"/{SERVICE}/{name}": self._unary(verb) for name, verb in _METHODS.items()}
-        self._methods[f"/{SERVICE}/Watch"] = StreamingMethod(self._watch)
-        self._methods |= dict.fromkeys(REFLECTION_METHODS, StreamingMethod(_reflect))
-        self._server = RpcServer(resolving(self._methods), _LIMITS, context=context)
+        self._methods: dict[str, Method] = {
+            f"/{SERVICE}/{name}": self._make_unary_method(verb) for name, verb in _METHODS.items()
+        }
+        self._methods[f"/{SERVICE}/Watch"] = StreamingMethod(self._serve_watch)
+        self._methods |= dict.fromkeys(REFLECTION_METHODS, StreamingMethod(_serve_reflection))
+        self._server = RpcServer(method_resolver(self._methods), _LIMITS, context=context)
 
     @contextlib.asynccontextmanager
     async def serving(self, host: str, port: int) -> AsyncIterator[int]:
@@ -114,78 +116,80 @@ class GrpcServer:
         """Accepts no more calls, and waits for the calls in progress."""
         await self._server.stop(grace_s)
 
-    def _unary(self, verb: str) -> UnaryMethod:
+    def _make_unary_method(self, verb: str) -> UnaryMethod:
         async def call(data: bytes, stream: ServerCall) -> bytes:
-            request = _request(decoded(wire.Request, data), verb, stream)
+            request = _request_from_message(decode_message(wire.Request, data), verb, stream)
             try:
-                response = await self._answer(request, stream)
+                response = await self._serve_unary_call(request, stream)
             except StatusError as error:
-                raise _failure(error) from error
+                raise _to_rpc_error(error) from error
             return wire.Response(
                 body=response.body, revision=response.revision, code=response.code, warnings=response.warnings
             ).SerializeToString()
 
         return UnaryMethod(call)
 
-    async def _answer(self, request: Request, stream: ServerCall) -> Response:
+    async def _serve_unary_call(self, request: Request, stream: ServerCall) -> Response:
         user, serving = await self._authenticate(request, stream)
         async with serving as exchange:
-            exchange.received(request)
+            exchange.record_request(request)
             response = await self._api.as_user(user).call(request)
-            exchange.answered(response.code, response.body)
+            exchange.record_response(response.code, response.body)
             return response
 
-    async def _watch(self, stream: ServerCall) -> None:
+    async def _serve_watch(self, stream: ServerCall) -> None:
         messages = stream.requests
         opening = await anext(messages, None)
         if opening is None:
             return
-        request = _request(decoded(wire.WatchRequest, opening).open, "watch", stream)
+        request = _request_from_message(decode_message(wire.WatchRequest, opening).open, "watch", stream)
         try:
             user, serving = await self._authenticate(request, stream)
             async with serving as exchange:
                 watcher = await self._api.as_user(user).watch(request)
-                exchange.started(200)
+                exchange.record_response_start(200)
                 sent = self._calls.metrics.watch_events.labels(request.group, request.version, request.resource)
-                progress = asyncio.ensure_future(_serve_progress(messages, watcher))
+                progress = asyncio.ensure_future(_serve_progress_requests(messages, watcher))
                 try:
                     async for events in watcher.batches():
                         sent.inc(len(events))
                         for event in events:
-                            await stream.write(_event(event.type, event.object, event.revision))
+                            await stream.write(_shared_encoded_event(event.type, event.object, event.revision))
                 except StatusError as error:
-                    await stream.write(_event("ERROR", _encode(error.status())))
+                    await stream.write(_shared_encoded_event("ERROR", _encode(error.status())))
                 finally:
                     progress.cancel()
                     await watcher.close()
         except StatusError as error:
-            raise _failure(error) from error
+            raise _to_rpc_error(error) from error
 
     async def _authenticate(
         self, request: Request, stream: ServerCall
     ) -> tuple[User, contextlib.AbstractAsyncContextManager[RequestContext]]:
         """Returns the user of a call, and the context that applies limits, metrics and audit. Raises StatusError."""
-        origin = Origin(f"/{SERVICE}/{request.verb}", (stream.peer_host,), request.user_agent)
+        origin = RequestOrigin(f"/{SERVICE}/{request.verb}", (stream.peer_host,), request.user_agent)
         audit_id = ids.new_uuid(self._rng)
         try:
             user = await self._authenticator.authenticate(RequestCredentials(stream.peer_certificate, stream.metadata))
         except StatusError as error:
-            self._calls.refused(of_request(ANONYMOUS, request), origin, audit_id, error)
+            self._calls.audit_failed_authentication(
+                attributes_from_request(ANONYMOUS, request), origin, audit_id, error
+            )
             raise
-        intent = of_request(user, request)
-        flow = self._calls.flow_of(intent, request)
+        intent = attributes_from_request(user, request)
+        flow = self._calls.flow_for_request(intent, request)
         return user, self._calls.serving(intent, request, origin, audit_id, flow=flow)
 
 
-async def _reflect(stream: ServerCall) -> None:
+async def _serve_reflection(stream: ServerCall) -> None:
     """Serves gRPC reflection. The message types are public, so clients need no authentication."""
     reflection = Reflection([wire.DESCRIPTOR])
     async for data in stream.requests:
-        response = reflection.answer(decoded(reflection_pb2.ServerReflectionRequest, data))
+        response = reflection.answer(decode_message(reflection_pb2.ServerReflectionRequest, data))
         await stream.write(response.SerializeToString())
 
 
-async def _serve_progress(messages: AsyncIterator[bytes], watcher: Watcher | ConvertedWatcher) -> None:
+async def _serve_progress_requests(messages: AsyncIterator[bytes], watcher: Watcher | VersionConvertingWatcher) -> None:
     """Requests a bookmark for every message of the client after the first."""
     async for _ in messages:
         try:
@@ -194,7 +198,7 @@ async def _serve_progress(messages: AsyncIterator[bytes], watcher: Watcher | Con
             watcher.end(error)  # The store does not respond; the client opens the watch again.
 
 
-def _request(message: wire.Request, verb: str, stream: ServerCall) -> Request:
+def _request_from_message(message: wire.Request, verb: str, stream: ServerCall) -> Request:
     return Request(
         verb,
         message.group,
@@ -210,20 +214,20 @@ def _request(message: wire.Request, verb: str, stream: ServerCall) -> Request:
     )
 
 
-def _event(type_: str, body: bytes, revision: int = 0) -> bytes:
+def _shared_encoded_event(type_: str, body: bytes, revision: int = 0) -> bytes:
     """Returns an encoded event. Watches that get the same event share it."""
-    encode = _shared_event if len(body) <= _SHARED_BYTES_MAX else _encoded_event
+    encode = _shared_event if len(body) <= _SHARED_BYTES_MAX else _encode_event
     return encode(type_, body, revision)
 
 
-def _encoded_event(type_: str, body: bytes, revision: int) -> bytes:
+def _encode_event(type_: str, body: bytes, revision: int) -> bytes:
     return wire.WatchEvent(type=type_, object=body, revision=revision).SerializeToString()
 
 
-_shared_event = lru_cache(_SHARED_EVENTS_MAX)(_encoded_event)
+_shared_event = lru_cache(_SHARED_EVENTS_MAX)(_encode_event)
 
 
-def _failure(error: StatusError) -> RpcError:
+def _to_rpc_error(error: StatusError) -> RpcError:
     code = StatusCode.ALREADY_EXISTS if error.reason == "AlreadyExists" else _CODES.get(error.code, StatusCode.INTERNAL)
     document = error.status()
     message, status = error.message, _encode(document)

@@ -1,7 +1,7 @@
 """Handles an API request after authentication: authorizes it, finds its resource, and reads or writes objects.
 
-Called by `rest.http` and `grpc`, and within the process through `Api.as_user`, which implements the client's Transport.
-The result is a Response, a watch, or a StatusError.
+Called by `rest.http` and `grpc`, and within the process through `KubernetesApi.as_user`, which implements the client's
+Transport. The result is a Response, a watch, or a StatusError.
 """
 
 import asyncio
@@ -17,10 +17,10 @@ from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request, Response
 from minik8s.control.apiserver import version_conversion
-from minik8s.control.apiserver.extensions.subresources import view_of
-from minik8s.control.apiserver.reads import converted
-from minik8s.control.apiserver.reads.converted import ConvertedWatcher
+from minik8s.control.apiserver.extensions.subresources import subresource_view
+from minik8s.control.apiserver.reads import watch_conversion
 from minik8s.control.apiserver.reads.reader import Reader
+from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher
 from minik8s.control.apiserver.request import authorization as authz
 from minik8s.control.apiserver.request import endpoints_and_verbs, options
@@ -30,13 +30,13 @@ from minik8s.control.apiserver.request.users import SERVER, User
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.resource_registry import ServedResources
 from minik8s.control.apiserver.writes import subresources
-from minik8s.control.apiserver.writes.pipeline import Pipeline, WriteCall, success
+from minik8s.control.apiserver.writes.pipeline import WriteCall, WritePipeline, success_status
 
 
-class RemoteReads(Protocol):
+class AggregatedReads(Protocol):
     """Reads resources that aggregated API servers serve."""
 
-    def find(self, request: Request) -> Any | None:
+    def find_server(self, request: Request) -> Any | None:
         """Returns the aggregated API server that serves a request, or None."""
         ...
 
@@ -50,22 +50,24 @@ Answer = Callable[[WriteCall], Awaitable[Response]]
 FIRST_POLICY_S = 5.0  # includes the start of the store
 
 
-class Api:
+class KubernetesApi:
     """The Kubernetes API of one API server, for all users, without a network."""
 
-    def __init__(self, served: ServedResources, reader: Reader, pipeline: Pipeline, authorizer: Authorizer) -> None:
+    def __init__(
+        self, served: ServedResources, reader: Reader, pipeline: WritePipeline, authorizer: Authorizer
+    ) -> None:
         self.served = served
         self.reader = reader
         self.pipeline = pipeline
         self.authorizer = authorizer
         # (group, `resource` or `resource/subresource`) → the handler of requests for resources that are not stored.
         self.answers: dict[tuple[str, str], Answer] = {}
-        self.remote_reads: RemoteReads | None = None  # of aggregated API servers: set by `core`
+        self.remote_reads: AggregatedReads | None = None  # of aggregated API servers: set by `core`
         self.first_policy: asyncio.Event | None = None  # until the default RBAC roles exist
 
-    def as_user(self, user: User) -> "Handler":
+    def as_user(self, user: User) -> "UserRequestHandler":
         """Returns the API with the rights of one user, as a client Transport."""
-        return Handler(self, user)
+        return UserRequestHandler(self, user)
 
     async def authorize(self, intent: authz.Attributes, annotations: dict[str, str] | None = None) -> None:
         """Raises StatusError Forbidden unless the user may make the request.
@@ -74,59 +76,59 @@ class Api:
         that would be refused waits for them: the client would only retry much later.
         """
         try:
-            await authz.require(self.authorizer, intent, annotations)
+            await authz.require_authorized(self.authorizer, intent, annotations)
         except StatusError:
-            if self.first_policy is None or not intent.is_resource:
+            if self.first_policy is None or not intent.is_resource_request:
                 raise
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(FIRST_POLICY_S):
                     await self.first_policy.wait()
-            await authz.require(self.authorizer, intent, annotations)
+            await authz.require_authorized(self.authorizer, intent, annotations)
 
-    def find(self, group: str, version: str, plural: str) -> Resource:
+    def find_resource(self, group: str, version: str, plural: str) -> Resource:
         """Returns a served resource. Raises StatusError NotFound."""
         resource = self.served.find(group, version, plural)
         if resource is None:
             raise errors.unknown_path()
         return resource
 
-    async def look_up(self, group: str, version: str, plural: str) -> Resource:
-        """As `find`, but first waits until the cache has the newest CustomResourceDefinitions.
+    async def find_resource_after_sync(self, group: str, version: str, plural: str) -> Resource:
+        """As `find_resource`, but first waits until the cache has the newest CustomResourceDefinitions.
 
         Raises StatusError NotFound.
         """
         if "." in group and self.served.find(group, version, plural) is None:
             # Another API server may have just accepted its CustomResourceDefinition.
             await self.reader.wait_until_current()
-        return self.find(group, version, plural)
+        return self.find_resource(group, version, plural)
 
 
-class Handler:
+class UserRequestHandler:
     """Handles the API requests of one user: authorizes them, and reads or writes the objects."""
 
-    def __init__(self, api: Api, user: User) -> None:
+    def __init__(self, api: KubernetesApi, user: User) -> None:
         self._api = api
         self._user = user
 
     async def call(self, request: Request) -> Response:
         """Handles one request other than a watch. Raises StatusError."""
         elsewhere = self._api.remote_reads
-        if elsewhere and (remote := elsewhere.find(request)):
-            await self._api.authorize(authz.of_request(self._user, request), request.annotations)
+        if elsewhere and (remote := elsewhere.find_server(request)):
+            await self._api.authorize(authz.attributes_from_request(self._user, request), request.annotations)
             return await elsewhere.read(remote, self._user, request)
-        resource = await self.resolve(request)
-        response = await self._answer(resource, request)
-        if resource.deprecation:
-            response = replace(response, warnings=(*response.warnings, resource.deprecation))
+        resource = await self.authorize_and_resolve(request)
+        response = await self._dispatch_request(resource, request)
+        if resource.deprecation_warning:
+            response = replace(response, warnings=(*response.warnings, resource.deprecation_warning))
         return response
 
-    async def _answer(self, resource: Resource, request: Request) -> Response:
+    async def _dispatch_request(self, resource: Resource, request: Request) -> Response:
         match request.verb:
             case "get" | "list":
-                return await self._read(resource, request)
+                return await self._serve_read(resource, request)
             case "create" | "update" | "patch" | "delete" | "deletecollection":
                 try:
-                    response = await self._write(resource, request)
+                    response = await self._serve_write(resource, request)
                     if resource.group == RBAC_GROUP:
                         await self._api.reader.wait_for_revision(response.revision)
                     return response
@@ -134,89 +136,89 @@ class Handler:
                     raise errors.bad_request("the body of the request exceeded max depth") from None
         raise errors.method_not_allowed()
 
-    async def watch(self, request: Request) -> Watcher | ConvertedWatcher:
+    async def watch(self, request: Request) -> Watcher | VersionConvertingWatcher:
         """Open a watch. Raises StatusError."""
-        resource = await self.resolve(request)
+        resource = await self.authorize_and_resolve(request)
         if request.subresource:
             raise errors.method_not_allowed()
         watcher = await self._api.reader.watch(resource, request)
-        return converted.convert(resource, watcher)
+        return watch_conversion.convert_watch(resource, watcher)
 
-    async def connect(self, request: Request, options: Document, *, is_stream: bool = False) -> list[str]:
+    async def admit_connect(self, request: Request, options: Document, *, is_stream: bool = False) -> list[str]:
         """Authorizes and admits a request that is proxied to a pod, node or Service. Returns warnings for the client.
 
         `is_stream`: the client wants to upgrade the connection. Raises StatusError.
         """
-        resource = await self.resolve(request)
+        resource = await self.authorize_and_resolve(request)
         runs_commands = request.subresource in _STREAMS or (is_stream and request.resource == "nodes")
         if runs_commands and request.verb != "create":
             # As upstream since 1.35: a WebSocket begins with a GET, but the right to read must not allow commands.
             # Kubelets run commands too; for `nodes/proxy`, upstream only requires `get`.
-            await self._api.authorize(authz.of_request(self._user, replace(request, verb="create")))
+            await self._api.authorize(authz.attributes_from_request(self._user, replace(request, verb="create")))
         call = WriteCall(
             self._user, version_conversion.stored_version(resource), replace(request, verb="connect"), resource
         )
-        return await self._api.pipeline.connect(call, options)
+        return await self._api.pipeline.admit_connect(call, options)
 
     async def close(self) -> None:
         """Does nothing: a handler holds no connections."""
 
-    async def resolve(self, request: Request) -> Resource:
+    async def authorize_and_resolve(self, request: Request) -> Resource:
         """Authorizes a request and returns its resource. Raises StatusError Forbidden, NotFound."""
-        await self._api.authorize(authz.of_request(self._user, request), request.annotations)
-        resource = await self._api.look_up(request.group, request.version, request.resource)
-        endpoints_and_verbs.check(resource, request)
+        await self._api.authorize(authz.attributes_from_request(self._user, request), request.annotations)
+        resource = await self._api.find_resource_after_sync(request.group, request.version, request.resource)
+        endpoints_and_verbs.check_verb_supported(resource, request)
         return resource
 
-    async def _read(self, resource: Resource, request: Request) -> Response:
+    async def _serve_read(self, resource: Resource, request: Request) -> Response:
         if not resource.is_stored:
             return await self._api.answers[resource.group, resource.plural](WriteCall(self._user, resource, request))
         reader = self._api.reader
         if request.verb == "list":
             return await reader.list(resource, request)
-        view = _view(resource, request.subresource)
+        view = _subresource_view(resource, request.subresource)
         response = await reader.get(resource, request)
         if resource.custom:
-            (body,) = await version_conversion.show(resource, [response.body])
+            (body,) = await version_conversion.convert_from_stored(resource, [response.body])
             response = replace(response, body=body)
-        if view.is_whole:
+        if view.shows_whole_object:
             return response
         return replace(response, body=_encode((view.get or view.read)(msgspec.json.decode(response.body))))
 
-    async def _write(self, resource: Resource, request: Request) -> Response:
+    async def _serve_write(self, resource: Resource, request: Request) -> Response:
         stored = version_conversion.stored_version(resource)
         if self._user is SERVER and not request.user_agent:
             request = replace(request, user_agent="kube-apiserver")
         pipeline = self._api.pipeline
-        versions = self._api.served.versions(stored)
-        call = WriteCall(self._user, stored, request, resource, partial(self._may_create, request), versions)
-        options.check(request)
+        versions = self._api.served.served_versions(stored)
+        call = WriteCall(self._user, stored, request, resource, partial(self._authorize_create, request), versions)
+        options.validate_write_options(request)
         name = f"{request.resource}/{request.subresource}" if request.subresource else request.resource
         if request.verb == "create" and (handle := self._api.answers.get((resource.group, name))):
             if resource.is_stored or not resource.conversion:
                 return await handle(call)
-            review, warnings = version_conversion.restore_review(resource, request, call.field_validation)
-            response = version_conversion.convert_answer(resource, await handle(replace(call, request=review)))
+            review, warnings = version_conversion.convert_review_request(resource, request, call.field_validation)
+            response = version_conversion.convert_response(resource, await handle(replace(call, request=review)))
             return replace(response, warnings=(*warnings, *response.warnings))
         if not resource.is_stored:
             raise errors.method_not_allowed()
         match request.verb, request.subresource:
             case "create", "":
-                return await pipeline.create(call, _view(resource, ""))
+                return await pipeline.create(call, _subresource_view(resource, ""))
             case "create", "binding":
                 return await pipeline.bind(call)
             case "update", subresource:
-                return await pipeline.update(call, _view(resource, subresource))
+                return await pipeline.update(call, _subresource_view(resource, subresource))
             case "patch", subresource:
-                return await pipeline.patch(call, _view(resource, subresource))
+                return await pipeline.patch(call, _subresource_view(resource, subresource))
             case "delete", "":
-                return version_conversion.convert_answer(resource, await pipeline.delete(call))
+                return version_conversion.convert_response(resource, await pipeline.delete(call))
             case "deletecollection", "":
                 return await self._delete_collection(resource, request)
         raise errors.method_not_allowed()
 
-    async def _may_create(self, request: Request) -> None:
-        await self._api.authorize(authz.of_request(self._user, replace(request, verb="create")))
+    async def _authorize_create(self, request: Request) -> None:
+        await self._api.authorize(authz.attributes_from_request(self._user, replace(request, verb="create")))
 
     async def _delete_collection(self, resource: Resource, request: Request) -> Response:
         """Deletes the objects of a list in its order, as upstream. Objects that are already gone are skipped.
@@ -225,33 +227,33 @@ class Handler:
         """
         listed = await self._api.reader.list(resource, replace(request, body=b""))
         stored = version_conversion.stored_version(resource)
-        for item in msgspec.json.decode(listed.body, type=_NamedList).items:
+        for item in msgspec.json.decode(listed.body, type=_NameOnlyList).items:
             single = replace(request, verb="delete", namespace=item.metadata.namespace, name=item.metadata.name)
             try:
                 await self._api.pipeline.delete(WriteCall(self._user, stored, single, resource))
             except StatusError as error:
                 if error.reason != "NotFound":
                     raise
-        return listed if listed.revision else Response(_encode(success()))
+        return listed if listed.revision else Response(_encode(success_status()))
 
 
-class _Name(msgspec.Struct):
+class _NameAndNamespace(msgspec.Struct):
     """The name and namespace of an object."""
 
     name: str
     namespace: str = ""
 
 
-class _Named(msgspec.Struct):
+class _NameOnlyObject(msgspec.Struct):
     """An object of which only the name is read."""
 
-    metadata: _Name
+    metadata: _NameAndNamespace
 
 
-class _NamedList(msgspec.Struct):
+class _NameOnlyList(msgspec.Struct):
     """A list of which only the names are read."""
 
-    items: list[_Named]
+    items: list[_NameOnlyObject]
 
 
 _encode = msgspec.json.Encoder().encode
@@ -269,8 +271,8 @@ _VIEWS = {
 }
 
 
-def _view(resource: Resource, subresource: str) -> SubresourceView:
-    view = view_of(resource, subresource) if resource.custom else _VIEWS.get(subresource)
+def _subresource_view(resource: Resource, subresource: str) -> SubresourceView:
+    view = subresource_view(resource, subresource) if resource.custom else _VIEWS.get(subresource)
     if view is None:
         raise StatusError("MethodNotAllowed", f"{resource.plural}/{subresource} is not supported yet")
-    return version_conversion.shown_as(resource, view)
+    return version_conversion.view_in_version(resource, view)

@@ -64,12 +64,12 @@ class Metrics:
             "etcd_request_errors_total", "Failed calls of the store.", ("operation", "type"), registry=registry
         )
 
-    def answered(self, request: Request | None, code: int, seconds: float | None = None) -> None:
+    def record_response(self, request: Request | None, code: int, seconds: float | None = None) -> None:
         """Counts one response. `request` is None for a path that is not a resource.
 
         `seconds` is None for long-running requests.
         """
-        place = self._place(request)
+        place = self._request_labels(request)
         total = self._totals.get((place, code))
         if total is None:
             total = self._totals[place, code] = self._total.labels(*place, str(code))
@@ -77,17 +77,17 @@ class Metrics:
         if seconds is not None:
             self._seconds.observe(place, seconds)
 
-    def terminated(self, request: Request | None, code: int) -> None:
+    def record_termination(self, request: Request | None, code: int) -> None:
         """Counts a request that the server rejected or ended."""
-        verb, _, *rest = self._place(request)
+        verb, _, *rest = self._request_labels(request)
         self.rejected.labels(verb, *rest, str(code)).inc()
 
-    def long_running(self, request: Request | None) -> Gauge:
+    def long_running_gauge(self, request: Request | None) -> Gauge:
         """Returns the gauge of open long-running requests like this one."""
-        verb, _, *rest = self._place(request)
+        verb, _, *rest = self._request_labels(request)
         return self._long_running.labels(verb, *rest)
 
-    def _place(self, request: Request | None) -> tuple[str, ...]:
+    def _request_labels(self, request: Request | None) -> tuple[str, ...]:
         if request is None:
             return ("GET", "", "", "", "", "", "", "apiserver")
         verb = "CONNECT" if request.subresource in _CONNECTED else _VERBS.get(request.verb) or request.verb.upper()

@@ -16,10 +16,10 @@ import msgspec
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
-from minik8s.api.syntax.duration import duration_s
-from minik8s.control.apiserver.audit.event import Origin
+from minik8s.api.syntax.duration import parse_duration_s
+from minik8s.control.apiserver.audit.event import RequestOrigin
 from minik8s.control.apiserver.audit.log import AuditLog, RequestAudit
-from minik8s.control.apiserver.fairness.max_in_flight import MaxInFlight, MaxInFlightConfig
+from minik8s.control.apiserver.fairness.max_in_flight import MaxInFlightConfig, MaxInFlightLimiter
 from minik8s.control.apiserver.fairness.priority_and_fairness import FairQueueing
 from minik8s.control.apiserver.fairness.priority_level import Flow, QueuedRequest
 from minik8s.control.apiserver.metrics import Metrics
@@ -32,7 +32,7 @@ _LOOK_S = 0.1
 LONG_SUBRESOURCES = frozenset({"log", "exec", "attach", "portforward", "proxy"})
 
 
-class CallsConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class RequestLimitsConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """The limits on requests in flight and their time, and whether priority and fairness applies.
 
     The defaults are kube-apiserver's.
@@ -61,27 +61,27 @@ class RequestContext:
         self._trail = trail
         self._begin = begin
 
-    def started(self, code: int) -> None:
+    def record_response_start(self, code: int) -> None:
         """Records that the response begins. For long-running requests, this is an audit event."""
         self.code = code
         if self.on_start:
             self.on_start()
         self._begin(code)
 
-    def received(self, request: Request) -> None:
+    def record_request(self, request: Request) -> None:
         """Records the request with its body, once the body is read."""
         self.request = request
         # The audit event of a create has the object's name, which is in the body.
-        if self._trail and (self._trail.wants_request or request.verb == "create"):
+        if self._trail and (self._trail.logs_request_body or request.verb == "create"):
             self._trail.request_body, self._trail.content_type = request.body, request.content_type
 
-    def answered(self, code: int, body: bytes = b"") -> None:
+    def record_response(self, code: int, body: bytes = b"") -> None:
         """Records the response."""
         self.code = code
-        if self._trail and self._trail.wants_response:
+        if self._trail and self._trail.logs_response_body:
             self._trail.response_body = body
 
-    def failed(self, error: StatusError) -> None:
+    def record_error(self, error: StatusError) -> None:
         """Records the error that ended the request."""
         self.code = error.code
         if self._trail:
@@ -93,14 +93,14 @@ class RequestLifecycle:
 
     def __init__(
         self,
-        config: CallsConfig,
+        config: RequestLimitsConfig,
         metrics: Metrics,
         *,
         clock: Clock,
         audit: AuditLog | None = None,
         fairness: FairQueueing | None = None,
     ) -> None:
-        self.in_flight = MaxInFlight(MaxInFlightConfig(0, 0) if fairness else config.in_flight)
+        self.in_flight = MaxInFlightLimiter(MaxInFlightConfig(0, 0) if fairness else config.in_flight)
         self.fairness = fairness
         self.is_draining = False
         self.ending = asyncio.Event()
@@ -112,25 +112,25 @@ class RequestLifecycle:
         self._clock = clock
 
     @property
-    def under_way(self) -> int:
+    def active_request_count(self) -> int:
         """The number of requests that are served or wait for a seat, without long-running ones."""
-        return self.in_flight.total + (self.fairness.waiting if self.fairness else 0)
+        return self.in_flight.total_in_flight + (self.fairness.queued_count if self.fairness else 0)
 
-    def flow_of(self, intent: Attributes, request: Request | None) -> Flow | None:
+    def flow_for_request(self, intent: Attributes, request: Request | None) -> Flow | None:
         """Returns the flow of a request for priority and fairness, or None if it never waits.
 
         Of long-running requests, only watches wait.
         """
         if self.fairness is None or (is_long_running(request) and intent.verb != "watch"):
             return None
-        return self.fairness.flow_of(intent)
+        return self.fairness.flow_for_request(intent)
 
     @contextlib.asynccontextmanager
     async def serving(
         self,
         intent: Attributes,
         request: Request | None,
-        origin: Origin,
+        origin: RequestOrigin,
         audit_id: str,
         *,
         flow: Flow | None = None,
@@ -140,48 +140,48 @@ class RequestLifecycle:
     ) -> AsyncIterator[RequestContext]:
         """Serves a request within the block. Raises StatusError: what the block raises, TooManyRequests, Timeout.
 
-        `flow` comes from `flow_of`, `ticket` is the seat that the request got before it was parsed. `is_stream` marks a
-        long-running call that its request does not show to be one. `timeout` is the query parameter, if there is no
-        request.
+        `flow` comes from `flow_for_request`, `ticket` is the seat that the request got before it was parsed.
+        `is_stream` marks a long-running call that its request does not show to be one. `timeout` is the query
+        parameter, if there is no request.
         """
         trail = None
         if self._audit:
-            await self._audit.room()
-            trail = self._audit.begin(intent, origin, audit_id)
+            await self._audit.wait_for_queue_space()
+            trail = self._audit.begin_request_audit(intent, origin, audit_id)
         is_long = is_stream or is_long_running(request)
-        begin = partial(self._note, trail if is_long else None, "ResponseStarted")
+        begin = partial(self._record_audit_stage, trail if is_long else None, "ResponseStarted")
         exchange = RequestContext(request, trail, begin, self.ending)
         now_s = self._clock.monotonic_s()
         started_s = ticket.arrived_s if ticket else now_s
-        self._note(trail, "RequestReceived")
+        self._record_audit_stage(trail, "RequestReceived")
         try:
             if flow and self.fairness and not is_stream:
                 brought, ticket = ticket, None
-                ticket = self.fairness.enter(flow, request, now_s, brought)
+                ticket = self.fairness.admit_or_enqueue(flow, request, now_s, brought)
                 if not ticket.runs:
-                    await self.fairness.wait(ticket, intent)
+                    await self.fairness.wait_for_dispatch(ticket, intent)
                 if is_long:
-                    exchange.on_start = partial(self.fairness.forget, ticket)
+                    exchange.on_start = partial(self.fairness.cancel_queued, ticket)
             elif ticket and self.fairness:
-                self.fairness.forget(ticket)
+                self.fairness.cancel_queued(ticket)
             if is_long:
-                with self._long(request):
+                with self._track_long_running(request):
                     yield exchange
             else:
-                kind = self._admit(intent, request)
+                kind = self._admit_in_flight(intent, request)
                 try:
-                    async with asyncio.timeout(self._limit_s(request, timeout)) as timer:
+                    async with asyncio.timeout(self._request_timeout_s(request, timeout)) as timer:
                         yield exchange
                 except TimeoutError:
                     if not timer.expired():
                         raise
-                    raise self._timed_out(request) from None
+                    raise self._timeout_error(request) from None
                 finally:
                     self.in_flight.request_ended(kind)
         except StatusError as error:
             if flow and not (ticket and ticket.runs):
-                self.metrics.terminated(request, error.code)
-            exchange.failed(error)
+                self.metrics.record_termination(request, error.code)
+            exchange.record_error(error)
             raise
         except asyncio.CancelledError:
             if exchange.code != SWITCHED:  # Either side may close a stream.
@@ -193,10 +193,10 @@ class RequestLifecycle:
         finally:
             ended_s = self._clock.monotonic_s()
             if ticket and self.fairness:
-                self.fairness.leave(ticket, ended_s)
+                self.fairness.release_seats(ticket, ended_s)
             seconds = None if is_long else ended_s - started_s
-            self.metrics.answered(exchange.request, exchange.code, seconds)
-            self._note(trail, "ResponseComplete", exchange.code)
+            self.metrics.record_response(exchange.request, exchange.code, seconds)
+            self._record_audit_stage(trail, "ResponseComplete", exchange.code)
             self._ended.set()
 
     async def wait_until(self, is_so: Callable[[], bool], timeout_s: float) -> None:
@@ -210,45 +210,47 @@ class RequestLifecycle:
                         async with asyncio.timeout(_LOOK_S):
                             await self._ended.wait()
 
-    def refused(self, intent: Attributes, origin: Origin, audit_id: str, error: StatusError) -> None:
+    def audit_failed_authentication(
+        self, intent: Attributes, origin: RequestOrigin, audit_id: str, error: StatusError
+    ) -> None:
         """Writes a request that failed authentication to the audit log."""
-        trail = self._audit.begin(intent, origin, audit_id) if self._audit else None
+        trail = self._audit.begin_request_audit(intent, origin, audit_id) if self._audit else None
         if trail:
             trail.status = error.status()
-            self._note(trail, "ResponseComplete", error.code)
+            self._record_audit_stage(trail, "ResponseComplete", error.code)
 
-    def _note(self, trail: RequestAudit | None, stage: str, code: int = 0) -> None:
+    def _record_audit_stage(self, trail: RequestAudit | None, stage: str, code: int = 0) -> None:
         if trail:
             assert self._audit
-            self._audit.note(trail, stage, code)
+            self._audit.record_stage(trail, stage, code)
 
     @contextlib.contextmanager
-    def _long(self, request: Request | None) -> Iterator[None]:
+    def _track_long_running(self, request: Request | None) -> Iterator[None]:
         if self.is_draining:
-            raise shutting_down()
+            raise shutting_down_error()
         self.long_running += 1
         try:
-            with self.metrics.long_running(request).track_inprogress():
+            with self.metrics.long_running_gauge(request).track_inprogress():
                 yield
         finally:
             self.long_running -= 1
 
-    def _admit(self, intent: Attributes, request: Request | None) -> str:
+    def _admit_in_flight(self, intent: Attributes, request: Request | None) -> str:
         """Counts a request as in flight, and returns its kind. Raises StatusError TooManyRequests."""
         try:
             return self.in_flight.admit(intent.user, intent.verb)
         except StatusError as error:
-            self.metrics.terminated(request, error.code)
+            self.metrics.record_termination(request, error.code)
             raise
 
-    def _limit_s(self, request: Request | None, timeout: str) -> float:
-        """Returns how long a request may take. Raises StatusError BadRequest."""
+    def _request_timeout_s(self, request: Request | None, timeout: str) -> float:
+        """Returns how long a request may take. Raises StatusError InvalidCsr."""
         limit_s = self._config.request_timeout_s
         requested = request.query.get("timeout", "") if request else timeout
         return min(limit_s, parse_timeout(requested) or limit_s)
 
-    def _timed_out(self, request: Request | None) -> StatusError:
-        self.metrics.terminated(request, 504)
+    def _timeout_error(self, request: Request | None) -> StatusError:
+        self.metrics.record_termination(request, 504)
         why = "request did not complete within requested timeout - context deadline exceeded"
         return errors.timeout(f"Timeout: {why}", retry_after_s=0)
 
@@ -258,14 +260,14 @@ def is_long_running(request: Request | None) -> bool:
     return request is not None and (request.verb == "watch" or request.subresource in LONG_SUBRESOURCES)
 
 
-def shutting_down() -> StatusError:
+def shutting_down_error() -> StatusError:
     """The 503 error during shutdown. The client can use another API server."""
     return errors.service_unavailable("The apiserver is shutting down, please try again later.")
 
 
 def parse_timeout(text: str) -> float:
-    """Returns the seconds of a Go duration such as `1m30s`, or 0 for an empty text. Raises StatusError BadRequest."""
+    """Returns the seconds of a Go duration such as `1m30s`, or 0 for an empty text. Raises StatusError InvalidCsr."""
     try:
-        return max(0.0, duration_s(text)) if text else 0.0
+        return max(0.0, parse_duration_s(text)) if text else 0.0
     except ValueError as error:
         raise errors.bad_request(f"invalid timeout specified in the request URL - {error}") from None

@@ -12,14 +12,14 @@ import msgspec
 
 from minik8s.api.errors import Cause
 from minik8s.api.kind import Kind
-from minik8s.api.syntax.names import subdomain_name
-from minik8s.control.apiserver.columns import CREATED_AT, NAME, Column
-from minik8s.kit.data.tree import copied
+from minik8s.api.syntax.names import subdomain_name_error
+from minik8s.control.apiserver.table_columns import CREATED_AT, NAME, Column
+from minik8s.kit.data.json_tree import deep_copy
 
 Document = dict[str, Any]
 
 
-class UniqueValue(msgspec.Struct, frozen=True):
+class ClusterUniqueValue(msgspec.Struct, frozen=True):
     """A value that only one object may hold, such as the IP address of a Service or a node port.
 
     The object and its claims are written in one transaction, so two API servers never assign the same value, and a
@@ -32,15 +32,15 @@ class UniqueValue(msgspec.Struct, frozen=True):
     record: "tuple[Resource, Document] | None" = None
 
 
-def _no_claims(document: Document) -> Sequence[UniqueValue]:
+def _no_unique_values(document: Document) -> Sequence[ClusterUniqueValue]:
     return ()
 
 
-def _nothing(*documents: Document | str) -> None:
+def _no_op_hook(*documents: Document | str) -> None:
     """The default of hooks: does nothing."""
 
 
-def _no_causes(*documents: Document) -> list[Cause]:
+def _no_errors(*documents: Document) -> list[Cause]:
     """The default of validation hooks: reports no errors."""
     return []
 
@@ -49,20 +49,20 @@ def _no_warnings(document: Document, old: Document | None) -> list[str]:
     return []
 
 
-def _nothing_told(document: Document) -> Sequence[str]:
+def _no_op_without_warnings(document: Document) -> Sequence[str]:
     """The default of `settle`: changes nothing, and returns no warnings."""
     return ()
 
 
-def _no_fields(document: Document) -> dict[str, str]:
+def _no_selectable_fields(document: Document) -> dict[str, str]:
     return {}
 
 
-def _no_conditions(document: Document) -> list[Document]:
+def _no_row_conditions(document: Document) -> list[Document]:
     return []
 
 
-def _no_cells(document: Document, now_s: float) -> Sequence[Any]:
+def _no_table_cells(document: Document, now_s: float) -> Sequence[Any]:
     return ()
 
 
@@ -83,7 +83,7 @@ class Resource:
     of: Kind[Any]  # kind and model, which has the field names and types
     # The key below /registry/, as upstream: "services/specs", "minions" for nodes. Default: the plural name.
     storage_prefix: str = ""
-    verbs: tuple[str, ...] = ("create",)  # of kinds that are not stored: see `handler.Api.answers`
+    verbs: tuple[str, ...] = ("create",)  # of kinds that are not stored: see `handler.KubernetesApi.answers`
     needs_revision: bool = False  # an update must have the current resourceVersion
     returns_deleted: bool = False  # DELETE returns the deleted object, not a Status
     singular: str = ""  # lower-case kind if empty
@@ -92,42 +92,44 @@ class Resource:
     subresources: tuple[str, ...] = ()  # "status", "scale", "log", "binding", …
     columns: tuple[Column, ...] = (NAME, CREATED_AT)  # upstream's default for kinds without a table
     # The cells of the columns without a `cell` function, given the time in seconds.
-    cells: Callable[[Document, float], Sequence[Any]] = _no_cells
-    row_conditions: Callable[[Document], list[Document]] = _no_conditions  # the conditions of a table row
-    default: Callable[[Document], None] = _nothing
-    stamp: Callable[[Document, str], None] = _nothing  # sets missing timestamps, before `default`: (new, current time)
+    cells: Callable[[Document, float], Sequence[Any]] = _no_table_cells
+    row_conditions: Callable[[Document], list[Document]] = _no_row_conditions  # the conditions of a table row
+    default: Callable[[Document], None] = _no_op_hook
+    stamp: Callable[[Document, str], None] = (
+        _no_op_hook  # sets missing timestamps, before `default`: (new, current time)
+    )
     # The initial status, which replaces the client's. None: `on_create` sets it. Only for kinds with a status.
     first_status: Mapping[str, Any] | None = field(default_factory=dict, hash=False)
-    on_create: Callable[[Document], None] = _nothing
+    on_create: Callable[[Document], None] = _no_op_hook
     # Sets fields of a new object that depend on admission. Called once; returns warnings for the client.
-    settle: Callable[[Document], Sequence[str]] = _nothing_told
-    on_update: Callable[[Document, Document], None] = _nothing  # (new, old); the status is that of the old one
-    validate: Callable[[Document], list[Cause]] = _no_causes
-    validate_create: Callable[[Document], list[Cause]] = _no_causes  # rules for new objects only, after `validate`
-    validate_update: Callable[[Document, Document], list[Cause]] = _no_causes  # (new, old)
+    settle: Callable[[Document], Sequence[str]] = _no_op_without_warnings
+    on_update: Callable[[Document, Document], None] = _no_op_hook  # (new, old); the status is that of the old one
+    validate: Callable[[Document], list[Cause]] = _no_errors
+    validate_create: Callable[[Document], list[Cause]] = _no_errors  # rules for new objects only, after `validate`
+    validate_update: Callable[[Document, Document], list[Cause]] = _no_errors  # (new, old)
     # For writes of the subresource status, (new, old): `prepare_status` sets dependent fields. `validate_status`
     # replaces `validate` and `validate_update`.
-    prepare_status: Callable[[Document, Document], None] = _nothing
+    prepare_status: Callable[[Document, Document], None] = _no_op_hook
     # Sets missing timestamps in such a status, or in the conditions of an approval: (new, old, current time).
-    stamp_status: Callable[[Document, Document, str], None] = _nothing
+    stamp_status: Callable[[Document, Document, str], None] = _no_op_hook
     validate_status: Callable[[Document, Document], list[Cause]] | None = None
     # The warnings for an accepted object, (new, old or None), and for an accepted status. They are lazy, because the
     # response has only the first ones.
     warn: Callable[[Document, Document | None], Iterable[str]] = _no_warnings
     warn_status: Callable[[Document, Document | None], Iterable[str]] = _no_warnings
     # The fields for field selectors, except metadata.name and metadata.namespace. Custom kinds: see Custom.fields.
-    fields: Callable[[Document], dict[str, str]] = _no_fields
+    fields: Callable[[Document], dict[str, str]] = _no_selectable_fields
     # The unique values of the object. If a value that admission chose is already taken, the write starts again from the
     # document before admission. If the client chose the value, the response is 422 with `taken`.
-    claims: Callable[[Document], Sequence[UniqueValue]] = _no_claims
+    claims: Callable[[Document], Sequence[ClusterUniqueValue]] = _no_unique_values
     field_names: tuple[str, ...] = ()  # the keys that `fields` returns; default: those for an empty object
     selectable: Mapping[str, str] | None = None  # name in selectors → key of `fields`, where they differ
-    validate_name: Callable[[str], str | None] = subdomain_name  # returns the error in a name, or None
-    prepare_delete: Callable[[Document], None] = _nothing  # when the deletion begins: finalizers, conditions
+    validate_name: Callable[[str], str | None] = subdomain_name_error  # returns the error in a name, or None
+    prepare_delete: Callable[[Document], None] = _no_op_hook  # when the deletion begins: finalizers, conditions
     # For a version that is not stored: the conversion from and to the stored version. The hooks of the stored version
     # apply, except for `validate`, `validate_create` and `validate_update`: those of this version check the converted
     # document.
-    conversion: "Conversion | None" = None
+    conversion: "VersionConversion | None" = None
     # Annotations that represent fields of another version. As upstream, PartialObjectMetadata does not have them.
     field_annotations: frozenset[str] = frozenset()
     custom: "CustomKindDetails | None" = None  # for kinds of CustomResourceDefinitions
@@ -152,7 +154,7 @@ class Resource:
             object.__setattr__(self, "field_names", tuple(self.fields({})))
 
     @property
-    def deprecation(self) -> str:
+    def deprecation_warning(self) -> str:
         """The deprecation warning in every response for the kind, or an empty text."""
         return self.custom.deprecation if self.custom else self.deprecated
 
@@ -173,7 +175,7 @@ class Resource:
     def prepare_create(self, document: Document) -> None:
         """Resets fields of a new object that clients may not set, and sets those that only the server knows."""
         if self.first_status is not None and self.has_status():
-            document["status"] = copied(dict(self.first_status)) if self.first_status else {}
+            document["status"] = deep_copy(dict(self.first_status)) if self.first_status else {}
         self.on_create(document)
 
     def prepare_update(self, new: Document, old: Document) -> None:
@@ -181,17 +183,17 @@ class Resource:
         if self.has_status():
             new.pop("status", None)
             if "status" in old:
-                new["status"] = copied(old["status"])
+                new["status"] = deep_copy(old["status"])
         self.on_update(new, old)
 
-    def row(self, document: Document, now_s: float) -> list[Any]:
+    def table_row(self, document: Document, now_s: float) -> list[Any]:
         """Returns the table row of an object, given the time in seconds."""
         own = iter(self.cells(document, now_s))
         cells = [column.cell(document, now_s) if column.cell else next(own) for column in self.columns]
         return [*cells, *own]
 
 
-class Conversion(msgspec.Struct, frozen=True):
+class VersionConversion(msgspec.Struct, frozen=True):
     """The conversion of a built-in kind between one version and the stored one.
 
     The results may share subtrees with the arguments.
@@ -224,7 +226,7 @@ class CustomKindDetails(msgspec.Struct, frozen=True):
     # in this version.
     validate: Callable[[Document, Document | None, Sequence[Cause]], Awaitable[list[Cause]]]
     # The values of `field_names` for field selectors, from a document of this version.
-    fields: Callable[[Document], dict[str, str]] = _no_fields
+    fields: Callable[[Document], dict[str, str]] = _no_selectable_fields
     scale: Document | None = None  # the field paths of the subresource scale
     list_kind: str = ""
     deprecation: str = ""  # the deprecation warning of this version

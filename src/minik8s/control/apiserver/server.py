@@ -16,32 +16,32 @@ from aiohttp import web
 from prometheus_client import CollectorRegistry
 
 from minik8s.api.errors import StatusError
-from minik8s.api.fault_injection.fault_files import FaultDirectory
+from minik8s.api.fault_injection.fault_files import ActiveFaultsDirectory
 from minik8s.api.request import Request
 from minik8s.control.apiserver import resources
-from minik8s.control.apiserver.admission.dynamic.metrics import HookMetrics
+from minik8s.control.apiserver.admission.dynamic.metrics import WebhookMetrics
 from minik8s.control.apiserver.audit.log import AuditConfig, AuditLog
 from minik8s.control.apiserver.authn import openid_discovery
-from minik8s.control.apiserver.core import Core, CoreConfig
+from minik8s.control.apiserver.core import ApiServerCore, CoreConfig
 from minik8s.control.apiserver.encryption.keyring import Keyring
 from minik8s.control.apiserver.encryption.store import EncryptedStore, keyrings_by_prefix
 from minik8s.control.apiserver.fairness.flow_schema_controller import FlowSchemaController as FairnessKeeper
 from minik8s.control.apiserver.fairness.metrics import FairnessMetrics
 from minik8s.control.apiserver.fairness.priority_and_fairness import FairQueueing
 from minik8s.control.apiserver.grpc import GrpcServer
-from minik8s.control.apiserver.handler import Api
+from minik8s.control.apiserver.handler import KubernetesApi
 from minik8s.control.apiserver.metrics import CallbackGauge, Metrics
 from minik8s.control.apiserver.request.users import SERVER
-from minik8s.control.apiserver.request_lifecycle import CallsConfig, RequestLifecycle
+from minik8s.control.apiserver.request_lifecycle import RequestLifecycle, RequestLimitsConfig
 from minik8s.control.apiserver.rest import http
-from minik8s.control.apiserver.rest.deferred_parsing import DeferredConnection
-from minik8s.control.apiserver.rest.documents import VERSION, Documents, version_of
-from minik8s.control.apiserver.rest.proxy_backends import Proxies
-from minik8s.control.apiserver.rest.zpages import ServerFacts
+from minik8s.control.apiserver.rest.deferred_parsing import DeferredParsingProtocol
+from minik8s.control.apiserver.rest.discovery_documents import VERSION, DiscoveryDocuments, version_info
+from minik8s.control.apiserver.rest.proxy_backends import ProxyBackends
+from minik8s.control.apiserver.rest.zpages import ServerProcessInfo
 from minik8s.control.apiserver.storage.metered_store import MeteredStore
 from minik8s.control.apiserver.storage.store import Store
-from minik8s.control.apiserver.streams.gateway import Gateway
-from minik8s.control.apiserver.streams.kubelets import Kubelets
+from minik8s.control.apiserver.streams.kubelet_lookup import KubeletTls
+from minik8s.control.apiserver.streams.kubelet_stream_proxy import KubeletStreamProxy
 from minik8s.kit.crypto import tls
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process import health
@@ -58,7 +58,7 @@ _CLEANUP_TIMEOUT_S = 1.0  # for connections that are still open after the shutdo
 _STREAMS_TIMEOUT_S = 1.0  # for watches to send their buffered events
 
 
-class Config(DataclassCompatible, msgspec.Struct, frozen=True):
+class ApiServerConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """The configuration of an API server process: addresses, certificates, limits, audit and encryption.
 
     Port 0 chooses a free port.
@@ -72,7 +72,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     kubelet_identity: tls.Identity | None = None  # client certificate for kubelets; None: no logs, exec or proxying
     front_proxy_identity: tls.Identity | None = None  # client certificate for aggregated API servers
     core: CoreConfig = msgspec.field(default_factory=CoreConfig)
-    calls: CallsConfig = msgspec.field(default_factory=CallsConfig)
+    calls: RequestLimitsConfig = msgspec.field(default_factory=RequestLimitsConfig)
     audit: AuditConfig | None = None  # None: no audit log
     keyrings: Mapping[str, Keyring] = msgspec.field(default_factory=dict)  # by resource: encryption at rest
     flags: Mapping[str, str] = msgspec.field(default_factory=dict)  # command-line flags, for /flagz
@@ -88,14 +88,14 @@ class ApiServer:
 
     name = "apiserver"
 
-    def __init__(self, config: Config, store: Store, *, clock: Clock, rng: random.Random) -> None:
+    def __init__(self, config: ApiServerConfig, store: Store, *, clock: Clock, rng: random.Random) -> None:
         self.registry = CollectorRegistry()
-        self._metrics = Metrics(self.registry, self._serves)
+        self._metrics = Metrics(self.registry, self._serves_resource)
         store = MeteredStore(store, self._metrics, clock=clock)
         if config.keyrings:
             store = EncryptedStore(store, keyrings_by_prefix(config.keyrings, resources.STORED))
-        self.core = Core(config.core, store, clock=clock, rng=rng)
-        self.core.hook_observers.append(HookMetrics(self.registry).called)
+        self.core = ApiServerCore(config.core, store, clock=clock, rng=rng)
+        self.core.hook_observers.append(WebhookMetrics(self.registry).record_call)
         self.core.aggregator.identity = config.front_proxy_identity
         self.listening = asyncio.Event()
         self.secure_port = config.secure_port
@@ -105,10 +105,14 @@ class ApiServer:
         self._clock = clock
         self._rng = rng
         self._audit = AuditLog(config.audit, self.registry, clock=clock, rng=rng) if config.audit else None
-        fairness = self._fairness() if config.calls.has_fairness and config.calls.in_flight.total else None
+        fairness = (
+            self._make_fair_queueing() if config.calls.has_fairness and config.calls.in_flight.total_limit else None
+        )
         self._calls = RequestLifecycle(config.calls, self._metrics, clock=clock, audit=self._audit, fairness=fairness)
-        self._kubelets = Kubelets(config.kubelet_identity)
-        self._proxies = Proxies(self._kubelets, allows_loopback=config.core.admission.allow_loopback_endpoints, rng=rng)
+        self._kubelets = KubeletTls(config.kubelet_identity)
+        self._proxies = ProxyBackends(
+            self._kubelets, allows_loopback=config.core.admission.allow_loopback_endpoints, rng=rng
+        )
         self._started_s = clock.now_s()
         self._is_stopping = False
         self._listener: asyncio.Server | None = None
@@ -119,18 +123,18 @@ class ApiServer:
             )
         )
         self.registry.register(
-            CallbackGauge("apiserver_storage_objects", "Stored objects.", "resource", objects.counts)
+            CallbackGauge("apiserver_storage_objects", "Stored objects.", "resource", objects.object_counts)
         )
 
     @property
-    def api(self) -> Api:
+    def api(self) -> KubernetesApi:
         """The API without a network."""
         return self.core.api
 
     def checks(self) -> Mapping[str, health.Check]:
         """The checks of /readyz."""
         return {
-            "etcd": self.core.not_ready,
+            "etcd": self.core.not_ready_reason,
             "shutdown": lambda: "process is shutting down" if self._is_stopping else None,
         }
 
@@ -140,9 +144,9 @@ class ApiServer:
             stack.push_async_callback(self._store.close)
             stack.push_async_callback(self._proxies.close)
             if self._audit:
-                await stack.enter_async_context(self._audit.writing())
+                await stack.enter_async_context(self._audit.run_background_writer())
             self.secure_port = await stack.enter_async_context(self._serving_http())
-            context = _context(self._config, self._config.proxy_ca_file)
+            context = _make_tls_context(self._config, self._config.proxy_ca_file)
             face = GrpcServer(self.api, self.core.authenticator, self._calls, context, rng=self._rng)
             serving = face.serving(self._config.bind_address, self._config.grpc_port)
             self.grpc_port = await stack.enter_async_context(serving)
@@ -167,10 +171,10 @@ class ApiServer:
                 core.cancel()
                 await asyncio.wait([core])
 
-    def _fairness(self) -> FairQueueing:
+    def _make_fair_queueing(self) -> FairQueueing:
         """Creates API Priority and Fairness, and its controller."""
         calls = self._config.calls
-        core, seats = self.core, calls.in_flight.total
+        core, seats = self.core, calls.in_flight.total_limit
         gate = FairQueueing(core.cache, core.served, seats=seats, timeout_s=calls.request_timeout_s, clock=self._clock)
         self.registry.register(FairnessMetrics(gate.dispatcher))
         core.has_fairness = True
@@ -179,7 +183,7 @@ class ApiServer:
 
     def _keys_of_accounts(self) -> Mapping[str, tuple[bytes, str]]:
         address = f"https://{self._config.bind_address}:{self.secure_port}"
-        return openid_discovery.documents(self._config.core.authentication.accounts, address)
+        return openid_discovery.build_discovery_documents(self._config.core.authentication.accounts, address)
 
     async def _drain(self, face: GrpcServer) -> None:
         """Shuts down in upstream's order: not ready, no new connections, then the end of watches and open requests.
@@ -188,7 +192,7 @@ class ApiServer:
         cancellation stops this at once.
         """
         self._is_stopping = True
-        log.info("shutting down", in_flight=self._calls.in_flight.total, watches=self._calls.long_running)
+        log.info("shutting down", in_flight=self._calls.in_flight.total_in_flight, watches=self._calls.long_running)
         await sleep(self._config.shutdown_delay_s)
         self._calls.is_draining = True
         if self._listener:
@@ -196,22 +200,24 @@ class ApiServer:
         stopping = asyncio.ensure_future(face.drain(self._config.calls.request_timeout_s))
         self.core.cache.end_watches()
         try:
-            await self._calls.wait_until(lambda: not self._calls.under_way, self._config.calls.request_timeout_s)
+            await self._calls.wait_until(
+                lambda: not self._calls.active_request_count, self._config.calls.request_timeout_s
+            )
             await self._calls.wait_until(lambda: not self._calls.long_running, _STREAMS_TIMEOUT_S)
             self._calls.ending.set()
             await self._calls.wait_until(lambda: not self._calls.long_running, _STREAMS_TIMEOUT_S)
         finally:
             stopping.cancel()
-        log.info("drained", in_flight=self._calls.in_flight.total, open=self._calls.long_running)
+        log.info("drained", in_flight=self._calls.in_flight.total_in_flight, open=self._calls.long_running)
 
-    def _facts(self) -> ServerFacts:
-        version = version_of(self._config.core.kubernetes_release)["gitVersion"].removeprefix("v").partition("+")[0]
-        return ServerFacts(self._started_s, version, VERSION["goVersion"], _LISTED, self._config.flags)
+    def _server_facts(self) -> ServerProcessInfo:
+        version = version_info(self._config.core.kubernetes_release)["gitVersion"].removeprefix("v").partition("+")[0]
+        return ServerProcessInfo(self._started_s, version, VERSION["goVersion"], _LISTED, self._config.flags)
 
-    def _serves(self, request: Request) -> bool:
+    def _serves_resource(self, request: Request) -> bool:
         """Whether the resource and subresource of a request exist."""
         try:
-            resource = self.api.find(request.group, request.version, request.resource)
+            resource = self.api.find_resource(request.group, request.version, request.resource)
         except StatusError:
             return False
         return request.subresource in ("", *resource.subresources)
@@ -219,24 +225,24 @@ class ApiServer:
     @contextlib.asynccontextmanager
     async def _serving_http(self):  # type: ignore[no-untyped-def]
         """Serve REST within the block; gives the port."""
-        parts = http.RestComponents(
+        parts = http.RestDependencies(
             api=self.api,
             authenticator=self.core.authenticator,
-            documents=Documents(
+            documents=DiscoveryDocuments(
                 self.core.served, self._keys_of_accounts(), self.core.remotes, self._config.core.kubernetes_release
             ),
             aggregator=self.core.aggregator,
             kubelets=self._kubelets,
-            gateway=Gateway(self.api, self._kubelets),
+            gateway=KubeletStreamProxy(self.api, self._kubelets),
             proxies=self._proxies,
             calls=self._calls,
             metrics=self._metrics,
             checks=self.checks(),
             registry=self.registry,
-            facts=self._facts(),
-            faults=FaultDirectory(self._config.faults_dir) if self._config.faults_dir else None,
+            facts=self._server_facts(),
+            faults=ActiveFaultsDirectory(self._config.faults_dir) if self._config.faults_dir else None,
         )
-        app = http.application(parts, clock=self._clock, rng=self._rng)
+        app = http.make_application(parts, clock=self._clock, rng=self._rng)
         # A client that disconnects cancels its handler: this also ends watches that have no events to send.
         runner = web.AppRunner(
             app,
@@ -250,10 +256,10 @@ class ApiServer:
         speaker, gate = runner.server, self._calls.fairness
         assert speaker
         address, port = self._config.bind_address, self._config.secure_port
-        context = _context(self._config, self._config.proxy_ca_file)
+        context = _make_tls_context(self._config, self._config.proxy_ca_file)
         try:
             self._listener = await asyncio.get_running_loop().create_server(
-                lambda: DeferredConnection(speaker(), gate) if gate else speaker(),
+                lambda: DeferredParsingProtocol(speaker(), gate) if gate else speaker(),
                 address,
                 port,
                 ssl=context,
@@ -268,7 +274,7 @@ class ApiServer:
             await runner.cleanup()
 
 
-def _context(config: Config, proxy_ca_file: Path | None = None) -> ssl.SSLContext:
+def _make_tls_context(config: ApiServerConfig, proxy_ca_file: Path | None = None) -> ssl.SSLContext:
     identity = config.identity
     try:
         context = tls.server_context(identity)

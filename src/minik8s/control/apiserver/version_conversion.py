@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from minik8s.api.request import JSON, Request, Response
 from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.request.subresource_views import SubresourceView
-from minik8s.control.apiserver.resource import Conversion, CustomKindDetails, Document, Resource
-from minik8s.control.apiserver.storage.registry import Registry, Rewrite, Superseded
+from minik8s.control.apiserver.resource import CustomKindDetails, Document, Resource, VersionConversion
+from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead, Registry, RelatedObjectWrite
 from minik8s.control.apiserver.storage.stored_object import StoredObject
 
 _encode = msgspec.json.Encoder().encode
@@ -29,25 +29,25 @@ def stored_version(resource: Resource) -> Resource:
     return resource.conversion.stored if resource.conversion else resource
 
 
-def shown_as(resource: Resource, view: SubresourceView) -> SubresourceView:
+def view_in_version(resource: Resource, view: SubresourceView) -> SubresourceView:
     """Returns a subresource view of the stored version as a view of this version."""
     conversion = resource.conversion
     if conversion is None or view.resource is not None:  # A Scale is the same in every version.
         return view
     return replace(
         view,
-        read=lambda document: _converted(resource, view.read(document)),
-        write=lambda old, new: view.write(old, _restored(conversion, new)),
+        read=lambda document: _from_stored_version(resource, view.read(document)),
+        write=lambda old, new: view.write(old, _to_stored_version(conversion, new)),
         resource=resource,
     )
 
 
-async def show(resource: Resource, bodies: list[bytes]) -> list[bytes]:
+async def convert_from_stored(resource: Resource, bodies: list[bytes]) -> list[bytes]:
     """Converts stored objects to this version. Raises StatusError if a conversion webhook fails."""
     if resource.custom:
         return await resource.custom.show(bodies)
     if resource.conversion:
-        return [_encode(_converted(resource, _decode(body))) for body in bodies]
+        return [_encode(_from_stored_version(resource, _decode(body))) for body in bodies]
     return bodies
 
 
@@ -58,32 +58,34 @@ async def as_read_after_write(resource: Resource, document: Document) -> Documen
     return (await resource.custom.read([await resource.custom.write(document)]))[0]
 
 
-def restore_review(resource: Resource, request: Request, field_validation: str) -> tuple[Request, list[str]]:
+def convert_review_request(resource: Resource, request: Request, field_validation: str) -> tuple[Request, list[str]]:
     """Converts the body of a request for a kind that is not stored, from this version to the one that handles it.
 
-    Returns warnings as well. Raises StatusError BadRequest.
+    Returns warnings as well. Raises StatusError InvalidCsr.
     """
     assert resource.conversion
-    document, warnings = decoding.decode(request.body, request.content_type, resource, field_validation)
-    return replace(request, body=_encode(_restored(resource.conversion, document)), content_type=JSON), warnings
+    document, warnings = decoding.decode_body(request.body, request.content_type, resource, field_validation)
+    return replace(
+        request, body=_encode(_to_stored_version(resource.conversion, document)), content_type=JSON
+    ), warnings
 
 
-def convert_answer(resource: Resource, response: Response) -> Response:
+def convert_response(resource: Resource, response: Response) -> Response:
     """Converts the response of the pipeline to this version of a built-in kind. A Status stays as it is."""
     if resource.conversion is None:
         return response
     document = _decode(response.body)
     if document["kind"] != resource.kind:
         return response
-    return replace(response, body=_encode(_converted(resource, document)))
+    return replace(response, body=_encode(_from_stored_version(resource, document)))
 
 
-def registry_for(registry: Registry, resource: Resource) -> "Registry | CustomRegistry":
+def registry_for(registry: Registry, resource: Resource) -> "Registry | VersionConvertingRegistry":
     """Returns the registry through which the pipeline reads and writes objects in this version."""
-    return CustomRegistry(registry, resource.custom) if resource.custom else registry
+    return VersionConvertingRegistry(registry, resource.custom) if resource.custom else registry
 
 
-class CustomRegistry(msgspec.Struct, frozen=True):
+class VersionConvertingRegistry(msgspec.Struct, frozen=True):
     """A Registry that converts the objects of a custom kind to and from one version."""
 
     registry: Registry
@@ -91,11 +93,11 @@ class CustomRegistry(msgspec.Struct, frozen=True):
 
     async def get(self, key: bytes) -> StoredObject | None:
         """As Registry.get."""
-        return await self._opened(await self.registry.get(key))
+        return await self._decode_if_present(await self.registry.get(key))
 
-    async def recent(self, key: bytes) -> StoredObject | None:
+    async def get_recent(self, key: bytes) -> StoredObject | None:
         """As Registry.recent."""
-        return await self._opened(await self.registry.recent(key))
+        return await self._decode_if_present(await self.registry.get_recent(key))
 
     async def create(
         self,
@@ -104,7 +106,7 @@ class CustomRegistry(msgspec.Struct, frozen=True):
         *,
         lease: int = 0,
         acquire: Iterable[str] = (),
-        also_write: Sequence[Rewrite] = (),
+        also_write: Sequence[RelatedObjectWrite] = (),
         guards: Sequence[StoredObject] = (),
     ) -> StoredObject:
         """As Registry.create."""
@@ -113,9 +115,9 @@ class CustomRegistry(msgspec.Struct, frozen=True):
             stored = await self.registry.create(
                 key, written, lease=lease, acquire=acquire, also_write=also_write, guards=guards
             )
-        except Superseded as superseded:
-            raise Superseded(await self._opened(superseded.current)) from superseded
-        return await self._read(stored)
+        except ObjectChangedSinceRead as superseded:
+            raise ObjectChangedSinceRead(await self._decode_if_present(superseded.current)) from superseded
+        return await self._decode_stored(stored)
 
     async def update(
         self,
@@ -125,7 +127,7 @@ class CustomRegistry(msgspec.Struct, frozen=True):
         lease: int = 0,
         acquire: Iterable[str] = (),
         release: Iterable[str] = (),
-        also_write: Sequence[Rewrite] = (),
+        also_write: Sequence[RelatedObjectWrite] = (),
         also_delete: Iterable[bytes] = (),
     ) -> StoredObject:
         """As Registry.update."""
@@ -140,43 +142,43 @@ class CustomRegistry(msgspec.Struct, frozen=True):
                 also_write=also_write,
                 also_delete=also_delete,
             )
-        except Superseded as superseded:
-            raise Superseded(await self._opened(superseded.current)) from superseded
-        return await self._read(stored)
+        except ObjectChangedSinceRead as superseded:
+            raise ObjectChangedSinceRead(await self._decode_if_present(superseded.current)) from superseded
+        return await self._decode_stored(stored)
 
     async def delete(self, old: StoredObject, *, release: Iterable[str] = (), also_delete: Iterable[bytes] = ()) -> int:
         """As Registry.delete."""
         try:
             return await self.registry.delete(old, release=release, also_delete=also_delete)
-        except Superseded as superseded:
-            raise Superseded(await self._opened(superseded.current)) from superseded
+        except ObjectChangedSinceRead as superseded:
+            raise ObjectChangedSinceRead(await self._decode_if_present(superseded.current)) from superseded
 
-    async def _opened(self, stored: StoredObject | None) -> StoredObject | None:
-        return None if stored is None else await self._read(stored)
+    async def _decode_if_present(self, stored: StoredObject | None) -> StoredObject | None:
+        return None if stored is None else await self._decode_stored(stored)
 
-    async def _read(self, stored: StoredObject) -> StoredObject:
+    async def _decode_stored(self, stored: StoredObject) -> StoredObject:
         """Returns a stored object as clients read it, with the defaults of missing fields."""
-        version = msgspec.json.decode(stored.value, type=_Versioned).apiVersion
+        version = msgspec.json.decode(stored.value, type=_ApiVersionOnly).apiVersion
         (shown,) = await self.custom.show([stored.body])
         is_current = stored.is_current and version == self.custom.stored_api_version
         return replace(stored, value=shown, is_current=is_current)
 
 
-class _Versioned(msgspec.Struct):
+class _ApiVersionOnly(msgspec.Struct):
     """The field apiVersion of any object."""
 
     apiVersion: str
 
 
-def _converted(resource: Resource, document: Document) -> Document:
+def _from_stored_version(resource: Resource, document: Document) -> Document:
     assert resource.conversion
     own = {"kind": resource.kind, "apiVersion": resource.api_version}
     # kind and apiVersion come first, as in stored objects: see `reads/reader`.
     return own | resource.conversion.from_stored(document) | own
 
 
-def _restored(conversion: Conversion, document: Document) -> Document:
+def _to_stored_version(conversion: VersionConversion, document: Document) -> Document:
     stored = conversion.stored
     restored = conversion.to_stored(document) | {"kind": stored.kind, "apiVersion": stored.api_version}
     # Fields that were restored from an annotation have not been checked yet.
-    return decoding.check(restored, stored)[0]
+    return decoding.check_document(restored, stored)[0]

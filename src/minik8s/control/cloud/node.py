@@ -29,7 +29,7 @@ _LABELS = {
 }
 
 
-def initialize(node: Node, metadata: InstanceMetadata) -> dict[str, Any]:
+def initialization_patch(node: Node, metadata: InstanceMetadata) -> dict[str, Any]:
     """Returns the patch that initializes a Node and removes its taint `uninitialized`."""
     assert node.metadata is not None and node.spec is not None
     labels = {label: value for fact, names in _LABELS.items() if (value := getattr(metadata, fact)) for label in names}
@@ -41,7 +41,7 @@ def initialize(node: Node, metadata: InstanceMetadata) -> dict[str, Any]:
     }
 
 
-def addresses(node: Node, metadata: InstanceMetadata) -> list[dict[str, str]] | None:
+def addresses_to_update(node: Node, metadata: InstanceMetadata) -> list[dict[str, str]] | None:
     """Returns the addresses to write to the Node; None if they are up to date, or if the cloud reports none."""
     has = [(address.type, address.address) for address in (node.status and node.status.addresses) or ()]
     desired = list(metadata.addresses)
@@ -83,12 +83,12 @@ class CloudNodeController:
                 return every_s  # `nodelifecycle` deletes Nodes without an instance
             raise errors.internal(f"failed to get instance metadata for node {key}: {error}") from error
         if is_new:
-            await writes.patch(NODES, key, initialize(node, instance))
+            await writes.patch(NODES, key, initialization_patch(node, instance))
             log.info("node initialized", node=key, provider_id=instance.provider_id)
             self._context.events.event(
                 node, NORMAL, "Synced", "Node synced successfully", component="cloud-node-controller"
             )
-        if (new_addresses := addresses(node, instance)) is not None:
+        if (new_addresses := addresses_to_update(node, instance)) is not None:
             await writes.patch(NODES, key, {"status": {"addresses": new_addresses}}, subresource="status")
         self._looked_s[key] = now_s
         return every_s

@@ -21,7 +21,7 @@ INITIALIZED_S = 60.0  # after this time, the cloud must know the instance of a n
 SHUTDOWN = "node.cloudprovider.kubernetes.io/shutdown"
 
 
-def with_taint(node: Node, *, is_shut_down: bool) -> list[dict[str, Any]] | None:
+def updated_shutdown_taints(node: Node, *, is_shut_down: bool) -> list[dict[str, Any]] | None:
     """Returns the Node's taints with or without the taint `shutdown`; None if they are already right."""
     taints = list((node.spec and node.spec.taints) or ())
     if any(taint.key == SHUTDOWN for taint in taints) == is_shut_down:
@@ -51,14 +51,16 @@ class CloudNodeLifecycleController:
         node = self._nodes.get(key)
         if node is None or node.metadata is None or node.metadata.deletionTimestamp is not None:
             return None
-        if _is_ready(node):
-            await self._taint(node, writes, is_shut_down=False)
+        if _is_node_ready(node):
+            await self._sync_shutdown_taint(node, writes, is_shut_down=False)
             return None
-        if self._is_awaited(node):
+        if self._is_newly_registered(node):
             return self._again_s
         try:
             if await self._instances.instance_exists(node):
-                await self._taint(node, writes, is_shut_down=await self._instances.instance_shutdown(node))
+                await self._sync_shutdown_taint(
+                    node, writes, is_shut_down=await self._instances.instance_shutdown(node)
+                )
                 return self._again_s
         except CloudError as error:
             log.warning("cannot get a node's instance from the cloud", node=key, error=str(error))
@@ -68,22 +70,22 @@ class CloudNodeLifecycleController:
         await writes.delete(NODES, key, uid=node.metadata.uid)
         return None
 
-    def _is_awaited(self, node: Node) -> bool:
+    def _is_newly_registered(self, node: Node) -> bool:
         """Whether the Node is so new that the cloud may not know its instance yet."""
         created = node.metadata and node.metadata.creationTimestamp
         age_s = self._clock.now_s() - created.timestamp() if created else 0.0
         is_tainted = any(taint.key == UNINITIALIZED for taint in (node.spec and node.spec.taints) or ())
         return is_tainted and age_s < INITIALIZED_S
 
-    async def _taint(self, node: Node, writes: Writes, *, is_shut_down: bool) -> None:
-        taints = with_taint(node, is_shut_down=is_shut_down)
+    async def _sync_shutdown_taint(self, node: Node, writes: Writes, *, is_shut_down: bool) -> None:
+        taints = updated_shutdown_taints(node, is_shut_down=is_shut_down)
         if taints is not None:
             assert node.metadata is not None and node.metadata.name is not None
             meta = {"resourceVersion": node.metadata.resourceVersion}
             await writes.patch(NODES, node.metadata.name, {"metadata": meta, "spec": {"taints": taints or None}})
 
 
-def _is_ready(node: Node) -> bool:
+def _is_node_ready(node: Node) -> bool:
     return any(
         condition.type == "Ready" and condition.status == "True"
         for condition in (node.status and node.status.conditions) or ()

@@ -46,7 +46,7 @@ def routes_to_delete(routes: Iterable[Route], desired: Iterable[Route], cluster_
     return to_delete
 
 
-def condition(node: Node, *, has_routes: bool, now: str) -> dict[str, Any] | None:
+def network_condition(node: Node, *, has_routes: bool, now: str) -> dict[str, Any] | None:
     """Returns the condition `NetworkUnavailable` for the Node; None if it is already right."""
     status, reason = ("False", "RouteCreated") if has_routes else ("True", "NoRouteCreated")
     conditions = (node.status and node.status.conditions) or ()
@@ -98,30 +98,34 @@ class RouteController:
         except CloudError as error:
             log.warning("cannot list the cloud's routes", error=str(error))
             return config.route_reconciliation_s
-        await asyncio.gather(*map(self._delete, routes_to_delete(there, every, config.cluster_cidr)))
-        await asyncio.gather(*(self._sync(node, desired[key_of(node)], there, writes) for node in nodes))
+        await asyncio.gather(*map(self._delete_route, routes_to_delete(there, every, config.cluster_cidr)))
+        await asyncio.gather(*(self._sync_node_routes(node, desired[key_of(node)], there, writes) for node in nodes))
         self._seen, self._next_s = every, now_s + config.route_reconciliation_s
         return config.route_reconciliation_s
 
-    async def _delete(self, route: Route) -> None:
+    async def _delete_route(self, route: Route) -> None:
         try:
             async with self._calls:
                 await self._routes.delete_route(route)
         except CloudError as error:
             log.warning("cannot delete a route", cidr=route.cidr, node=route.node, error=str(error))
 
-    async def _sync(self, node: Node, desired: Sequence[Route], there: Sequence[Route], writes: Writes) -> None:
+    async def _sync_node_routes(
+        self, node: Node, desired: Sequence[Route], there: Sequence[Route], writes: Writes
+    ) -> None:
         """Creates the missing routes of a node, and sets its condition `NetworkUnavailable`."""
         missing = [one for one in desired if not any(is_desired_route(route, one) for route in there)]
-        are_created = await asyncio.gather(*(self._create(node, route) for route in missing))
+        are_created = await asyncio.gather(*(self._create_route(node, route) for route in missing))
         if not desired and not any(route.node == key_of(node) for route in there):
             return  # It has no podCIDR yet.
-        says = condition(node, has_routes=bool(desired) and all(are_created), now=timestamp(self._context.clock))
+        says = network_condition(
+            node, has_routes=bool(desired) and all(are_created), now=timestamp(self._context.clock)
+        )
         if says is not None:
             patch = {"status": {"conditions": [says]}}
             await writes.patch(NODES, key_of(node), patch, patch_type=STRATEGIC_MERGE_PATCH, subresource="status")
 
-    async def _create(self, node: Node, route: Route) -> bool:
+    async def _create_route(self, node: Node, route: Route) -> bool:
         try:
             async with self._calls:
                 await self._routes.create_route(route)

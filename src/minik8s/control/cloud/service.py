@@ -37,7 +37,7 @@ def wants_balancer(service: Service) -> bool:
     return is_ours and meta is not None and meta.deletionTimestamp is None
 
 
-def is_target(node: Node) -> bool:
+def is_balancer_target(node: Node) -> bool:
     """Whether load balancers may send connections to the node."""
     conditions = (node.status and node.status.conditions) or ()
     is_ready = any(condition.type == "Ready" and condition.status == "True" for condition in conditions)
@@ -65,58 +65,60 @@ class ServiceController:
         service = self._services.get(key)
         try:
             if service is not None and wants_balancer(service):
-                await self._ensure(key, service, writes)
+                await self._ensure_balancer(key, service, writes)
             else:
-                await self._clean_up(key, service, writes)
+                await self._delete_balancer(key, service, writes)
         except CloudError as error:
             about = service or self._ensured[key].service
-            self._emit(about, "SyncLoadBalancerFailed", f"Error syncing load balancer: {error}", type_=WARNING)
+            self._emit_event(about, "SyncLoadBalancerFailed", f"Error syncing load balancer: {error}", type_=WARNING)
             raise errors.internal(str(error)) from error  # The error makes the manager retry with back-off.
         return None
 
-    async def _ensure(self, key: str, service: Service, writes: Writes) -> None:
-        nodes = [node for node in self._nodes.items.values() if is_target(node)]
-        now = LoadBalancerState(service, _settings(service), sorted(node.metadata.name for node in nodes))
+    async def _ensure_balancer(self, key: str, service: Service, writes: Writes) -> None:
+        nodes = [node for node in self._nodes.items.values() if is_balancer_target(node)]
+        now = LoadBalancerState(service, _balancer_settings(service), sorted(node.metadata.name for node in nodes))
         before = self._ensured.get(key)
         if before and (before.settings, before.nodes) == (now.settings, now.nodes):
             return
         if not nodes:
-            self._emit(
+            self._emit_event(
                 service, "UnAvailableLoadBalancer", "There are no available nodes for LoadBalancer", type_=WARNING
             )
         if before and before.settings == now.settings:
             await self._balancers.update_load_balancer(service, nodes)
-            self._emit(service, "UpdatedLoadBalancer", "Updated load balancer with new hosts")
+            self._emit_event(service, "UpdatedLoadBalancer", "Updated load balancer with new hosts")
         else:
-            self._emit(service, "EnsuringLoadBalancer", "Ensuring load balancer")
+            self._emit_event(service, "EnsuringLoadBalancer", "Ensuring load balancer")
             if FINALIZER not in (service.metadata.finalizers or ()):
-                await _patch(writes, service, finalizers=[*(service.metadata.finalizers or ()), FINALIZER])
+                await _patch_service_status(
+                    writes, service, finalizers=[*(service.metadata.finalizers or ()), FINALIZER]
+                )
             ingress = await self._balancers.ensure_load_balancer(service, nodes)
-            await _patch(writes, service, ingress=ingress)
-            self._emit(service, "EnsuredLoadBalancer", "Ensured load balancer")
+            await _patch_service_status(writes, service, ingress=ingress)
+            self._emit_event(service, "EnsuredLoadBalancer", "Ensured load balancer")
         self._ensured[key] = now
 
-    async def _clean_up(self, key: str, service: Service | None, writes: Writes) -> None:
+    async def _delete_balancer(self, key: str, service: Service | None, writes: Writes) -> None:
         """Deletes the load balancer of a Service that is deleted or needs none."""
-        has_finalizer = service is not None and _is_finalized(service)
+        has_finalizer = service is not None and _has_finalizer(service)
         before = self._ensured.get(key)
         if not has_finalizer and before is None:
             return
         about = service or (before and before.service)
         assert about is not None
-        self._emit(about, "DeletingLoadBalancer", "Deleting load balancer")
+        self._emit_event(about, "DeletingLoadBalancer", "Deleting load balancer")
         await self._balancers.ensure_load_balancer_deleted(about)
         if service is not None and has_finalizer:
             left = [name for name in service.metadata.finalizers or () if name != FINALIZER]
-            await _patch(writes, service, finalizers=left, ingress=())
+            await _patch_service_status(writes, service, finalizers=left, ingress=())
         self._ensured.pop(key, None)
-        self._emit(about, "DeletedLoadBalancer", "Deleted load balancer")
+        self._emit_event(about, "DeletedLoadBalancer", "Deleted load balancer")
 
-    def _emit(self, service: Service, reason: str, message: str, *, type_: str = NORMAL) -> None:
+    def _emit_event(self, service: Service, reason: str, message: str, *, type_: str = NORMAL) -> None:
         self._events.event(service, type_, reason, message, component="service-controller")
 
 
-def _is_finalized(service: Service) -> bool:
+def _has_finalizer(service: Service) -> bool:
     """Whether the Service has the finalizer of this controller.
 
     Controllers of a loadBalancerClass may use the same finalizer.
@@ -125,13 +127,13 @@ def _is_finalized(service: Service) -> bool:
     return not is_others and FINALIZER in (service.metadata.finalizers or ())
 
 
-def _settings(service: Service) -> bytes:
+def _balancer_settings(service: Service) -> bytes:
     """Returns all fields of a Service that a provider may use, for comparison."""
     assert service.metadata is not None
     return msgspec.json.encode([service.metadata.uid, service.metadata.annotations, service.spec])
 
 
-async def _patch(
+async def _patch_service_status(
     writes: Writes, service: Service, *, finalizers: Sequence[str] | None = None, ingress: Ingress | None = None
 ) -> None:
     """Patches a Service through its status subresource, as upstream. The controller may not change specs."""

@@ -13,8 +13,8 @@ from minik8s.control.controllers.access.root_ca import RootCaController
 from minik8s.control.controllers.access.serviceaccount import ServiceAccountController
 from minik8s.control.controllers.access.token_cleaner import TokenCleaner
 from minik8s.control.controllers.autoscaling.horizontalpodautoscaler import HorizontalPodAutoscalerController
-from minik8s.control.controllers.devices.claim_release import ResourceClaimRelease
-from minik8s.control.controllers.devices.pod_claims import PodResourceClaims
+from minik8s.control.controllers.devices.claim_release import ClaimReleaseController
+from minik8s.control.controllers.devices.pod_claims import PodResourceClaimController
 from minik8s.control.controllers.devices.taint_eviction import DeviceTaintEviction
 from minik8s.control.controllers.garbage_collection.garbage_collector import GarbageCollector
 from minik8s.control.controllers.namespaces.namespace import NamespaceController
@@ -30,13 +30,13 @@ from minik8s.control.controllers.nodes.node_lifecycle import NodeLifecycleContro
 from minik8s.control.controllers.nodes.pod_gc import PodGarbageCollector
 from minik8s.control.controllers.volumes.attach_detach import AttachDetachController
 from minik8s.control.controllers.volumes.claim_binder import ClaimBinder
-from minik8s.control.controllers.volumes.ephemeral_volumes import EphemeralVolumes
-from minik8s.control.controllers.volumes.local_disks import LocalDisks
-from minik8s.control.controllers.volumes.local_volumes import LocalVolumes
+from minik8s.control.controllers.volumes.ephemeral_volumes import EphemeralVolumeController
+from minik8s.control.controllers.volumes.local_disks import LocalDiskDriverStarter
+from minik8s.control.controllers.volumes.local_volumes import LocalVolumeProvisioner
 from minik8s.control.controllers.volumes.recycler import VolumeRecycler
 from minik8s.control.controllers.volumes.storage_protection import (
+    AttributesClassProtectionController,
     ClaimProtectionController,
-    ClassProtectionController,
     VolumeProtectionController,
 )
 from minik8s.control.controllers.volumes.volume_binder import VolumeBinder
@@ -86,14 +86,14 @@ ALL = (
     VolumeBinder,
     VolumeRecycler,
     AttachDetachController,
-    LocalVolumes,
-    LocalDisks,
-    EphemeralVolumes,
+    LocalVolumeProvisioner,
+    LocalDiskDriverStarter,
+    EphemeralVolumeController,
     ClaimProtectionController,
     VolumeProtectionController,
-    ClassProtectionController,
-    PodResourceClaims,
-    ResourceClaimRelease,
+    AttributesClassProtectionController,
+    PodResourceClaimController,
+    ClaimReleaseController,
     DeviceTaintEviction,
     ClusterRoleAggregationController,
     GarbageCollector,

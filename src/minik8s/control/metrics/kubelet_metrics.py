@@ -38,30 +38,30 @@ def parse(text: str, *, now_s: float) -> Scrape:
     `now_s`.
     """
     samples: dict[str, dict[ContainerKey, tuple[float, float]]] = {}  # metric → (value, time) by container
-    for name, labels, value, at_s in _simple_samples(text) or _samples(text):
+    for name, labels, value, at_s in _parse_simple_samples(text) or _parse_samples(text):
         key = labels.get("namespace", ""), labels.get("pod", ""), labels.get("container", "")
         samples.setdefault(name, {})[key] = value, at_s or now_s
     started = samples.get("container_start_time_seconds", {})
     containers = {
-        key: _point(samples, "container", key, started.get(key, (0.0, 0.0))[0])
+        key: _metric_point(samples, "container", key, started.get(key, (0.0, 0.0))[0])
         for key in samples.get("container_cpu_usage_seconds_total", {})
     }
     return Scrape(
-        _point(samples, "node", ("", "", ""), 0.0), {key: point for key, point in containers.items() if point}
+        _metric_point(samples, "node", ("", "", ""), 0.0), {key: point for key, point in containers.items() if point}
     )
 
 
-def _samples(text: str) -> Iterator[_Sample]:
+def _parse_samples(text: str) -> Iterator[_Sample]:
     """Yields all samples. Raises ValueError."""
     for family in text_string_to_metric_families(text):
         for sample in family.samples:
             yield sample.name, sample.labels, sample.value, float(sample.timestamp or 0)
 
 
-def _simple_samples(text: str) -> list[_Sample] | None:
+def _parse_simple_samples(text: str) -> list[_Sample] | None:
     """Returns all samples of a text as kubelets write it; None if it has escaped characters or unusual spaces.
 
-    `_samples` needs ten times as long.
+    `_parse_samples` needs ten times as long.
     """
     samples: list[_Sample] = []
     for line in text.splitlines():
@@ -74,7 +74,7 @@ def _simple_samples(text: str) -> list[_Sample] | None:
     return samples
 
 
-def _point(
+def _metric_point(
     samples: Mapping[str, Mapping[ContainerKey, tuple[float, float]]],
     prefix: str,
     key: ContainerKey,

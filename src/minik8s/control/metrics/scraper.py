@@ -18,8 +18,8 @@ from minik8s.api.core_v1 import NODES, Node
 from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
 from minik8s.control.metrics.kubelet_metrics import Scrape, parse
-from minik8s.control.metrics.usage import ResourceUsages
-from minik8s.kit.net.http_client import open_session, read_whole
+from minik8s.control.metrics.usage import ResourceUsageStore
+from minik8s.kit.net.http_client import open_session, read_whole_body
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 
@@ -46,7 +46,7 @@ class Scraper:
     """
 
     def __init__(
-        self, client: Client, usages: ResourceUsages, *, tls: ssl.SSLContext, resolution_s: float, clock: Clock
+        self, client: Client, usages: ResourceUsageStore, *, tls: ssl.SSLContext, resolution_s: float, clock: Clock
     ) -> None:
         self._looks = 0  # the number of scrapes in which at least one kubelet responded
         self._read_at_s = -math.inf
@@ -61,7 +61,7 @@ class Scraper:
         self._resolution_s = resolution_s
         self._clock = clock
 
-    async def refresh(self) -> None:
+    async def wait_for_fresh_usage(self) -> None:
         """Waits for up to `REFRESH_S` if there is no recent usage. Call it for each reader."""
         self._read_at_s = self._clock.monotonic_s()
         self._wanted.set()
@@ -80,7 +80,7 @@ class Scraper:
             while True:
                 started_s = self._clock.monotonic_s()
                 try:
-                    await self._look(session)
+                    await self._scrape_all_nodes(session)
                 except StatusError as error:
                     log.warning("cannot list nodes", error=error.message)
                 if self._looks > 1:
@@ -97,35 +97,35 @@ class Scraper:
             async with asyncio.timeout(until_s - self._clock.monotonic_s()):
                 await self._wanted.wait()
 
-    async def _look(self, session: aiohttp.ClientSession) -> None:
+    async def _scrape_all_nodes(self, session: aiohttp.ClientSession) -> None:
         nodes = (await self._client.list(NODES)).items
         self._nodes = len(nodes)
-        self._usages.keep({node.metadata.name or "" for node in nodes if node.metadata})
+        self._usages.retain_nodes({node.metadata.name or "" for node in nodes if node.metadata})
         responded = await asyncio.gather(*(self._scrape_node(session, node) for node in nodes))
         self._looks += any(responded)
 
     async def _scrape_node(self, session: aiohttp.ClientSession, node: Node) -> bool:
         """Scrapes one kubelet, and returns whether it responded."""
         name = (node.metadata and node.metadata.name) or ""
-        url = url_of(node)
+        url = kubelet_metrics_url(node)
         if url is None:
             return False  # Its kubelet has not reported an address yet.
         try:
             async with self._slots:  # The time-out of a request begins when it is its turn.
-                scrape = await self._read(session, url)
+                scrape = await self._fetch_metrics(session, url)
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError) as error:
             log.warning("cannot scrape a kubelet", node=name, error=str(error) or type(error).__name__)
             scrape = Scrape(None)
-        self._usages.put(name, scrape)
+        self._usages.store_scrape(name, scrape)
         return scrape.node is not None
 
-    async def _read(self, session: aiohttp.ClientSession, url: str) -> Scrape:
+    async def _fetch_metrics(self, session: aiohttp.ClientSession, url: str) -> Scrape:
         async with session.get(url, raise_for_status=True, allow_redirects=False) as answer:
-            body = await read_whole(answer, ANSWER_BYTES_MAX)
+            body = await read_whole_body(answer, ANSWER_BYTES_MAX)
         return parse(body.decode(), now_s=self._clock.now_s())
 
 
-def url_of(node: Node) -> str | None:
+def kubelet_metrics_url(node: Node) -> str | None:
     """Returns the URL of a kubelet's resource metrics; None while its Node has no address."""
     status = node.status
     # A node can have an address of each IP family. The first one is that at which the kubelet listens.

@@ -20,18 +20,18 @@ from minik8s.api import errors
 from minik8s.api.core_v1 import NODES, PODS
 from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
-from minik8s.client.delegated_access import Caller, DelegatingAuthorizer
+from minik8s.client.delegated_access import AuthenticatedUser, DelegatingAuthorizer
 from minik8s.client.unstructured import PartialObject, metadata_kind
-from minik8s.control.metrics import documents
+from minik8s.control.metrics import metrics_objects
 from minik8s.control.metrics.scraper import Scraper
-from minik8s.control.metrics.usage import ResourceUsages
+from minik8s.control.metrics.usage import ResourceUsageStore
 from minik8s.kit.crypto.tls import Identity, client_context, server_context
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
 
-_ROOT = f"/apis/{documents.API_VERSION}"
+_ROOT = f"/apis/{metrics_objects.API_VERSION}"
 _EXTRA = "x-remote-extra-"
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
@@ -60,7 +60,7 @@ class MetricsServer:
         self._client = client
         self._clock = clock
         self._delegation = DelegatingAuthorizer(client, clock=clock)
-        self._usages = ResourceUsages()
+        self._usages = ResourceUsageStore()
 
     def checks(self) -> Mapping[str, Check]:
         """Returns the checks of /readyz."""
@@ -68,19 +68,19 @@ class MetricsServer:
 
     async def run(self) -> None:
         """Scrapes and serves until cancelled. Raises StartError."""
-        serving, asking = await asyncio.to_thread(_contexts, self._config)
+        serving, asking = await asyncio.to_thread(_tls_contexts, self._config)
         config = self._config
         self._scraper = Scraper(
             self._client, self._usages, tls=asking, resolution_s=config.resolution_s, clock=self._clock
         )
-        app = web.Application(middlewares=[self._frame])
-        app.add_routes([web.get(path, _discover) for path in documents.DISCOVERY])
+        app = web.Application(middlewares=[self._auth_middleware])
+        app.add_routes([web.get(path, _serve_discovery) for path in metrics_objects.DISCOVERY])
         app.add_routes(
             [
-                web.get(f"{_ROOT}/{{resource:nodes|pods}}", self._list),
-                web.get(f"{_ROOT}/{{resource:nodes}}/{{name}}", self._get),
-                web.get(f"{_ROOT}/namespaces/{{namespace}}/{{resource:pods}}", self._list),
-                web.get(f"{_ROOT}/namespaces/{{namespace}}/{{resource:pods}}/{{name}}", self._get),
+                web.get(f"{_ROOT}/{{resource:nodes|pods}}", self._handle_list),
+                web.get(f"{_ROOT}/{{resource:nodes}}/{{name}}", self._handle_get),
+                web.get(f"{_ROOT}/namespaces/{{namespace}}/{{resource:pods}}", self._handle_list),
+                web.get(f"{_ROOT}/namespaces/{{namespace}}/{{resource:pods}}/{{name}}", self._handle_get),
             ]
         )
         runner = web.AppRunner(app, access_log=None, shutdown_timeout=0.5)
@@ -96,10 +96,10 @@ class MetricsServer:
             await runner.cleanup()
 
     @web.middleware
-    async def _frame(self, request: web.Request, handler: Handler) -> web.StreamResponse:
+    async def _auth_middleware(self, request: web.Request, handler: Handler) -> web.StreamResponse:
         """Authenticates and authorizes a request, and turns exceptions into a Status."""
         try:
-            if request.path not in documents.DISCOVERY:
+            if request.path not in metrics_objects.DISCOVERY:
                 await self._authorize(request)
             return await handler(request)
         except StatusError as error:
@@ -109,65 +109,71 @@ class MetricsServer:
 
     async def _authorize(self, request: web.Request) -> None:
         """Checks that the user may read the requested metrics. Raises StatusError Unauthorized or Forbidden."""
-        if not _is_trusted(request, self._config.allowed_names):
+        if not _is_from_front_proxy(request, self._config.allowed_names):
             raise StatusError("Unauthorized", "Unauthorized")
         caller, where = caller_of(request.headers), request.match_info
         resource, name, namespace = (where.get(key, "") for key in ("resource", "name", "namespace"))
         verb = "get" if name else "list"
-        attributes = {"verb": verb, "group": documents.GROUP, "version": documents.VERSION, "resource": resource}
+        attributes = {
+            "verb": verb,
+            "group": metrics_objects.GROUP,
+            "version": metrics_objects.VERSION,
+            "resource": resource,
+        }
         attributes |= {key: value for key, value in (("name", name), ("namespace", namespace)) if value}
         if not await self._delegation.allows(caller, attributes):
             scope = f'in the namespace "{namespace}"' if namespace else "at the cluster scope"
-            what = f'User "{caller.name}" cannot {verb} resource "{resource}" in API group "{documents.GROUP}" {scope}'
-            raise errors.forbidden(resource, documents.GROUP, name, what)
+            group = metrics_objects.GROUP
+            what = f'User "{caller.name}" cannot {verb} resource "{resource}" in API group "{group}" {scope}'
+            raise errors.forbidden(resource, metrics_objects.GROUP, name, what)
 
-    async def _list(self, request: web.Request) -> web.Response:
+    async def _handle_list(self, request: web.Request) -> web.Response:
         where, query = request.match_info, request.query
-        items = await self._metrics(
+        items = await self._list_metrics(
             where["resource"],
             where.get("namespace", ""),
             labels=query.get("labelSelector", ""),
             fields=query.get("fieldSelector", ""),
         )
-        return _answer(request, documents.listed(where["resource"], items), items)
+        return _build_response(request, metrics_objects.metrics_list(where["resource"], items), items)
 
-    async def _get(self, request: web.Request) -> web.Response:
+    async def _handle_get(self, request: web.Request) -> web.Response:
         resource, name = request.match_info["resource"], request.match_info["name"]
         namespace = request.match_info.get("namespace", "")
-        items = await self._metrics(resource, namespace, fields=f"metadata.name={name}")
+        items = await self._list_metrics(resource, namespace, fields=f"metadata.name={name}")
         if not items:
             place = f"{namespace}/{name}" if namespace else name
-            raise errors.not_found(resource, documents.GROUP, place)
-        return _answer(request, items[0], items)
+            raise errors.not_found(resource, metrics_objects.GROUP, place)
+        return _build_response(request, items[0], items)
 
-    async def _metrics(
+    async def _list_metrics(
         self, resource: str, namespace: str, *, labels: str = "", fields: str = ""
-    ) -> list[documents.Document]:
+    ) -> list[metrics_objects.Document]:
         """Lists nodes or pods, and returns the metrics of those whose usage is known."""
-        await self._scraper.refresh()
+        await self._scraper.wait_for_fresh_usage()
         kind = metadata_kind(PODS if resource == "pods" else NODES)
         answer = await self._client.list(kind, namespace=namespace, label_selector=labels, field_selector=fields)
         objects = sorted(answer.items, key=lambda obj: (obj.metadata.namespace or "", obj.metadata.name or ""))
-        return self._nodes(objects) if resource == "nodes" else self._pods(objects)
+        return self._node_metrics(objects) if resource == "nodes" else self._pod_metrics(objects)
 
-    def _nodes(self, nodes: list[PartialObject]) -> list[documents.Document]:
-        pairs = [(node, self._usages.of_node(node.metadata.name or "")) for node in nodes]
-        return [documents.node_metrics(node, usage, self._clock.now_s()) for node, usage in pairs if usage]
+    def _node_metrics(self, nodes: list[PartialObject]) -> list[metrics_objects.Document]:
+        pairs = [(node, self._usages.node_usage(node.metadata.name or "")) for node in nodes]
+        return [metrics_objects.node_metrics(node, usage, self._clock.now_s()) for node, usage in pairs if usage]
 
-    def _pods(self, pods: list[PartialObject]) -> list[documents.Document]:
-        usages = self._usages.of_pods()
+    def _pod_metrics(self, pods: list[PartialObject]) -> list[metrics_objects.Document]:
+        usages = self._usages.pod_usages()
         pairs = [(pod, usages.get((pod.metadata.namespace or "", pod.metadata.name or ""))) for pod in pods]
-        return [documents.pod_metrics(pod, usage, self._clock.now_s()) for pod, usage in pairs if usage]
+        return [metrics_objects.pod_metrics(pod, usage, self._clock.now_s()) for pod, usage in pairs if usage]
 
 
-def caller_of(headers: Mapping[str, str]) -> Caller:
+def caller_of(headers: Mapping[str, str]) -> AuthenticatedUser:
     """Returns the user that a front proxy names in the request's headers."""
     items = list(headers.items())
     extra: dict[str, list[str]] = {}
     for name, value in items:
         if name.lower().startswith(_EXTRA):
             extra.setdefault(unquote(name[len(_EXTRA) :]).lower(), []).append(value)
-    return Caller(
+    return AuthenticatedUser(
         headers.get("X-Remote-User", ""),
         tuple(value for name, value in items if name.lower() == "x-remote-group"),
         headers.get("X-Remote-Uid", ""),
@@ -175,23 +181,25 @@ def caller_of(headers: Mapping[str, str]) -> Caller:
     )
 
 
-def _is_trusted(request: web.Request, allowed_names: tuple[str, ...]) -> bool:
+def _is_from_front_proxy(request: web.Request, allowed_names: tuple[str, ...]) -> bool:
     """Whether the client certificate is a front proxy's. TLS has already verified that the CA signed it."""
     certificate = request.transport.get_extra_info("peercert") if request.transport else None
     subject = [pair for part in (certificate or {}).get("subject", ()) for pair in part]
     return not allowed_names or any(("commonName", name) in subject for name in allowed_names)
 
 
-async def _discover(request: web.Request) -> web.Response:
-    return web.json_response(documents.DISCOVERY[request.path])
+async def _serve_discovery(request: web.Request) -> web.Response:
+    return web.json_response(metrics_objects.DISCOVERY[request.path])
 
 
-def _answer(request: web.Request, document: documents.Document, items: list[documents.Document]) -> web.Response:
+def _build_response(
+    request: web.Request, document: metrics_objects.Document, items: list[metrics_objects.Document]
+) -> web.Response:
     wants_table = "as=Table" in request.headers.get("Accept", "").partition(",")[0]
-    return web.json_response(documents.table(items) if wants_table else document)
+    return web.json_response(metrics_objects.metrics_table(items) if wants_table else document)
 
 
-def _contexts(config: Config) -> tuple[ssl.SSLContext, ssl.SSLContext]:
+def _tls_contexts(config: Config) -> tuple[ssl.SSLContext, ssl.SSLContext]:
     """Returns the TLS contexts of the server and for kubelets. Raises StartError."""
     try:
         return server_context(config.identity, require_client=True), client_context(config.kubelet_identity)

@@ -22,51 +22,51 @@ class MeasuredUsage(msgspec.Struct, frozen=True):
 
 
 @dataclass(slots=True)
-class _Node:
+class _NodeScrapes:
     """The last two scrapes of one node."""
 
     latest: Scrape = field(default_factory=lambda: Scrape(None))
     before: Scrape = field(default_factory=lambda: Scrape(None))
 
 
-class ResourceUsages:
+class ResourceUsageStore:
     """The scrapes of all nodes, and the usage computed from them."""
 
     def __init__(self) -> None:
-        self._nodes: dict[str, _Node] = {}
+        self._nodes: dict[str, _NodeScrapes] = {}
         self._pods: Mapping[tuple[str, str], Mapping[str, MeasuredUsage]] | None = None  # None: has to be computed
 
-    def put(self, node_name: str, scrape: Scrape) -> None:
+    def store_scrape(self, node_name: str, scrape: Scrape) -> None:
         """Stores a scrape of a node. Ignores it if the samples have not changed."""
-        usages = self._nodes.setdefault(node_name, _Node())
+        usages = self._nodes.setdefault(node_name, _NodeScrapes())
         is_older = usages.latest.node and scrape.node and scrape.node.at_s <= usages.latest.node.at_s
         if not is_older:
             usages.before, usages.latest = usages.latest, scrape
             self._pods = None
 
-    def keep(self, node_names: Collection[str]) -> None:
+    def retain_nodes(self, node_names: Collection[str]) -> None:
         """Removes all nodes that are not in `node_names`."""
         self._nodes = {name: node for name, node in self._nodes.items() if name in node_names}
         self._pods = None
 
-    def of_node(self, name: str) -> MeasuredUsage | None:
+    def node_usage(self, name: str) -> MeasuredUsage | None:
         """Returns the usage of a node; None until it is known."""
         node = self._nodes.get(name)
-        return _between(node.before.node, node.latest.node) if node else None
+        return _usage_between(node.before.node, node.latest.node) if node else None
 
-    def of_pods(self) -> Mapping[tuple[str, str], Mapping[str, MeasuredUsage]]:
+    def pod_usages(self) -> Mapping[tuple[str, str], Mapping[str, MeasuredUsage]]:
         """Returns the usage of all pods: (namespace, name) → container → usage."""
         if self._pods is None:  # Each autoscaler asks, so the result is kept until the next scrape.
-            self._pods = self._compute_pods()
+            self._pods = self._compute_pod_usages()
         return self._pods
 
-    def _compute_pods(self) -> Mapping[tuple[str, str], Mapping[str, MeasuredUsage]]:
+    def _compute_pod_usages(self) -> Mapping[tuple[str, str], Mapping[str, MeasuredUsage]]:
         usages: dict[tuple[str, str], dict[str, MeasuredUsage]] = {}
         incomplete = set()
         for node in self._nodes.values():
             for key, latest in node.latest.containers.items():
                 namespace, pod, container = key
-                usage = _between(_same(node.before.containers, key, latest), latest)
+                usage = _usage_between(_previous_sample(node.before.containers, key, latest), latest)
                 if usage is None:
                     incomplete.add((namespace, pod))
                 else:
@@ -74,13 +74,15 @@ class ResourceUsages:
         return {pod: containers for pod, containers in usages.items() if pod not in incomplete}
 
 
-def _same(before: Mapping[ContainerKey, MetricPoint], key: ContainerKey, latest: MetricPoint) -> MetricPoint | None:
+def _previous_sample(
+    before: Mapping[ContainerKey, MetricPoint], key: ContainerKey, latest: MetricPoint
+) -> MetricPoint | None:
     """Returns the earlier sample of a container; None if the container was restarted since."""
     earlier = before.get(key)
     return earlier if earlier and latest.started_at_s <= earlier.at_s else None
 
 
-def _between(before: MetricPoint | None, latest: MetricPoint | None) -> MeasuredUsage | None:
+def _usage_between(before: MetricPoint | None, latest: MetricPoint | None) -> MeasuredUsage | None:
     if before is None or latest is None or latest.at_s <= before.at_s or latest.cpu_s < before.cpu_s:
         return None
     window_s = latest.at_s - before.at_s

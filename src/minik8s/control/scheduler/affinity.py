@@ -11,13 +11,13 @@ from typing import Any
 import msgspec
 
 from minik8s.api.core_v1 import Pod
-from minik8s.api.syntax.selectors import ParsedLabelSelector, Requirement, from_label_selector
+from minik8s.api.syntax.selectors import LabelRequirement, ParsedLabelSelector, from_label_selector
 
 Namespaces = Mapping[str, Mapping[str, str]]
 """Namespace → its labels."""
 
 
-class Term(msgspec.Struct, frozen=True):
+class AffinityTerm(msgspec.Struct, frozen=True):
     """A pod affinity term: selects pods by labels and namespaces, within a topology domain such as a zone."""
 
     topology_key: str
@@ -25,7 +25,7 @@ class Term(msgspec.Struct, frozen=True):
     namespaces: frozenset[str]
     namespace_selector: ParsedLabelSelector | None  # selects further namespaces; None: no others
 
-    def matches(self, namespace: str, labels: Mapping[str, str], namespaces: Namespaces) -> bool:
+    def matches_pod(self, namespace: str, labels: Mapping[str, str], namespaces: Namespaces) -> bool:
         """Whether the term selects a pod with these labels."""
         if self.selector is None or not self.selector.matches(labels):
             return False
@@ -37,9 +37,9 @@ class Term(msgspec.Struct, frozen=True):
 class Affinity(msgspec.Struct, frozen=True):
     """The affinity and anti-affinity terms of a pod."""
 
-    near: tuple[Term, ...] = ()  # required affinity
-    apart: tuple[Term, ...] = ()  # required anti-affinity
-    preferred: tuple[tuple[Term, int], ...] = ()  # with weight; negative: anti-affinity
+    near: tuple[AffinityTerm, ...] = ()  # required affinity
+    apart: tuple[AffinityTerm, ...] = ()  # required anti-affinity
+    preferred: tuple[tuple[AffinityTerm, int], ...] = ()  # with weight; negative: anti-affinity
 
 
 NO_AFFINITY = Affinity()
@@ -52,10 +52,10 @@ def affinity_of(pod: Pod) -> Affinity:
         return NO_AFFINITY
     near, apart = affinity.podAffinity, affinity.podAntiAffinity
     return Affinity(
-        tuple(_term(pod, term) for term in _required(near)),
-        tuple(_term(pod, term) for term in _required(apart)),
-        tuple((_term(pod, term.podAffinityTerm), term.weight) for term in _preferred(near))
-        + tuple((_term(pod, term.podAffinityTerm), -term.weight) for term in _preferred(apart)),
+        tuple(_parse_term(pod, term) for term in _required_terms(near)),
+        tuple(_parse_term(pod, term) for term in _required_terms(apart)),
+        tuple((_parse_term(pod, term.podAffinityTerm), term.weight) for term in _preferred_terms(near))
+        + tuple((_parse_term(pod, term.podAffinityTerm), -term.weight) for term in _preferred_terms(apart)),
     )
 
 
@@ -69,16 +69,16 @@ def with_own_labels(
     parsed = from_label_selector(selector)
     if parsed is None:
         return None
-    more = [Requirement(key, "in", (labels[key],)) for key in same or () if key in labels]
-    more += [Requirement(key, "notin", (labels[key],)) for key in other or () if key in labels]
+    more = [LabelRequirement(key, "in", (labels[key],)) for key in same or () if key in labels]
+    more += [LabelRequirement(key, "notin", (labels[key],)) for key in other or () if key in labels]
     return ParsedLabelSelector((*parsed.requirements, *more)) if more else parsed
 
 
-def _term(pod: Pod, term: Any) -> Term:
+def _parse_term(pod: Pod, term: Any) -> AffinityTerm:
     assert pod.metadata is not None
     own = () if term.namespaces or term.namespaceSelector is not None else (pod.metadata.namespace or "",)
     labels = pod.metadata.labels or {}
-    return Term(
+    return AffinityTerm(
         term.topologyKey,
         with_own_labels(term.labelSelector, labels, term.matchLabelKeys, term.mismatchLabelKeys),
         frozenset(term.namespaces or own),
@@ -86,9 +86,9 @@ def _term(pod: Pod, term: Any) -> Term:
     )
 
 
-def _required(affinity: Any) -> Iterable[Any]:
+def _required_terms(affinity: Any) -> Iterable[Any]:
     return (affinity and affinity.requiredDuringSchedulingIgnoredDuringExecution) or ()
 
 
-def _preferred(affinity: Any) -> Iterable[Any]:
+def _preferred_terms(affinity: Any) -> Iterable[Any]:
     return (affinity and affinity.preferredDuringSchedulingIgnoredDuringExecution) or ()

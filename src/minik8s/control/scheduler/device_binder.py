@@ -25,16 +25,16 @@ from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.api.resource_v1 import DEVICECLASSES, RESOURCECLAIMS, RESOURCESLICES, AllocationResult, ResourceClaim
 from minik8s.client.client import Client
 from minik8s.client.informer import Informer
-from minik8s.control.scheduler.cycle import Filter, Ranking, SchedulingError
-from minik8s.control.scheduler.devices import extended_claim
-from minik8s.control.scheduler.devices.allocated import AllocatedDevices
+from minik8s.control.scheduler.devices import extended_resource_claim
+from minik8s.control.scheduler.devices.allocated_devices import AllocatedDevices
+from minik8s.control.scheduler.devices.allocation_results import allocation_document
 from minik8s.control.scheduler.devices.allocator import SelectorCompiler
 from minik8s.control.scheduler.devices.inventory import DeviceInventory
-from minik8s.control.scheduler.devices.results import allocation
 from minik8s.control.scheduler.plugins import dynamicresources
-from minik8s.control.scheduler.plugins.dynamicresources import ClaimsUnavailable, PodDevices
+from minik8s.control.scheduler.plugins.dynamicresources import ClaimsUnavailable, PodClaimCycleState
 from minik8s.control.scheduler.pod_info import PodInfo
-from minik8s.control.scheduler.pod_writes import PodWrites
+from minik8s.control.scheduler.pod_writes import SchedulingDecisionWriter
+from minik8s.control.scheduler.scheduling_cycle import Filter, Ranking, SchedulingError
 from minik8s.kit.data import ids
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock, timestamp
@@ -43,7 +43,7 @@ log = get_logger(__name__)
 
 
 @dataclass(slots=True)
-class _Reservation:
+class _ClaimReservation:
     """What is to be written to a claim."""
 
     pod: Pod
@@ -65,7 +65,7 @@ class PodDeviceBinder:
         *,
         clock: Clock,
         rng: random.Random,
-        writes: PodWrites,
+        writes: SchedulingDecisionWriter,
         compile_selector: SelectorCompiler,
         on_change: Callable[[], None],
         on_claim: Callable[[str], None],
@@ -83,16 +83,16 @@ class PodDeviceBinder:
         self._claims = Informer(client, RESOURCECLAIMS, clock=clock, rng=rng)
         self._slices = Informer(client, RESOURCESLICES, clock=clock, rng=rng)
         self._classes = Informer(client, DEVICECLASSES, clock=clock, rng=rng)
-        self._claims.add_handler(self._claim_changed)
-        self._slices.add_handler(self._slice_changed)
+        self._claims.add_handler(self._on_claim_change)
+        self._slices.add_handler(self._on_slice_change)
         self._classes.add_handler(lambda *_: (on_class or on_change)())
-        self._claims.add_index("extended", extended_claim.pod_uids)
+        self._claims.add_index("extended", extended_resource_claim.owner_pod_uids)
         self._inventory: DeviceInventory | None = None  # None: has to be created again
         self._last_inventory = DeviceInventory(())
         self._allocated = AllocatedDevices()
         self._pending: set[str] = set()  # UIDs of claims whose allocation the cache does not show yet
         self._waiting: dict[str, set[str]] = {}  # key of a claim → queue keys of the pods that have to know of it
-        self._cycles: dict[str, PodDevices] = {}  # pod's UID → its claims, while it is being scheduled
+        self._cycles: dict[str, PodClaimCycleState] = {}  # pod's UID → its claims, while it is being scheduled
 
     @property
     def informers(self) -> Sequence[Informer[Any]]:
@@ -109,12 +109,12 @@ class PodDeviceBinder:
                 await informer.synced.wait()
             self._on_change()
 
-    def notice(self, pod: Pod) -> None:
+    def start_caches_if_needed(self, pod: Pod) -> None:
         """Starts the caches if the pod may need devices."""
         if dynamicresources.may_need_devices(pod):
             self._needed.set()
 
-    def holds(self, pod: Pod, queue_key: str) -> bool:
+    def must_wait_for_claims(self, pod: Pod, queue_key: str) -> bool:
         """Whether the pod has to wait for the creation of its claims. It is then reported to `on_claim`."""
         if not dynamicresources.may_need_devices(pod):
             return False
@@ -128,7 +128,7 @@ class PodDeviceBinder:
             return True
         return False
 
-    def prepare(self, pod: Pod, binding_timeout_s: float) -> str:
+    def prepare_cycle(self, pod: Pod, binding_timeout_s: float) -> str:
         """Prepares the cycle of a pod that may need devices. Returns why no node is suitable, or ""."""
         assert pod.metadata is not None
         self._cycles.pop(pod.metadata.uid or "", None)
@@ -137,7 +137,7 @@ class PodDeviceBinder:
         if self._inventory is None:
             self._inventory = self._last_inventory = DeviceInventory(self._slices.items.values(), self._last_inventory)
         try:
-            cycle = dynamicresources.prepare(
+            cycle = dynamicresources.prepare_pod_devices(
                 pod,
                 dynamicresources.find_claims(pod, self._claims.items),
                 pending=self._pending,
@@ -155,10 +155,10 @@ class PodDeviceBinder:
             self._cycles[pod.metadata.uid or ""] = cycle
         return ""
 
-    def with_classes(self, info: PodInfo) -> PodInfo:
+    def with_class_resources(self, info: PodInfo) -> PodInfo:
         """Returns a prepared pod with the resources that DeviceClasses provide."""
         cycle = self._cycles.get(info.uid)
-        return cycle.with_classes(info) if cycle else info
+        return cycle.with_class_resources(info) if cycle else info
 
     def filters(self, info: PodInfo) -> dict[str, Filter]:
         """Returns the filter for a pod with claims."""
@@ -168,18 +168,18 @@ class PodDeviceBinder:
     def rankings(self, info: PodInfo, weight: int) -> dict[str, tuple[Ranking, int]]:
         """Returns the ranking for a pod with claims."""
         cycle = self._cycles.get(info.uid)
-        return {dynamicresources.NAME: (cycle.rank, weight)} if cycle else {}
+        return {dynamicresources.NAME: (cycle.score_nodes, weight)} if cycle else {}
 
-    def restart(self) -> None:
+    def forget_pending_allocations(self) -> None:
         """Forgets allocations that were being written: a new leader reads them from the API."""
         self._pending.clear()
         self._cycles.clear()
         self._waiting.clear()
         self._allocated = AllocatedDevices()
         for claim in self._claims.items.values():
-            self._claim_changed("ADDED", None, claim)
+            self._on_claim_change("ADDED", None, claim)
 
-    def end(self, info: PodInfo) -> None:
+    def end_cycle(self, info: PodInfo) -> None:
         """Forgets the cycle of a pod."""
         self._cycles.pop(info.uid, None)
 
@@ -189,9 +189,9 @@ class PodDeviceBinder:
         if cycle is None:
             return
         cycle.extended = cycle.extended_claim_on(node)
-        for claim, selected in cycle.selected(node):
+        for claim, selected in cycle.selected_devices(node):
             assert claim.metadata is not None and claim.metadata.uid is not None
-            document = allocation(claim, selected, node, lambda: ids.new_uuid(self._rng))
+            document = allocation_document(claim, selected, node, lambda: ids.new_uuid(self._rng))
             cycle.unwritten[claim.metadata.uid] = document
             self._pending.add(claim.metadata.uid)
             self._set_allocated(claim.metadata.uid, document)
@@ -206,7 +206,7 @@ class PodDeviceBinder:
             return
         for uid in cycle.unwritten:
             self._pending.discard(uid)
-            self._allocated.delete(uid)
+            self._allocated.delete_claim(uid)
         cycle.unwritten.clear()
         self._on_change()
 
@@ -224,11 +224,11 @@ class PodDeviceBinder:
             if resource_claims.is_reserved_for(info.pod, claim):
                 written = claim
             else:
-                reservation = _Reservation(info.pod, claim, cycle.unwritten.get(claim.metadata.uid))
-                written = await self._writes.until_known(lambda: self._write(reservation))  # noqa: B023
+                reservation = _ClaimReservation(info.pod, claim, cycle.unwritten.get(claim.metadata.uid))
+                written = await self._writes.retry_until_outcome_known(lambda: self._write_reservation(reservation))  # noqa: B023
             cycle.unwritten.pop(claim.metadata.uid, None)
             cycle.reserved.append(claim)
-            is_prepared &= dynamicresources.preparation(written)[0]
+            is_prepared &= dynamicresources.binding_readiness(written)[0]
         if extended or (info.pod.status and info.pod.status.extendedResourceClaimStatus):
             await self._writes.set_extended_claim(info.pod, extended)
         return is_prepared
@@ -240,7 +240,7 @@ class PodDeviceBinder:
             async with asyncio.timeout(timeout_s):
                 while True:
                     claims = [self._claims.get(key) for key in keys]
-                    states = [dynamicresources.preparation(claim) if claim else (False, "") for claim in claims]
+                    states = [dynamicresources.binding_readiness(claim) if claim else (False, "") for claim in claims]
                     for _, failure in states:
                         if failure:
                             raise SchedulingError(failure)
@@ -258,12 +258,12 @@ class PodDeviceBinder:
             users = [{"$patch": "delete", "uid": info.uid}]
             patch = {"metadata": {"uid": claim.metadata.uid}, "status": {"reservedFor": users}}
             try:
-                await self._patch(claim, patch, "status", STRATEGIC_MERGE_PATCH)
+                await self._patch_claim(claim, patch, "status", STRATEGIC_MERGE_PATCH)
             except StatusError as error:
                 log.info("cannot remove the reservation of a claim", claim=key_of(claim), error=error.message)
         for claim in cycle.obsolete if cycle else ():
             try:
-                await self._delete(claim)
+                await self._delete_claim(claim)
             except StatusError as error:
                 log.info("cannot delete the claim for extended resources", claim=key_of(claim), error=error.message)
 
@@ -277,7 +277,7 @@ class PodDeviceBinder:
             return []
         for claim in cycle.obsolete:
             try:
-                await self._delete(claim)
+                await self._delete_claim(claim)
             except StatusError as error:
                 raise SchedulingError(f"deleting ResourceClaim {key_of(claim)}: {error.message}") from error
             return ["deletion of ResourceClaim completed"]
@@ -286,21 +286,23 @@ class PodDeviceBinder:
             if key_of(claim) in cycle.unavailable and all(user.uid == info.uid for user in users):
                 status = {"allocation": None, "reservedFor": None, "devices": None}
                 try:
-                    await self._patch(claim, {"metadata": _version(claim), "status": status}, "status")
+                    await self._patch_claim(
+                        claim, {"metadata": _precondition_metadata(claim), "status": status}, "status"
+                    )
                 except StatusError as error:
                     raise SchedulingError(f"deallocating ResourceClaim {key_of(claim)}: {error.message}") from error
                 return ["deallocation of ResourceClaim completed"]
         return ["still not schedulable"]
 
-    async def _create_extended_claim(self, cycle: PodDevices) -> dict[str, Any]:
+    async def _create_extended_claim(self, cycle: PodClaimCycleState) -> dict[str, Any]:
         """Creates the claim for extended resources, and returns the pod's status about it. Raises SchedulingError."""
         assert cycle.extended is not None and cycle.extended.claim.metadata is not None
         # The name is chosen here, so that a repeated request cannot create a second claim.
-        document = cycle.extended.document(ids.new_suffix(self._rng))
+        document = cycle.extended.to_document(ids.new_suffix(self._rng))
         meta = document["metadata"]
         meta["finalizers"] = [resource_claims.FINALIZER]
         try:
-            claim = await self._writes.until_known(lambda: self._create(document))
+            claim = await self._writes.retry_until_outcome_known(lambda: self._create_claim(document))
         except StatusError as error:
             name = f"{meta['namespace']}/{meta['name']}"
             raise SchedulingError(f"create claim for extended resources {name}: {error.message}") from error
@@ -311,11 +313,11 @@ class PodDeviceBinder:
         cycle.unwritten[claim.metadata.uid] = cycle.unwritten.pop(provisional)
         self._pending.discard(provisional)
         self._pending.add(claim.metadata.uid)
-        self._allocated.delete(provisional)
+        self._allocated.delete_claim(provisional)
         self._set_allocated(claim.metadata.uid, cycle.unwritten[claim.metadata.uid])
         return {"resourceClaimName": claim.metadata.name, "requestMappings": cycle.extended.mappings}
 
-    async def _create(self, document: dict[str, Any]) -> ResourceClaim:
+    async def _create_claim(self, document: dict[str, Any]) -> ResourceClaim:
         meta = document["metadata"]
         try:
             return await self._client.create(RESOURCECLAIMS, document, namespace=meta["namespace"])
@@ -323,26 +325,26 @@ class PodDeviceBinder:
             if error.reason != "AlreadyExists":
                 raise
             claim = await self._client.get(RESOURCECLAIMS, meta["name"], namespace=meta["namespace"])
-            if extended_claim.pod_uids(claim) != [meta["ownerReferences"][0]["uid"]]:
+            if extended_resource_claim.owner_pod_uids(claim) != [meta["ownerReferences"][0]["uid"]]:
                 raise
             return claim
 
-    async def _delete(self, claim: ResourceClaim) -> None:
+    async def _delete_claim(self, claim: ResourceClaim) -> None:
         """Deletes a claim for extended resources at once: its pod has never run."""
         meta = claim.metadata
         assert meta is not None and meta.name is not None
         patch = {"metadata": {"uid": meta.uid, "$deleteFromPrimitiveList/finalizers": [resource_claims.FINALIZER]}}
         try:
-            await self._patch(claim, patch, patch_type=STRATEGIC_MERGE_PATCH)
+            await self._patch_claim(claim, patch, patch_type=STRATEGIC_MERGE_PATCH)
             await self._client.delete(RESOURCECLAIMS, meta.name, namespace=meta.namespace or "", uid=meta.uid)
         except StatusError as error:
             if error.reason != "NotFound":
                 raise
 
-    async def _write(self, wanted: "_Reservation") -> ResourceClaim:
+    async def _write_reservation(self, wanted: "_ClaimReservation") -> ResourceClaim:
         """Writes the allocation and reservation of one claim. Raises SchedulingError if another client was faster."""
         while True:
-            claim = await self._current(wanted)
+            claim = await self._current_claim(wanted)
             assert claim.metadata is not None
             if resource_claims.is_reserved_for(wanted.pod, claim):
                 return claim  # An earlier attempt, whose response was lost, has succeeded.
@@ -356,17 +358,19 @@ class PodDeviceBinder:
                 if wanted.allocation is not None:
                     finalizers = claim.metadata.finalizers or []
                     if resource_claims.FINALIZER not in finalizers:
-                        meta = _version(claim) | {"finalizers": [*finalizers, resource_claims.FINALIZER]}
-                        claim = await self._patch(claim, {"metadata": meta})
+                        meta = _precondition_metadata(claim) | {"finalizers": [*finalizers, resource_claims.FINALIZER]}
+                        claim = await self._patch_claim(claim, {"metadata": meta})
                     status["allocation"] = {**wanted.allocation, "allocationTimestamp": timestamp(self._clock)}
                 users = document_of((claim.status and claim.status.reservedFor) or [])
-                status["reservedFor"] = [*users, resource_claims.reservation(wanted.pod)]
-                return await self._patch(claim, {"metadata": _version(claim), "status": status}, "status")
+                status["reservedFor"] = [*users, resource_claims.reserved_for_entry(wanted.pod)]
+                return await self._patch_claim(
+                    claim, {"metadata": _precondition_metadata(claim), "status": status}, "status"
+                )
             except StatusError as error:
                 if error.reason != "Conflict":
                     raise
 
-    async def _current(self, wanted: "_Reservation") -> ResourceClaim:
+    async def _current_claim(self, wanted: "_ClaimReservation") -> ResourceClaim:
         """Returns the claim from the cache for the first attempt, and from the API for all others."""
         if wanted.is_first:
             wanted.is_first = False
@@ -378,7 +382,7 @@ class PodDeviceBinder:
             raise SchedulingError(f"claim {key_of(claim)} got deleted in the meantime")
         return claim
 
-    async def _patch(
+    async def _patch_claim(
         self, claim: ResourceClaim, patch: Mapping[str, Any], subresource: str = "", patch_type: str = ""
     ) -> ResourceClaim:
         assert claim.metadata is not None and claim.metadata.name is not None
@@ -397,19 +401,19 @@ class PodDeviceBinder:
 
     def _set_allocated(self, uid: str, document: Mapping[str, Any]) -> None:
         devices = msgspec.convert(document, AllocationResult).devices
-        self._allocated.set(uid, (devices and devices.results) or ())
+        self._allocated.set_claim(uid, (devices and devices.results) or ())
 
-    def _claim_changed(self, type_: str, old: ResourceClaim | None, new: ResourceClaim) -> None:
+    def _on_claim_change(self, type_: str, old: ResourceClaim | None, new: ResourceClaim) -> None:
         assert new.metadata is not None
         uid = new.metadata.uid or ""
         devices = new.status and new.status.allocation and new.status.allocation.devices
         if type_ != "DELETED" and resource_claims.is_allocated(new):
             self._pending.discard(uid)
-            self._allocated.set(uid, (devices and devices.results) or ())
+            self._allocated.set_claim(uid, (devices and devices.results) or ())
         elif type_ == "DELETED" or uid not in self._pending:
             self._pending.discard(uid)
-            self._allocated.delete(uid)
-            is_obsolete = type_ == "DELETED" and extended_claim.pod_uids(new)
+            self._allocated.delete_claim(uid)
+            is_obsolete = type_ == "DELETED" and extended_resource_claim.owner_pod_uids(new)
             if is_obsolete or (old is not None and resource_claims.is_allocated(old)):
                 self._on_change()
         self._changed.set()
@@ -418,12 +422,12 @@ class PodDeviceBinder:
             for queue_key in self._waiting.pop(key_of(new), ()):
                 self._on_claim(queue_key)
 
-    def _slice_changed(self, type_: str, old: Any, new: Any) -> None:
+    def _on_slice_change(self, type_: str, old: Any, new: Any) -> None:
         self._inventory = None
         self._on_change()
 
 
-def _version(claim: ResourceClaim) -> dict[str, Any]:
+def _precondition_metadata(claim: ResourceClaim) -> dict[str, Any]:
     """Returns the metadata with which a patch fails if the claim has changed."""
     assert claim.metadata is not None
     return {"uid": claim.metadata.uid, "resourceVersion": claim.metadata.resourceVersion}

@@ -18,15 +18,15 @@ import aiohttp
 import msgspec
 from yarl import URL
 
-from minik8s.api.syntax.duration import duration_s
+from minik8s.api.syntax.duration import parse_duration_s
 from minik8s.control.scheduler.config.schema import Extender as Settings
 from minik8s.control.scheduler.config.schema import ExtenderTls
-from minik8s.control.scheduler.cycle import FeasibleNodes, ResolvableByPreemption, SchedulingError
-from minik8s.control.scheduler.plugins.defaultpreemption import Candidate, Preemption, Search
+from minik8s.control.scheduler.plugins.defaultpreemption import CandidateSearch, PreemptionCandidate, PreemptionResult
 from minik8s.control.scheduler.pod_info import PodInfo
 from minik8s.control.scheduler.queue import ANYTHING
+from minik8s.control.scheduler.scheduling_cycle import FeasibleNodes, ResolvableByPreemption, SchedulingError
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot
-from minik8s.kit.crypto.tls import trusting
+from minik8s.kit.crypto.tls import context_trusting_ca
 from minik8s.kit.net.http_client import open_session, proxy_for
 from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
 from minik8s.kit.process.log import get_logger
@@ -43,12 +43,12 @@ class ExtenderClient:
     def __init__(self, settings: Settings, proxies: ProxySettings = NO_PROXIES) -> None:
         self.settings = settings
         self._proxies = proxies
-        self._timeout_s = duration_s(settings.httpTimeout) or _TIMEOUT_S
+        self._timeout_s = parse_duration_s(settings.httpTimeout) or _TIMEOUT_S
         self._managed = {resource.name for resource in settings.managedResources}
         self._session: aiohttp.ClientSession | None = None
         self._tls = _tls_context(settings.tlsConfig or ExtenderTls(), is_trusting=settings.enableHTTPS)
 
-    def wants(self, info: PodInfo) -> bool:
+    def is_interested(self, info: PodInfo) -> bool:
         """Whether the extender has to be called for the pod, by its managedResources."""
         if not self._managed:
             return True
@@ -66,13 +66,13 @@ class ExtenderClient:
 
         Raises SchedulingError.
         """
-        answer = await self._call(self.settings.filterVerb, self._about(info, nodes))
+        answer = await self._call(self.settings.filterVerb, self._extender_args(info, nodes))
         if why := answer.get("error"):
             raise SchedulingError(str(why))
         names = answer.get("nodenames") if self.settings.nodeCacheCapable else None
         if names is None:
-            items = _lowered(answer.get("nodes")).get("items") or ()
-            names = [_lowered(_lowered(item).get("metadata")).get("name") for item in items]
+            items = _with_lowercase_keys(answer.get("nodes")).get("items") or ()
+            names = [_with_lowercase_keys(_with_lowercase_keys(item).get("metadata")).get("name") for item in items]
         names_sent = {node.name for node in nodes}
         for name in names:
             if name not in names_sent:
@@ -87,28 +87,30 @@ class ExtenderClient:
 
     async def prioritize(self, info: PodInfo, nodes: Sequence[NodeInfo]) -> dict[str, int]:
         """Returns weighted scores by node. Raises SchedulingError."""
-        answer = await self._send(self.settings.prioritizeVerb, self._about(info, nodes))
+        answer = await self._send(self.settings.prioritizeVerb, self._extender_args(info, nodes))
         weight = self.settings.weight * _SCALE
-        listed = map(_lowered, answer if isinstance(answer, list) else ())
+        listed = map(_with_lowercase_keys, answer if isinstance(answer, list) else ())
         return {entry["host"]: entry.get("score", 0) * weight for entry in listed if "host" in entry}
 
-    async def preempt(self, info: PodInfo, candidates: Sequence[Candidate], snapshot: Snapshot) -> list[Candidate]:
+    async def preempt(
+        self, info: PodInfo, candidates: Sequence[PreemptionCandidate], snapshot: Snapshot
+    ) -> list[PreemptionCandidate]:
         """Returns the preemption candidates that the extender accepts, possibly with other victims.
 
         Raises SchedulingError.
         """
         body: dict[str, Any] = {"Pod": info.pod, "NodeNameToVictims": None, "NodeNameToMetaVictims": None}
         if self.settings.nodeCacheCapable:
-            body["NodeNameToMetaVictims"] = _victims(candidates, lambda victim: {"UID": victim.uid})
+            body["NodeNameToMetaVictims"] = _victims_by_node(candidates, lambda victim: {"UID": victim.uid})
         else:
-            body["NodeNameToVictims"] = _victims(candidates, lambda victim: victim.pod)
+            body["NodeNameToVictims"] = _victims_by_node(candidates, lambda victim: victim.pod)
         answer = await self._call(self.settings.preemptVerb, body)
         left = []
         for name, victims in (answer.get("nodenametometavictims") or {}).items():
-            victims, node = _lowered(victims), snapshot.find(name)
+            victims, node = _with_lowercase_keys(victims), snapshot.find_node(name)
             if node is None:
                 raise SchedulingError(f'nodeinfo not found for node name "{name}"')
-            uids = [_lowered(pod).get("uid", "") for pod in victims.get("pods") or ()]
+            uids = [_with_lowercase_keys(pod).get("uid", "") for pod in victims.get("pods") or ()]
             for uid in uids:
                 if uid not in node.pods:
                     claim = f"claims to preempt pod (UID: {uid}) on node: {name}"
@@ -117,7 +119,9 @@ class ExtenderClient:
                     )
             if not uids:
                 raise SchedulingError(f'expected at least one victim pod on node "{name}"')
-            left.append(Candidate(name, [node.pods[uid] for uid in uids], victims.get("numpdbviolations") or 0))
+            left.append(
+                PreemptionCandidate(name, [node.pods[uid] for uid in uids], victims.get("numpdbviolations") or 0)
+            )
         return left
 
     async def bind(self, info: PodInfo, node: str) -> None:
@@ -133,13 +137,17 @@ class ExtenderClient:
             await self._session.close()
             self._session = None
 
-    def _about(self, info: PodInfo, nodes: Sequence[NodeInfo]) -> dict[str, Any]:
+    def _extender_args(self, info: PodInfo, nodes: Sequence[NodeInfo]) -> dict[str, Any]:
         if self.settings.nodeCacheCapable:
             return {"Pod": info.pod, "Nodes": None, "NodeNames": [node.name for node in nodes]}
-        return {"Pod": info.pod, "Nodes": {"metadata": {}, "items": [node.node for node in nodes]}, "NodeNames": None}
+        return {
+            "Pod": info.pod,
+            "Nodes": {"metadata": {}, "items": [node.node for node in nodes]},
+            "NodeNames": None,
+        }
 
     async def _call(self, verb: str, body: Mapping[str, Any]) -> dict[str, Any]:
-        return _lowered(await self._send(verb, body))
+        return _with_lowercase_keys(await self._send(verb, body))
 
     async def _send(self, verb: str, body: Mapping[str, Any]) -> Any:
         url = f"{self.settings.urlPrefix.rstrip('/')}/{verb}"
@@ -187,12 +195,12 @@ class Extenders:
             try:
                 names, reasons = await extender.filter(info, feasible.nodes)
             except SchedulingError as error:
-                _forgive(extender, error)
+                _raise_unless_ignorable(extender, error)
                 continue
-            feasible = feasible.only(names, reasons, ANYTHING)
+            feasible = feasible.restrict_to(names, reasons, ANYTHING)
         return feasible
 
-    async def scores(self, info: PodInfo, nodes: Sequence[NodeInfo]) -> dict[str, int]:
+    async def total_scores(self, info: PodInfo, nodes: Sequence[NodeInfo]) -> dict[str, int]:
         """Returns the sum of the extenders' scores by node."""
         extenders = self._extenders_for("prioritizeVerb", info)
         responses = await asyncio.gather(
@@ -213,7 +221,7 @@ class Extenders:
                     total[name] = total.get(name, 0) + score
         return total
 
-    async def preempt(self, info: PodInfo, search: Search, snapshot: Snapshot) -> Search:
+    async def preempt(self, info: PodInfo, search: CandidateSearch, snapshot: Snapshot) -> CandidateSearch:
         """Returns the preemption candidates that all extenders accept. Raises SchedulingError."""
         candidates = search.candidates
         for extender in self._extenders_for("preemptVerb", info):
@@ -222,9 +230,9 @@ class Extenders:
             try:
                 candidates = await extender.preempt(info, candidates, snapshot)
             except SchedulingError as error:
-                _forgive(extender, error)
-        return Search(
-            candidates, search.outcome if candidates else Preemption(message="no candidate node for preemption")
+                _raise_unless_ignorable(extender, error)
+        return CandidateSearch(
+            candidates, search.outcome if candidates else PreemptionResult(message="no candidate node for preemption")
         )
 
     async def bind(self, info: PodInfo, node: str) -> bool:
@@ -234,7 +242,7 @@ class Extenders:
                 await extender.bind(info, node)
                 return True
             except SchedulingError as error:
-                _forgive(extender, error)
+                _raise_unless_ignorable(extender, error)
         return False
 
     async def close(self) -> None:
@@ -243,17 +251,17 @@ class Extenders:
             await extender.close()
 
     def _extenders_for(self, verb: str, info: PodInfo) -> list[ExtenderClient]:
-        return [extender for extender in self._all if getattr(extender.settings, verb) and extender.wants(info)]
+        return [extender for extender in self._all if getattr(extender.settings, verb) and extender.is_interested(info)]
 
 
-def _forgive(extender: ExtenderClient, error: SchedulingError) -> None:
+def _raise_unless_ignorable(extender: ExtenderClient, error: SchedulingError) -> None:
     """Logs the failure of an `ignorable` extender. Raises the error of any other."""
     if not extender.settings.ignorable:
         raise error
     log.info("ignoring an extender that failed", extender=extender.settings.urlPrefix, error=str(error))
 
 
-def _victims(candidates: Iterable[Candidate], shown: Any) -> dict[str, Any]:
+def _victims_by_node(candidates: Iterable[PreemptionCandidate], shown: Any) -> dict[str, Any]:
     return {
         candidate.node: {
             "Pods": [shown(victim) for victim in candidate.victims],
@@ -263,7 +271,7 @@ def _victims(candidates: Iterable[Candidate], shown: Any) -> dict[str, Any]:
     }
 
 
-def _lowered(tree: Any) -> dict[str, Any]:
+def _with_lowercase_keys(tree: Any) -> dict[str, Any]:
     """Returns an object with its keys in lower case; an empty one for any other value."""
     return {name.lower(): value for name, value in tree.items()} if isinstance(tree, dict) else {}
 
@@ -276,7 +284,7 @@ def _tls_context(tls: ExtenderTls, *, is_trusting: bool) -> ssl.SSLContext:
     authority = tls.caData.decode() or (Path(tls.caFile).read_text() if tls.caFile else "")
     if tls.insecure and authority:
         raise ValueError("specifying a root certificates file with the insecure flag is not allowed")
-    context = trusting(cadata=authority or None)
+    context = context_trusting_ca(cadata=authority or None)
     if tls.insecure or (is_trusting and not authority):
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     if tls.certData or tls.certFile:

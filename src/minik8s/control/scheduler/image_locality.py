@@ -25,7 +25,7 @@ class NodeImages:
         self._nodes: dict[str, dict[str, int]] = {}  # node → name → bytes
         self._scores: BoundedCache[tuple[tuple[str, ...], int], Mapping[str, int]] = BoundedCache(_SORTS_MAX)
 
-    def set(self, node: Node) -> None:
+    def set_node(self, node: Node) -> None:
         """Updates the images of a node that was added or changed."""
         assert node.metadata is not None and node.metadata.name is not None
         place = node.metadata.name
@@ -33,12 +33,12 @@ class NodeImages:
         sizes = {name: image.sizeBytes or 0 for image in images for name in image.names or ()}
         if self._nodes.get(place) == sizes:
             return
-        self.delete(place)
+        self.delete_node(place)
         self._nodes[place] = sizes
         for name, size in sizes.items():
             self._sizes.setdefault(name, {})[place] = size
 
-    def delete(self, place: str) -> None:
+    def delete_node(self, place: str) -> None:
         """Removes a deleted node."""
         self._scores.clear()
         for name in self._nodes.pop(place, ()):
@@ -46,15 +46,15 @@ class NodeImages:
             if not self._sizes[name]:
                 del self._sizes[name]
 
-    def scores(self, names: tuple[str, ...], containers: int) -> Mapping[str, int]:
+    def node_scores(self, names: tuple[str, ...], containers: int) -> Mapping[str, int]:
         """Returns a score from 1 to 100 for each node with some of the images `names`; empty if all nodes are equal."""
         key = names, containers
         scores_by_node = self._scores.get(key)
         if scores_by_node is None:
-            scores_by_node = self._scores.put(key, self._compare(names, containers))
+            scores_by_node = self._scores.put(key, self._compute_scores(names, containers))
         return scores_by_node
 
-    def _compare(self, names: Iterable[str], containers: int) -> Mapping[str, int]:
+    def _compute_scores(self, names: Iterable[str], containers: int) -> Mapping[str, int]:
         worth: dict[str, int] = {}
         for name in names:
             sizes = self._sizes.get(name, {})

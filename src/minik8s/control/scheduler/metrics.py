@@ -17,11 +17,11 @@ class SchedulerMetrics:
         self._victims = Histogram("scheduler_preemption_victims", "Victims of one preemption", registry=registry)
         Gauge("scheduler_pending_pods", "Pods without a node", registry=registry).set_function(pending)
 
-    def tried(self, result: str, profile: str) -> None:
+    def record_attempt(self, result: str, profile: str) -> None:
         """Counts a finished attempt, with the result scheduled, unschedulable or error."""
         self._attempts.labels(result, profile).inc()
 
-    def preempted(self, victims: int) -> None:
+    def record_preemption(self, victims: int) -> None:
         """Counts a preemption attempt and its victims."""
         self._preemptions.inc()
         if victims:

@@ -13,7 +13,7 @@ from minik8s.control.scheduler.pod_info import EXPECTED, PodInfo
 from minik8s.control.scheduler.snapshot import Snapshot
 
 
-class Nominations:
+class PodNominator:
     """Records the node of each nominated pod, and reserves its resources there in the scheduler's snapshot."""
 
     def __init__(self, snapshot: Snapshot) -> None:
@@ -24,11 +24,11 @@ class Nominations:
         """Returns the node for which a pod is nominated; "" if none."""
         return self._pods[uid][1] if uid in self._pods else ""
 
-    def set(self, info: PodInfo, node: str) -> None:
+    def nominate(self, info: PodInfo, node: str) -> None:
         """Reserves resources on a node for a pod that is not scheduled yet."""
         expected = replace(info, presence=EXPECTED)
         self._pods[info.uid] = (expected, node)
-        self._snapshot.place(expected, node)
+        self._snapshot.place_pod(expected, node)
 
     def delete(self, uid: str) -> str:
         """Ends the nomination of a pod. Returns its node; "" if it had none."""
@@ -42,12 +42,12 @@ class Nominations:
         for uid in list(self._pods):
             self.delete(uid)
 
-    def below(self, priority: int, node: str) -> list[PodInfo]:
+    def lower_priority_pods(self, priority: int, node: str) -> list[PodInfo]:
         """Returns the pods with a lower priority that are nominated for a node."""
         return [info for info, place in self._pods.values() if place == node and info.priority < priority]
 
     @contextmanager
-    def seen_by(self, info: PodInfo) -> Iterator[None]:
+    def as_seen_by_pod(self, info: PodInfo) -> Iterator[None]:
         """Removes from the snapshot, for a while, the pod's own nomination and those of pods with a lower priority."""
         hidden = [
             (nominated, node)
@@ -55,9 +55,9 @@ class Nominations:
             if nominated.uid == info.uid or nominated.priority < info.priority
         ]
         for nominated, _ in hidden:
-            self._snapshot.displace(nominated.uid)
+            self._snapshot.remove_from_node(nominated.uid)
         try:
             yield
         finally:
             for nominated, node in hidden:
-                self._snapshot.place(nominated, node)
+                self._snapshot.place_pod(nominated, node)

@@ -9,8 +9,8 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from minik8s.control.scheduler.cycle import Filter, Scale, Score
 from minik8s.control.scheduler.pod_info import PodInfo
+from minik8s.control.scheduler.scheduling_cycle import Filter, Scale, Score
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot
 
 Prepare = Callable[[PodInfo, Snapshot], Filter | None]

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
-from minik8s.control.scheduler.affinity import Namespaces, Term
+from minik8s.control.scheduler.affinity import AffinityTerm, Namespaces
 from minik8s.control.scheduler.pod_info import HERE, PodInfo
 
 Hosts = dict[str, int]
@@ -19,7 +19,7 @@ REQUIRED = 0
 
 
 @dataclass(slots=True)
-class Group:
+class PodGroup:
     """Scheduled pods of one namespace with equal labels and in the same state (`presence`), counted by node."""
 
     namespace: str
@@ -32,68 +32,68 @@ class PodCounts:
     """The scheduled pods, counted by node, labels, affinity terms, priority, controller and claims."""
 
     def __init__(self) -> None:
-        self._groups: dict[str, dict[tuple[frozenset[tuple[str, str]], str], Group]] = {}  # by namespace
-        self.apart: dict[Term, Hosts] = {}  # required anti-affinity terms of scheduled pods
+        self._groups: dict[str, dict[tuple[frozenset[tuple[str, str]], str], PodGroup]] = {}  # by namespace
+        self.apart: dict[AffinityTerm, Hosts] = {}  # required anti-affinity terms of scheduled pods
         self.priorities: dict[int, int] = {}  # priority → number of pods
         self.siblings: dict[str, Hosts] = {}  # by the UID of their controller, without pods that are being deleted
         self.claims: dict[str, Hosts] = {}  # by the key of a claim that pods use
-        self.preferred: dict[tuple[Term, int], Hosts] = {}  # with weight, or REQUIRED
+        self.preferred: dict[tuple[AffinityTerm, int], Hosts] = {}  # with weight, or REQUIRED
 
     def add(self, info: PodInfo, node: str) -> None:
         """Counts a pod on a node."""
-        self._count(info, node, 1)
+        self._count_pod(info, node, 1)
 
     def remove(self, info: PodInfo, node: str) -> None:
         """Stops counting a pod on a node."""
-        self._count(info, node, -1)
+        self._count_pod(info, node, -1)
 
-    def groups(self, namespaces: Iterable[str] | None = None) -> Iterable[Group]:
+    def groups_in_namespaces(self, namespaces: Iterable[str] | None = None) -> Iterable[PodGroup]:
         """Returns the groups of some namespaces; None: of all."""
         for name in self._groups if namespaces is None else namespaces:
             yield from self._groups.get(name, {}).values()
 
-    def matching(self, terms: Iterable[Term], namespaces: Namespaces) -> list[Group]:
+    def matching_groups(self, terms: Iterable[AffinityTerm], namespaces: Namespaces) -> list[PodGroup]:
         """Returns the groups that all of the terms select."""
         first, *rest = terms
         named = first.namespaces if first.namespace_selector is None else None
         return [
             group
-            for group in self.groups(named)
-            if all(term.matches(group.namespace, group.labels, namespaces) for term in (first, *rest))
+            for group in self.groups_in_namespaces(named)
+            if all(term.matches_pod(group.namespace, group.labels, namespaces) for term in (first, *rest))
         ]
 
-    def _count(self, info: PodInfo, node: str, change: int) -> None:
-        _change(self.priorities, info.priority, change)
+    def _count_pod(self, info: PodInfo, node: str, change: int) -> None:
+        _adjust_count(self.priorities, info.priority, change)
         groups = self._groups.setdefault(info.namespace, {})
         key = (frozenset(info.labels.items()), info.presence)
         group = groups.get(key)
         if group is None:
-            group = groups[key] = Group(info.namespace, dict(info.labels), info.presence)
-        _change(group.hosts, node, change)
+            group = groups[key] = PodGroup(info.namespace, dict(info.labels), info.presence)
+        _adjust_count(group.hosts, node, change)
         if not group.hosts:
             del groups[key]
             if not groups:
                 del self._groups[info.namespace]
         if info.owner and info.presence == HERE:
-            _change_entry(self.siblings, info.owner, node, change)
+            _adjust_node_count(self.siblings, info.owner, node, change)
         for claim in info.claims:
-            _change_entry(self.claims, claim, node, change)
+            _adjust_node_count(self.claims, claim, node, change)
         for term in info.affinity.apart:
-            _change_entry(self.apart, term, node, change)
+            _adjust_node_count(self.apart, term, node, change)
         for preference in info.affinity.preferred:
-            _change_entry(self.preferred, preference, node, change)
+            _adjust_node_count(self.preferred, preference, node, change)
         for term in info.affinity.near:
-            _change_entry(self.preferred, (term, REQUIRED), node, change)
+            _adjust_node_count(self.preferred, (term, REQUIRED), node, change)
 
 
-def _change_entry(entries: dict[Any, Hosts], key: Any, node: str, change: int) -> None:
+def _adjust_node_count(entries: dict[Any, Hosts], key: Any, node: str, change: int) -> None:
     hosts = entries.setdefault(key, {})
-    _change(hosts, node, change)
+    _adjust_count(hosts, node, change)
     if not hosts:
         del entries[key]
 
 
-def _change(counts: dict[Any, int], key: Any, change: int) -> None:
+def _adjust_count(counts: dict[Any, int], key: Any, change: int) -> None:
     count = counts.get(key, 0) + change
     if count:
         counts[key] = count

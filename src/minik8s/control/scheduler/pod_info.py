@@ -73,21 +73,21 @@ def pod_info(pod: Pod) -> PodInfo:
     meta = pod.metadata
     assert meta is not None
     requests = requests_of(pod)
-    scored = _scored(pod, requests)
+    scored = _requests_for_scoring(pod, requests)
     return PodInfo(
         pod,
         f"{meta.namespace}/{meta.name}",
         meta.uid or "",
         requests,
         scored,
-        _compared(pod) if pod.spec and pod.spec.resources else scored,
+        _incoming_pod_requests(pod) if pod.spec and pod.spec.resources else scored,
         frozenset(_host_ports(pod)) or _EMPTY,
-        frozenset(_claims(pod)) or _EMPTY,
+        frozenset(_claim_keys(pod)) or _EMPTY,
         meta.namespace or "",
         meta.labels or {},
         affinity_of(pod),
         HERE if meta.deletionTimestamp is None else GOING,
-        _owner(pod),
+        _spread_owner_uid(pod),
         priority_of(pod),
     )
 
@@ -106,44 +106,44 @@ def requests_of(pod: Pod, least: Amounts | None = None, *, of_containers: bool =
     without any. `of_containers`: ignore pod-level requests.
     """
     assert pod.spec is not None
-    statuses = _resized(pod)
+    statuses = _statuses_with_allocation(pod)
     total: Amounts = {}
     for container in pod.spec.containers:
-        _add(total, _container_requests(pod, container, statuses, least))
+        _add_amounts(total, _container_requests(pod, container, statuses, least))
     peak: Amounts = {}
     sidecars: Amounts = {}
     for container in pod.spec.initContainers or ():
         is_sidecar = container.restartPolicy == "Always"
         requests = _container_requests(pod, container, statuses if is_sidecar else {}, least)
         if is_sidecar:
-            _add(sidecars, requests)
-            _add(total, requests)
+            _add_amounts(sidecars, requests)
+            _add_amounts(total, requests)
             moment = dict(sidecars)
         else:
             moment = dict(sidecars)
-            _add(moment, requests)
-        _raise_to(peak, moment)
-    _raise_to(total, peak)
+            _add_amounts(moment, requests)
+        _raise_amounts_to(peak, moment)
+    _raise_amounts_to(total, peak)
     if not of_containers and (whole := _as_a_whole(pod)):
         total |= whole
-    _add(total, amounts(pod.spec.overhead or {}))
+    _add_amounts(total, parse_amounts(pod.spec.overhead or {}))
     return total
 
 
-def amounts(quantities: Mapping[str, Any]) -> Amounts:
+def parse_amounts(quantities: Mapping[str, Any]) -> Amounts:
     """Converts quantities to integers."""
     return {
-        name: quantity.milli(str(text)) if name == CPU else quantity.whole(str(text))
+        name: quantity.milli_value(str(text)) if name == CPU else quantity.integer_value(str(text))
         for name, text in quantities.items()
     }
 
 
-def _owner(pod: Pod) -> str:
+def _spread_owner_uid(pod: Pod) -> str:
     owner = controller_of(pod)
     return owner.uid if owner is not None and owner.kind in _SPREAD_OWNERS else ""
 
 
-def _scored(pod: Pod, requests: Amounts) -> Amounts:
+def _requests_for_scoring(pod: Pod, requests: Amounts) -> Amounts:
     """Returns the pod's cpu and memory for the scoring of nodes."""
     assert pod.spec is not None
     # No requests are assumed for resources with a pod-level request.
@@ -157,7 +157,7 @@ def _scored(pod: Pod, requests: Amounts) -> Amounts:
     return {name: requests.get(name, 0) for name in _LEAST}
 
 
-def _compared(pod: Pod) -> Amounts:
+def _incoming_pod_requests(pod: Pod) -> Amounts:
     """Returns the cpu and memory of a pod that is being scheduled.
 
     As upstream, these are the requests of its containers, even if the pod-level requests are higher.
@@ -171,16 +171,16 @@ def _as_a_whole(pod: Pod) -> Amounts:
     resources = pod.spec and pod.spec.resources
     if not resources or not resources.requests:
         return {}
-    requests = amounts({name: amount for name, amount in resources.requests.items() if is_of_pods(name)})
+    requests = parse_amounts({name: amount for name, amount in resources.requests.items() if is_of_pods(name)})
     status = pod.status
     if requests and status and status.resources:
-        has = amounts(status.resources.requests or {}), amounts(status.allocatedResources or {})
-        most = _effective(pod, requests, *has)
+        has = parse_amounts(status.resources.requests or {}), parse_amounts(status.allocatedResources or {})
+        most = _effective_requests(pod, requests, *has)
         requests = {name: most.get(name, 0) for name in requests}
     return requests
 
 
-def _resized(pod: Pod) -> Mapping[str, Any]:
+def _statuses_with_allocation(pod: Pod) -> Mapping[str, Any]:
     """Returns the container statuses that have allocated resources, by container name."""
     status = pod.status
     if status is None or not (status.containerStatuses or status.initContainerStatuses):
@@ -190,14 +190,17 @@ def _resized(pod: Pod) -> Mapping[str, Any]:
 
 
 def _container_requests(pod: Pod, container: Any, statuses: Mapping[str, Any], least: Amounts | None) -> Amounts:
-    requests = amounts((container.resources and container.resources.requests) or {})
+    requests = parse_amounts((container.resources and container.resources.requests) or {})
     if status := statuses.get(container.name):
-        has = amounts((status.resources and status.resources.requests) or {}), amounts(status.allocatedResources or {})
-        requests = _effective(pod, requests, *has)
+        has = (
+            parse_amounts((status.resources and status.resources.requests) or {}),
+            parse_amounts(status.allocatedResources or {}),
+        )
+        requests = _effective_requests(pod, requests, *has)
     return least | requests if least else requests
 
 
-def _effective(pod: Pod, requests: Amounts, *has: Amounts) -> Amounts:
+def _effective_requests(pod: Pod, requests: Amounts, *has: Amounts) -> Amounts:
     """Returns the larger of the requested and the allocated resources. Infeasible resize requests do not count."""
     conditions = (pod.status.conditions if pod.status else None) or ()
     is_in_vain = any(
@@ -205,7 +208,7 @@ def _effective(pod: Pod, requests: Amounts, *has: Amounts) -> Amounts:
     )
     most = {} if is_in_vain else dict(requests)
     for each in has:
-        _raise_to(most, each)
+        _raise_amounts_to(most, each)
     return most
 
 
@@ -218,18 +221,18 @@ def _host_ports(pod: Pod) -> Iterable[tuple[str, str, int]]:
                 yield (port.hostIP or "0.0.0.0", port.protocol or "TCP", port.hostPort)  # noqa: S104
 
 
-def _claims(pod: Pod) -> Iterable[str]:
+def _claim_keys(pod: Pod) -> Iterable[str]:
     assert pod.spec is not None and pod.metadata is not None
     for volume in pod.spec.volumes or ():
         if volume.persistentVolumeClaim:
             yield f"{pod.metadata.namespace}/{volume.persistentVolumeClaim.claimName}"
 
 
-def _add(total: Amounts, more: Amounts) -> None:
+def _add_amounts(total: Amounts, more: Amounts) -> None:
     for name, amount in more.items():
         total[name] = total.get(name, 0) + amount
 
 
-def _raise_to(total: Amounts, floor: Amounts) -> None:
+def _raise_amounts_to(total: Amounts, floor: Amounts) -> None:
     for name, amount in floor.items():
         total[name] = max(total.get(name, 0), amount)

@@ -21,7 +21,7 @@ from minik8s.kit.time.clock import Clock, timestamp
 T = TypeVar("T")
 
 
-class PodWrites:
+class SchedulingDecisionWriter:
     """Binds and evicts pods, and writes their scheduling conditions. All methods raise StatusError."""
 
     def __init__(self, client: Client, *, clock: Clock, rng: random.Random) -> None:
@@ -31,7 +31,7 @@ class PodWrites:
 
     async def bind(self, info: PodInfo, node: str) -> None:
         """Binds a pod to a node. Raises StatusError only if the pod is certainly not bound."""
-        await self.until_known(lambda: self._try_to_bind(info, node))
+        await self.retry_until_outcome_known(lambda: self._try_to_bind(info, node))
 
     async def evict(self, info: PodInfo, scheduler_name: str) -> None:
         """Deletes a preempted pod, and sets its condition DisruptionTarget.
@@ -39,31 +39,31 @@ class PodWrites:
         Raises StatusError only if the pod certainly stays.
         """
         message = f"{scheduler_name}: preempting to accommodate a higher priority pod"
-        why = self._condition(info.pod, "DisruptionTarget", "True", "PreemptionByScheduler", message)
-        await self.until_known(lambda: self._try_to_evict(info, why))
+        why = self._build_condition(info.pod, "DisruptionTarget", "True", "PreemptionByScheduler", message)
+        await self.retry_until_outcome_known(lambda: self._try_to_evict(info, why))
 
     async def mark_unschedulable(
         self, pod: Pod, message: str, nominated: str = "", *, reason: str = "Unschedulable"
     ) -> None:
         """Sets the condition PodScheduled=False and the nominated node ("": none), if they have changed."""
         status: dict[str, Any] = {}
-        condition = self._condition(pod, "PodScheduled", "False", reason, message)
-        if not any(_is_same(current, condition) for current in (pod.status and pod.status.conditions) or ()):
+        condition = self._build_condition(pod, "PodScheduled", "False", reason, message)
+        if not any(_is_same_condition(current, condition) for current in (pod.status and pod.status.conditions) or ()):
             status["conditions"] = [condition]
         if nominated != ((pod.status and pod.status.nominatedNodeName) or ""):
             status["nominatedNodeName"] = nominated or None
         if status:
             await self._patch_status(pod, status)
 
-    async def forget_nomination(self, pod: Pod) -> None:
+    async def clear_nominated_node(self, pod: Pod) -> None:
         """Removes the nominated node from a pod's status."""
         await self._patch_status(pod, {"nominatedNodeName": None})
 
     async def set_extended_claim(self, pod: Pod, status: dict[str, Any] | None) -> None:
         """Writes which ResourceClaim has the devices for the pod's extended resources; None: no claim."""
-        await self.until_known(lambda: self._patch_status(pod, {"extendedResourceClaimStatus": status}))
+        await self.retry_until_outcome_known(lambda: self._patch_status(pod, {"extendedResourceClaimStatus": status}))
 
-    async def until_known(self, attempt: Callable[[], Awaitable[T]]) -> T:
+    async def retry_until_outcome_known(self, attempt: Callable[[], Awaitable[T]]) -> T:
         """Repeats a write until its outcome is known. Raises StatusError only if it certainly had no effect."""
         backoff, is_in_doubt = Backoff(self._rng), False
         while True:
@@ -73,7 +73,7 @@ class PodWrites:
                 is_in_doubt |= error.reason == "Timeout"
                 if not is_in_doubt or (error.code < 500 and error.reason != "TooManyRequests"):
                     raise
-            await sleep(backoff.next_s())
+            await sleep(backoff.next_delay_s())
 
     async def _try_to_bind(self, info: PodInfo, node: str) -> None:
         """Sends one binding request.
@@ -121,7 +121,7 @@ class PodWrites:
             subresource="status",
         )
 
-    def _condition(self, pod: Pod, type_: str, status: str, reason: str, message: str) -> dict[str, Any]:
+    def _build_condition(self, pod: Pod, type_: str, status: str, reason: str, message: str) -> dict[str, Any]:
         assert pod.metadata is not None
         return {
             "type": type_,
@@ -133,7 +133,7 @@ class PodWrites:
         }
 
 
-def _is_same(current: PodCondition, condition: dict[str, Any]) -> bool:
+def _is_same_condition(current: PodCondition, condition: dict[str, Any]) -> bool:
     """Whether a pod has the condition already, ignoring its times."""
     return all(
         getattr(current, name) == condition[name] for name in ("type", "status", "message", "observedGeneration")

@@ -11,17 +11,17 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.client.client import Client
-from minik8s.control.scheduler.config.expansion import POINTS, Enabled, enabled
 from minik8s.control.scheduler.config.plugin_args import NodeResourcesFitArgs
+from minik8s.control.scheduler.config.plugin_expansion import POINTS, Enabled, enabled_plugins
 from minik8s.control.scheduler.config.schema import Configuration
 from minik8s.control.scheduler.config.schema import Profile as Settings
-from minik8s.control.scheduler.cycle import Filter, NormalizedScore, Ranking, Score
 from minik8s.control.scheduler.extension import Find, Plugin, installed, points_of
 from minik8s.control.scheduler.plugin_functions import PluginFunctions, Prepare, Rank
 from minik8s.control.scheduler.plugins import PARTS, noderesources
 from minik8s.control.scheduler.pod_info import PodInfo
+from minik8s.control.scheduler.scheduling_cycle import Filter, NormalizedScore, Ranking, Score
 from minik8s.control.scheduler.snapshot import Snapshot
-from minik8s.control.scheduler.user_plugins import UserPlugins
+from minik8s.control.scheduler.user_plugins import UserPluginRunner
 
 
 class Profile(msgspec.Struct, frozen=True):
@@ -36,9 +36,9 @@ class Profile(msgspec.Struct, frozen=True):
     scores: Mapping[str, tuple[Score, int]]
     normalized_scores: Mapping[str, NormalizedScore]
     ranks: Mapping[str, tuple[Rank, int]]
-    user_plugins: UserPlugins
+    user_plugins: UserPluginRunner
 
-    def prepare(self, info: PodInfo, snapshot: Snapshot) -> dict[str, Filter]:
+    def prepare_filters(self, info: PodInfo, snapshot: Snapshot) -> dict[str, Filter]:
         """Creates the filters that depend on the whole cluster, for one pod."""
         filters = {name: prepare(info, snapshot) for name, prepare in self.prepares.items()}
         return {name: filter_ for name, filter_ in filters.items() if filter_ is not None}
@@ -48,18 +48,18 @@ class Profile(msgspec.Struct, frozen=True):
         return {name: (partial(rank, info, snapshot), weight) for name, (rank, weight) in self.ranks.items()}
 
 
-def profiles_of(config: Configuration, client: Client, *, find: Find = installed) -> dict[str, Profile]:
+def build_profiles(config: Configuration, client: Client, *, find: Find = installed) -> dict[str, Profile]:
     """Returns the profiles of a complete configuration by name. Raises ValueError with the name of an invalid field.
 
     `find` returns the plugins that users have installed; they receive `client`.
     """
     return {
-        settings.schedulerName or "": _profile(settings, config, f"profiles[{at}]", client, find)
+        settings.schedulerName or "": _build_profile(settings, config, f"profiles[{at}]", client, find)
         for at, settings in enumerate(config.profiles)
     }
 
 
-def _profile(settings: Settings, config: Configuration, path: str, client: Client, find: Find) -> Profile:
+def _build_profile(settings: Settings, config: Configuration, path: str, client: Client, find: Find) -> Profile:
     classes: dict[str, type[Plugin]] = {}
 
     def points(name: str) -> Collection[str] | None:
@@ -69,16 +69,16 @@ def _profile(settings: Settings, config: Configuration, path: str, client: Clien
             classes[name] = plugin
         return points_of(classes[name]) if name in classes else None
 
-    plugins = enabled(settings, points, path)
+    plugins = enabled_plugins(settings, points, path)
     args = {plugin_config.name: plugin_config.args for plugin_config in settings.pluginConfig}
-    user_plugins = UserPlugins(
-        {name: _create(class_, name, args.get(name) or {}, client) for name, class_ in classes.items()}, plugins
+    user_plugins = UserPluginRunner(
+        {name: _create_plugin(class_, name, args.get(name) or {}, client) for name, class_ in classes.items()}, plugins
     )
     if ignored := _left_to_extenders(config):
         fit: NodeResourcesFitArgs = args[noderesources.FIT]
         args[noderesources.FIT] = replace(fit, ignoredResources=(*fit.ignoredResources, *ignored))
     parts = {name: make(args.get(name)) for name, make in PARTS.items()}
-    parts |= {name: user_plugins.parts(name) for name in classes}
+    parts |= {name: user_plugins.plugin_functions(name) for name in classes}
     judges = {name: parts.get(name, PluginFunctions()) for name in plugins["filter"]}
     # A user's plugin can extend only preFilter.
     judges |= {name: parts[name] for name in plugins["preFilter"] if name in classes}
@@ -102,7 +102,7 @@ def _profile(settings: Settings, config: Configuration, path: str, client: Clien
     )
 
 
-def _create(plugin: type[Plugin], name: str, args: Mapping[str, Any], client: Client) -> Plugin:
+def _create_plugin(plugin: type[Plugin], name: str, args: Mapping[str, Any], client: Client) -> Plugin:
     try:
         return plugin(args, client)
     except Exception as error:  # A user's plugin may raise any exception.

@@ -27,7 +27,7 @@ _ALL = ""  # The key in `_changes` for changes that concern all plugins.
 
 
 @dataclass(slots=True, eq=False)
-class _Entry:
+class _QueuedPod:
     """A pod in the queue, with its failed attempts and back-off."""
 
     key: str
@@ -42,7 +42,7 @@ class _Entry:
 
 
 # A heap. Removed entries stay until they are first, and are recognized by a different ticket.
-_Line = list[tuple[Any, int, _Entry]]
+_Line = list[tuple[Any, int, _QueuedPod]]
 
 
 class SchedulingQueue:
@@ -51,15 +51,15 @@ class SchedulingQueue:
     def __init__(self, clock: Clock, *, backoff_first_s: float = 1.0, backoff_max_s: float = 10.0) -> None:
         self._clock = clock
         self._backoff_first_s, self._backoff_max_s = backoff_first_s, backoff_max_s
-        self._entries: dict[str, _Entry] = {}
+        self._entries: dict[str, _QueuedPod] = {}
         self._ready: _Line = []  # by order
         self._backing_off: _Line = []  # by the second in which the back-off ends, then by order
         self._recovering: _Line = []  # by the end of the back-off
-        self._waiting: dict[str, _Entry] = {}  # the longest waiting pod is first
+        self._waiting: dict[str, _QueuedPod] = {}  # the longest waiting pod is first
         self._waiting_for: dict[frozenset[str], dict[str, int]] = {}  # plugins → key → when it began to wait, as ticket
         self._tickets = 0
         self.wakes = 0
-        """The number of changes so far. Callers pass to `failed` the value from the start of the attempt."""
+        """The number of changes so far. `mark_unschedulable` takes the value from the start of the attempt."""
         self._changes: dict[str, int] = {}  # plugin → the number of the last change that concerned it
         self._arrived = asyncio.Event()
 
@@ -68,73 +68,76 @@ class SchedulingQueue:
 
         If the pod is being scheduled now, it is queued again after that attempt has failed.
         """
-        if entry := self._tried(key):
+        if entry := self._in_flight_entry(key):
             entry.order, entry.is_changed = order, True
             return
         self.delete(key)
-        entry = self._entries[key] = _Entry(key, order)
-        self._stand(self._ready, order, entry)
+        entry = self._entries[key] = _QueuedPod(key, order)
+        self._push_to_heap(self._ready, order, entry)
 
     def delete(self, key: str) -> None:
         """Removes a pod that was deleted or scheduled."""
         if entry := self._entries.pop(key, None):
-            self._leave(entry)
+            self._detach_entry(entry)
 
     async def pop(self) -> str:
-        """Waits for the next pod and returns it. The caller then calls `failed`, `retry`, `hold` or `delete`."""
-        while (key := self.take()) is None:
+        """Waits for the next pod and returns it.
+
+        The caller then calls `mark_unschedulable`, `retry_after_error`, `mark_gated` or `delete`.
+        """
+        while (key := self.pop_nowait()) is None:
             self._arrived.clear()
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(self._idle_s()):
+                async with asyncio.timeout(self._next_pod_due_in_s()):
                     await self._arrived.wait()
         return key
 
-    def take(self) -> str | None:
+    def pop_nowait(self) -> str | None:
         """Returns the next pod. None if all pods wait for a change, or for the back-off after an error."""
         now_s = self._clock.monotonic_s()
-        self._end_waits(now_s)
-        entry = _first(self._ready) or _first(self._backing_off)
+        self._requeue_due_pods(now_s)
+        entry = _first_live_entry(self._ready) or _first_live_entry(self._backing_off)
         if entry is None:
             return None
-        self._leave(entry)
+        self._detach_entry(entry)
         entry.tried_s, entry.is_changed = now_s, False
         return entry.key
 
-    def failed(self, key: str, plugins: frozenset[str], *, since: int | None = None) -> None:
+    def mark_unschedulable(self, key: str, plugins: frozenset[str], *, since: int | None = None) -> None:
         """Records that no node was suitable, because of `plugins`."""
-        if entry := self._tried(key):
+        if entry := self._in_flight_entry(key):
             entry.plugins = plugins
             entry.refusals, entry.errors = entry.refusals + 1, 0
             entry.rested_s = self._clock.monotonic_s() + self._backoff_s(entry.refusals)
-            self._wait(entry)
+            self._add_to_waiting(entry)
             if entry.is_changed:
-                self._stand(self._ready, entry.order, entry)
-            elif since is not None and self._last_change(plugins) > since:
+                self._push_to_heap(self._ready, entry.order, entry)
+            elif since is not None and self._last_change_number(plugins) > since:
                 self._back_off(entry)
 
-    def hold(self, key: str, *plugins: str) -> None:
+    def mark_gated(self, key: str, *plugins: str) -> None:
         """Records that `plugins` do not allow the pod to be scheduled yet. This does not count as a failure."""
-        if entry := self._tried(key):
+        if entry := self._in_flight_entry(key):
             entry.plugins, entry.rested_s = frozenset(plugins), 0.0
-            self._wait(entry)
+            self._add_to_waiting(entry)
             if entry.is_changed:
-                self._stand(self._ready, entry.order, entry)
+                self._push_to_heap(self._ready, entry.order, entry)
 
-    def retry(self, key: str) -> None:
+    def retry_after_error(self, key: str) -> None:
         """Records that an attempt ended with an error, which does not depend on the cluster's state."""
-        if entry := self._tried(key):
+        if entry := self._in_flight_entry(key):
             entry.errors += 1
             entry.rested_s = self._clock.monotonic_s() + self._backoff_s(entry.errors)
-            self._stand(self._recovering, entry.rested_s, entry)
+            self._push_to_heap(self._recovering, entry.rested_s, entry)
 
-    def changed(self, key: str) -> None:
+    def on_pod_change(self, key: str) -> None:
         """Records a change that concerns a single pod, and queues it if it waits."""
         if entry := self._waiting.get(key):
             self._back_off(entry)
-        elif entry := self._tried(key):
+        elif entry := self._in_flight_entry(key):
             entry.is_changed = True
 
-    def wake(self, plugins: frozenset[str] | None = None) -> None:
+    def on_cluster_change(self, plugins: frozenset[str] | None = None) -> None:
         """Records a change that concerns `plugins`, and queues their pods. None: a new node, which concerns all."""
         self.wakes += 1
         self._changes |= dict.fromkeys((_ALL,) if plugins is None else plugins, self.wakes)
@@ -160,7 +163,7 @@ class SchedulingQueue:
         """The number of unscheduled pods."""
         return len(self._entries)
 
-    def _tried(self, key: str) -> _Entry | None:
+    def _in_flight_entry(self, key: str) -> _QueuedPod | None:
         """Returns the entry of a pod that was taken; None if the pod was deleted or added again since."""
         entry = self._entries.get(key)
         return None if entry is None or entry.ticket or key in self._waiting else entry
@@ -168,51 +171,51 @@ class SchedulingQueue:
     def _backoff_s(self, tries: int) -> float:
         return min(self._backoff_max_s, self._backoff_first_s * 2.0 ** min(tries - 1, 16))
 
-    def _last_change(self, plugins: frozenset[str]) -> int:
+    def _last_change_number(self, plugins: frozenset[str]) -> int:
         """Returns the number of the last change that concerned the plugins."""
         return self.wakes if ANYTHING in plugins else max(self._changes.get(plugin, 0) for plugin in (_ALL, *plugins))
 
-    def _end_waits(self, now_s: float) -> None:
+    def _requeue_due_pods(self, now_s: float) -> None:
         """Moves pods whose back-off or waiting time is over."""
         while (entry := next(iter(self._waiting.values()), None)) and entry.tried_s + _WAIT_MAX_S <= now_s:
             self._back_off(entry)
         # Back-offs that end in the same second end together, so that `order` decides between these pods.
         for line, end_s in ((self._backing_off, int(now_s)), (self._recovering, now_s)):
-            while (entry := _first(line)) and entry.rested_s <= end_s:
-                self._stand(self._ready, entry.order, entry)
+            while (entry := _first_live_entry(line)) and entry.rested_s <= end_s:
+                self._push_to_heap(self._ready, entry.order, entry)
 
-    def _idle_s(self) -> float | None:
+    def _next_pod_due_in_s(self) -> float | None:
         """Returns the seconds until the next pod can be taken without an event; None: never."""
         ends_s = [entry.tried_s + _WAIT_MAX_S for entry in islice(self._waiting.values(), 1)]
-        if entry := _first(self._recovering):
+        if entry := _first_live_entry(self._recovering):
             ends_s.append(entry.rested_s)
         return min(ends_s) - self._clock.monotonic_s() if ends_s else None
 
-    def _back_off(self, entry: _Entry) -> None:
+    def _back_off(self, entry: _QueuedPod) -> None:
         """Puts a pod into back-off."""
         if entry.rested_s <= self._clock.monotonic_s():
-            self._stand(self._ready, entry.order, entry)
+            self._push_to_heap(self._ready, entry.order, entry)
         elif ANYTHING in entry.plugins:
             # Every change seems relevant for this pod, so an idle scheduler would retry it all the time.
-            self._stand(self._recovering, entry.rested_s, entry)
+            self._push_to_heap(self._recovering, entry.rested_s, entry)
         else:
-            self._stand(self._backing_off, (int(entry.rested_s), entry.order), entry)
+            self._push_to_heap(self._backing_off, (int(entry.rested_s), entry.order), entry)
 
-    def _wait(self, entry: _Entry) -> None:
-        self._leave(entry)
+    def _add_to_waiting(self, entry: _QueuedPod) -> None:
+        self._detach_entry(entry)
         self._waiting[entry.key] = entry
         self._tickets += 1
         self._waiting_for.setdefault(entry.plugins, {})[entry.key] = self._tickets
         self._arrived.set()  # `pop` may be waiting for a shorter time.
 
-    def _stand(self, line: _Line, rank: Any, entry: _Entry) -> None:
-        self._leave(entry)
+    def _push_to_heap(self, line: _Line, rank: Any, entry: _QueuedPod) -> None:
+        self._detach_entry(entry)
         self._tickets += 1
         entry.ticket = self._tickets
         heapq.heappush(line, (rank, entry.ticket, entry))
         self._arrived.set()
 
-    def _leave(self, entry: _Entry) -> None:
+    def _detach_entry(self, entry: _QueuedPod) -> None:
         if self._waiting.pop(entry.key, None):
             del self._waiting_for[entry.plugins][entry.key]
             if not self._waiting_for[entry.plugins]:
@@ -220,7 +223,7 @@ class SchedulingQueue:
         entry.ticket = 0
 
 
-def _first(line: _Line) -> _Entry | None:
+def _first_live_entry(line: _Line) -> _QueuedPod | None:
     """Returns the first entry of a heap that has not been removed."""
     while line and line[0][1] != line[0][2].ticket:
         heapq.heappop(line)

@@ -1,6 +1,7 @@
 """The component `scheduler`: watches pods and nodes, and assigns every unscheduled pod to a node.
 
-    pods, nodes ──informers──▶ Snapshot, SchedulingQueue ──▶ SchedulingAttempts: a cycle ──▶ assume ──▶ pods/binding
+    pods, nodes ──informers──▶ Snapshot, SchedulingQueue ──▶ SchedulingAttemptRunner: a cycle ──▶ assume ──▶
+    pods/binding
                                                                     └─ no node: event, condition, wait;
                                                                        perhaps preemption
 
@@ -28,21 +29,21 @@ from minik8s.client.events import EventRecorder
 from minik8s.client.informer import Informer
 from minik8s.client.leader import LeaderElection, LeaderElectionTiming
 from minik8s.control.scheduler import queueing_hints
-from minik8s.control.scheduler.config.reading import DEFAULT_NAME, completed
+from minik8s.control.scheduler.config.parsing import DEFAULT_NAME, with_defaults
 from minik8s.control.scheduler.config.schema import Configuration
-from minik8s.control.scheduler.cycle import SchedulingError
 from minik8s.control.scheduler.device_binder import PodDeviceBinder
 from minik8s.control.scheduler.devices.allocator import SelectorCompiler
 from minik8s.control.scheduler.extenders import Extenders
 from minik8s.control.scheduler.extension import Find, installed
 from minik8s.control.scheduler.metrics import SchedulerMetrics
-from minik8s.control.scheduler.nominations import Nominations
+from minik8s.control.scheduler.nominations import PodNominator
 from minik8s.control.scheduler.plugins import interpodaffinity, podtopologyspread
 from minik8s.control.scheduler.pod_info import pod_info, priority_of
-from minik8s.control.scheduler.pod_writes import PodWrites
-from minik8s.control.scheduler.profile import profiles_of
+from minik8s.control.scheduler.pod_writes import SchedulingDecisionWriter
+from minik8s.control.scheduler.profile import build_profiles
 from minik8s.control.scheduler.queue import SchedulingQueue
-from minik8s.control.scheduler.scheduling_attempts import SchedulingAttempts
+from minik8s.control.scheduler.scheduling_attempts import SchedulingAttemptRunner
+from minik8s.control.scheduler.scheduling_cycle import SchedulingError
 from minik8s.control.scheduler.snapshot import Snapshot, is_finished
 from minik8s.control.scheduler.volume_binder import PodVolumeBinder
 from minik8s.kit.data.backoff import Backoff
@@ -60,7 +61,7 @@ _GATES = "SchedulingGates"
 class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     """The settings of the scheduler component."""
 
-    settings: Configuration = msgspec.field(default_factory=lambda: completed(Configuration()))  # from --config
+    settings: Configuration = msgspec.field(default_factory=lambda: with_defaults(Configuration()))  # from --config
     bindings_max: int = 32  # the maximum number of concurrent bindings
     leader_elect: bool = True
     timing: LeaderElectionTiming = msgspec.field(default_factory=LeaderElectionTiming)  # of the leader election Lease
@@ -93,23 +94,23 @@ class Scheduler:
         self._clock = clock
         self._rng = rng
         settings = config.settings
-        self._profiles = profiles_of(settings, client, find=find)
+        self._profiles = build_profiles(settings, client, find=find)
         self._extenders = Extenders(settings.extenders, config.proxies)
         self._events = EventRecorder(client, settings.profiles[0].schedulerName or "", clock=clock)
         self._queue = SchedulingQueue(
             clock, backoff_first_s=settings.podInitialBackoffSeconds, backoff_max_s=settings.podMaxBackoffSeconds
         )
         self._meters = SchedulerMetrics(self.registry, pending=lambda: len(self._queue))
-        self._writes = PodWrites(client, clock=clock, rng=rng)
+        self._writes = SchedulingDecisionWriter(client, clock=clock, rng=rng)
         self._snapshot = Snapshot()
-        self._nominations = Nominations(self._snapshot)
+        self._nominations = PodNominator(self._snapshot)
         self._evicted: set[str] = set()  # UIDs of preempted pods, until they are gone
         # Extenders and users' plugins receive pods, and may need all of their fields.
         has_user_code = bool(self._extenders) or any(profile.user_plugins for profile in self._profiles.values())
         self._pods: Informer[Any] = Informer(client, PODS if has_user_code else COMPACT_PODS, clock=clock, rng=rng)
         self._nodes = Informer(client, NODES, clock=clock, rng=rng)
         self._volumes = PodVolumeBinder(
-            client, clock=clock, rng=rng, on_change=lambda: self._queue.wake(queueing_hints.VOLUMES)
+            client, clock=clock, rng=rng, on_change=lambda: self._queue.on_cluster_change(queueing_hints.VOLUMES)
         )
         self._devices = PodDeviceBinder(
             client,
@@ -117,19 +118,19 @@ class Scheduler:
             rng=rng,
             writes=self._writes,
             compile_selector=compile_selector,
-            on_change=lambda: self._queue.wake(queueing_hints.DEVICES),
-            on_claim=self._queue.changed,
-            on_class=lambda: self._queue.wake(queueing_hints.DEVICE_CLASSES),
+            on_change=lambda: self._queue.on_cluster_change(queueing_hints.DEVICES),
+            on_claim=self._queue.on_pod_change,
+            on_class=lambda: self._queue.on_cluster_change(queueing_hints.DEVICE_CLASSES),
         )
         self._namespaces = Informer(client, NAMESPACES, clock=clock, rng=rng)
         self._budgets = Informer(client, PODDISRUPTIONBUDGETS, clock=clock, rng=rng)
         self._services = Informer(client, SERVICES, clock=clock, rng=rng)
         self._informers: tuple[Informer[Any], ...] = (self._pods, self._nodes, self._namespaces, self._budgets)
         self._informers += (self._services, *self._volumes.informers)
-        self._pods.add_handler(self._pod_changed)
-        self._nodes.add_handler(self._node_changed)
-        self._namespaces.add_handler(self._namespace_changed)
-        self._services.add_handler(self._service_changed)
+        self._pods.add_handler(self._on_pod_change)
+        self._nodes.add_handler(self._on_node_change)
+        self._namespaces.add_handler(self._on_namespace_change)
+        self._services.add_handler(self._on_service_change)
         self._election = LeaderElection(
             client,
             settings.leaderElection.resourceName,
@@ -142,7 +143,7 @@ class Scheduler:
 
     def checks(self) -> Mapping[str, Check]:
         """Returns the checks of /readyz."""
-        return {"informer-sync": self._unsynced}
+        return {"informer-sync": self._check_informers_synced}
 
     async def run(self) -> None:
         """Schedules pods until cancelled, while this instance is the leader."""
@@ -153,27 +154,27 @@ class Scheduler:
             tasks.create_task(self._events.run())
             try:
                 if self._config.leader_elect:
-                    await self._election.run(self._lead)
+                    await self._election.run(self._schedule_as_leader)
                 else:
-                    await self._lead()
+                    await self._schedule_as_leader()
             finally:
                 await self._extenders.close()
 
-    async def _lead(self) -> None:
+    async def _schedule_as_leader(self) -> None:
         """Schedules pods as the leader.
 
         Forgets the decisions of an earlier term: the caches show those that were written.
         """
-        await self._catch_up()
+        await self._wait_for_fresh_caches()
         self._nominations.clear()
         self._snapshot.unassume_all()
         self._evicted.clear()
         self._queue.clear()
-        self._devices.restart()
+        self._devices.forget_pending_allocations()
         for pod in self._pods.items.values():
-            self._nominate(pod)
+            self._reserve_nominated_node(pod)
             self._enqueue(pod)
-        attempts = SchedulingAttempts(
+        attempts = SchedulingAttemptRunner(
             queue=self._queue,
             snapshot=self._snapshot,
             nominations=self._nominations,
@@ -193,97 +194,101 @@ class Scheduler:
             while True:
                 key = await self._queue.pop()
                 pod = self._pods.get(key.partition(" ")[0])
-                if pod is None or _queue_key(pod) != key or not self._is_waiting(pod):
+                if pod is None or _queue_key(pod) != key or not self._needs_scheduling(pod):
                     self._queue.delete(key)
                     continue
                 tasks.create_task(await attempts.run(key, pod, self._profiles[_scheduler_name(pod)]))
                 # Let informers and bindings run between cycles.
                 await asyncio.sleep(0)
 
-    def _nominate(self, pod: Pod) -> None:
+    def _reserve_nominated_node(self, pod: Pod) -> None:
         """Reserves the node that a pod's status nominates."""
         assert pod.metadata is not None
-        uid, node = pod.metadata.uid or "", _nominated_node(pod) if self._is_waiting(pod) else ""
+        uid, node = pod.metadata.uid or "", _nominated_node(pod) if self._needs_scheduling(pod) else ""
         if self._snapshot.is_assumed(uid) or node == self._nominations.node_of(uid):
             return
         is_released = bool(self._nominations.delete(uid))
         if node:
-            self._nominations.set(pod_info(pod), node)
+            self._nominations.nominate(pod_info(pod), node)
         if is_released:
-            self._queue.wake(queueing_hints.ROOM)
+            self._queue.on_cluster_change(queueing_hints.ROOM)
 
-    def _pod_changed(self, type_: str, old: Any, new: Any) -> None:
+    def _on_pod_change(self, type_: str, old: Any, new: Any) -> None:
         key, uid = _queue_key(new), new.metadata.uid or ""
         if type_ == "DELETED":
             self._queue.delete(key)
             self._nominations.delete(uid)
             self._snapshot.delete_pod(uid)
             self._evicted.discard(uid)
-            self._queue.wake(queueing_hints.ROOM)
+            self._queue.on_cluster_change(queueing_hints.ROOM)
         elif new.spec.nodeName:
             self._queue.delete(key)
             nominated = self._nominations.delete(uid)
-            before = self._snapshot.pod(uid)
+            before = self._snapshot.find_pod(uid)
             self._snapshot.set_pod(new)
-            concerned = queueing_hints.of_pod(before, self._snapshot.pod(uid))
+            concerned = queueing_hints.plugins_for_pod_change(before, self._snapshot.find_pod(uid))
             if old is None or not old.spec.nodeName:
                 concerned |= queueing_hints.NEIGHBOURS if nominated in ("", new.spec.nodeName) else queueing_hints.ROOM
             if concerned:
-                self._queue.wake(concerned)
+                self._queue.on_cluster_change(concerned)
         else:
-            self._devices.notice(new)
-            if new.spec.resourceClaims and old is not None and _created_claims(old) != _created_claims(new):
-                self._queue.changed(key)
-            if old is None or _nominated_node(old) != _nominated_node(new) or not self._is_waiting(new):
+            self._devices.start_caches_if_needed(new)
+            if (
+                new.spec.resourceClaims
+                and old is not None
+                and _resource_claim_statuses(old) != _resource_claim_statuses(new)
+            ):
+                self._queue.on_pod_change(key)
+            if old is None or _nominated_node(old) != _nominated_node(new) or not self._needs_scheduling(new):
                 # Other status changes may be older than the scheduler's latest decision.
-                self._nominate(new)
+                self._reserve_nominated_node(new)
             if old is None or old.spec != new.spec or old.metadata.labels != new.metadata.labels:
                 # A change of the status alone is this scheduler's own write.
                 self._enqueue(new)
 
-    def _node_changed(self, type_: str, old: Node | None, new: Node) -> None:
+    def _on_node_change(self, type_: str, old: Node | None, new: Node) -> None:
         assert new.metadata is not None and new.metadata.name is not None
         if type_ == "DELETED":
             self._snapshot.delete_node(new.metadata.name)
-            self._queue.wake(queueing_hints.NEIGHBOURS)
+            self._queue.on_cluster_change(queueing_hints.NEIGHBOURS)
             return
         self._snapshot.set_node(new)
         if old is None:
-            self._queue.wake()
-        elif concerned := queueing_hints.of_node(old, new):
-            self._queue.wake(concerned)
+            self._queue.on_cluster_change()
+        elif concerned := queueing_hints.plugins_for_node_change(old, new):
+            self._queue.on_cluster_change(concerned)
 
-    def _namespace_changed(self, type_: str, old: Namespace | None, new: Namespace) -> None:
+    def _on_namespace_change(self, type_: str, old: Namespace | None, new: Namespace) -> None:
         assert new.metadata is not None and new.metadata.name is not None
         if type_ == "DELETED":
             self._snapshot.delete_namespace(new.metadata.name)
             return
         self._snapshot.set_namespace(new)
         if old is None or old.metadata is None or old.metadata.labels != new.metadata.labels:
-            self._queue.wake(frozenset({interpodaffinity.NAME}))
+            self._queue.on_cluster_change(frozenset({interpodaffinity.NAME}))
 
-    def _service_changed(self, type_: str, old: Service | None, new: Service) -> None:
+    def _on_service_change(self, type_: str, old: Service | None, new: Service) -> None:
         change = self._snapshot.delete_service if type_ == "DELETED" else self._snapshot.set_service
         change(new)
         if type_ == "DELETED" or not (old and old.spec and new.spec and old.spec.selector == new.spec.selector):
-            self._queue.wake(frozenset({podtopologyspread.NAME}))
+            self._queue.on_cluster_change(frozenset({podtopologyspread.NAME}))
 
     def _enqueue(self, pod: Pod) -> None:
-        if self._is_waiting(pod):
-            self._queue.add(_queue_key(pod), self._order_of(pod))
+        if self._needs_scheduling(pod):
+            self._queue.add(_queue_key(pod), self._queue_sort_key(pod))
 
-    def _order_of(self, pod: Pod) -> Any:
+    def _queue_sort_key(self, pod: Pod) -> Any:
         """Returns the sort key of a waiting pod; the lowest comes first."""
         user_plugins = self._profiles[_scheduler_name(pod)].user_plugins
         if user_plugins:
             try:
-                if (order := user_plugins.order_of(pod_info(pod))) is not None:
+                if (order := user_plugins.queue_sort_key(pod_info(pod))) is not None:
                     return order
             except SchedulingError as error:
                 log.warning("cannot compute a pod's place in the queue", pod=key_of(pod), error=str(error))
         return -priority_of(pod)
 
-    def _is_waiting(self, pod: Pod) -> bool:
+    def _needs_scheduling(self, pod: Pod) -> bool:
         """Whether this scheduler has to schedule the pod now."""
         spec, meta = pod.spec, pod.metadata
         assert spec is not None and meta is not None
@@ -297,7 +302,7 @@ class Scheduler:
             and not self._snapshot.is_assumed(meta.uid or "")
         )
 
-    async def _catch_up(self) -> None:
+    async def _wait_for_fresh_caches(self) -> None:
         """Waits until the caches include all writes of earlier leaders."""
         for informer in self._informers:
             await informer.synced.wait()
@@ -310,9 +315,9 @@ class Scheduler:
                 return
             except (StatusError, TimeoutError) as error:
                 log.info("waiting for caches", error=str(error))
-                await asyncio.sleep(backoff.next_s())
+                await asyncio.sleep(backoff.next_delay_s())
 
-    def _unsynced(self) -> str | None:
+    def _check_informers_synced(self) -> str | None:
         waiting = [informer.kind.plural for informer in self._informers if not informer.synced.is_set()]
         return f"not yet listed: {', '.join(waiting)}" if waiting else None
 
@@ -325,7 +330,7 @@ def _queue_key(pod: Pod) -> str:
     return f"{key_of(pod)} {pod.metadata.uid if pod.metadata else ''}"
 
 
-def _created_claims(pod: Pod) -> Any:
+def _resource_claim_statuses(pod: Pod) -> Any:
     return pod.status and pod.status.resourceClaimStatuses
 
 

@@ -10,11 +10,11 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Namespace, Node, Pod, Service
-from minik8s.control.scheduler.domain_counts import DomainCountsCache
 from minik8s.control.scheduler.image_locality import NodeImages
-from minik8s.control.scheduler.node_columns import NodeColumns
+from minik8s.control.scheduler.node_value_cache import NodesWithCachedValues
 from minik8s.control.scheduler.pod_counts import Hosts, PodCounts
-from minik8s.control.scheduler.pod_info import CPU, MEMORY, Amounts, PodInfo, amounts, pod_info
+from minik8s.control.scheduler.pod_info import CPU, MEMORY, Amounts, PodInfo, parse_amounts, pod_info
+from minik8s.control.scheduler.topology_domain_counts import DomainCountsCache
 from minik8s.kit.data.bounded_cache import BoundedCache
 
 Verdict = tuple[str, Sequence[str], int, Sequence[int]]
@@ -50,15 +50,15 @@ class NodeInfo:
         """Adds a pod to the node and its sums."""
         self.verdicts.clear()
         self.pods[info.uid] = info
-        _sum(self.requested, info.requests, 1)
-        _sum(self.scored, info.scored, 1)
+        _add_amounts(self.requested, info.requests, 1)
+        _add_amounts(self.scored, info.scored, 1)
 
     def remove(self, uid: str) -> PodInfo:
         """Removes a pod from the node and its sums."""
         self.verdicts.clear()
         info = self.pods.pop(uid)
-        _sum(self.requested, info.requests, -1)
-        _sum(self.scored, info.scored, -1)
+        _add_amounts(self.requested, info.requests, -1)
+        _add_amounts(self.scored, info.scored, -1)
         return info
 
 
@@ -72,50 +72,50 @@ class Snapshot:
         self.namespaces: dict[str, Mapping[str, str]] = {}  # their labels
         self.services: dict[str, dict[str, Mapping[str, str]]] = {}  # namespace → name → selector, if there is one
         self._nodes: dict[str, NodeInfo] = {}
-        self._existing: NodeColumns[NodeInfo] | None = None  # None: has to be computed again
+        self._existing: NodesWithCachedValues[NodeInfo] | None = None  # None: has to be computed again
         self._places: dict[str, str] = {}  # pod's uid → node
         self._assumed: set[str] = set()
 
     def nodes(self) -> list[NodeInfo]:
         """The existing nodes, in the order in which they were added. Do not modify the list."""
         if self._existing is None:
-            self._existing = NodeColumns(info for info in self._nodes.values() if info.node is not None)
+            self._existing = NodesWithCachedValues(info for info in self._nodes.values() if info.node is not None)
         return self._existing
 
     def node(self, name: str) -> NodeInfo:
         """Returns a node that exists or has pods."""
         return self._nodes[name]
 
-    def find(self, name: str) -> NodeInfo | None:
+    def find_node(self, name: str) -> NodeInfo | None:
         """Returns an existing node, or None."""
         info = self._nodes.get(name)
         return info if info is not None and info.node is not None else None
 
-    def pod(self, uid: str) -> PodInfo | None:
+    def find_pod(self, uid: str) -> PodInfo | None:
         """Returns a pod that uses resources of a node, by UID; None if there is none."""
         return self._nodes[self._places[uid]].pods[uid] if uid in self._places else None
 
     def set_node(self, node: Node) -> None:
         """Adds or updates a node."""
         assert node.metadata is not None and node.metadata.name is not None
-        info = self._node(node.metadata.name)
+        info = self._get_or_create_node(node.metadata.name)
         if info.node is None:
-            self._forget_existing()
+            self._invalidate_node_list()
         if info.node is None or info.node.spec != node.spec or info.labels != (node.metadata.labels or {}):
             self.domains.clear()
         info.node, info.labels = node, node.metadata.labels or {}
-        info.allocatable = amounts((node.status and (node.status.allocatable or node.status.capacity)) or {})
+        info.allocatable = parse_amounts((node.status and (node.status.allocatable or node.status.capacity)) or {})
         info.verdicts.clear()
-        self._changed(info)
-        self.images.set(node)
+        self._invalidate_node(info)
+        self.images.set_node(node)
 
     def delete_node(self, name: str) -> None:
         """Removes a node. Its pods may stay for a while."""
-        info = self._node(name)
+        info = self._get_or_create_node(name)
         info.node, info.labels = None, {}
-        self._forget_existing()
+        self._invalidate_node_list()
         self.domains.clear()
-        self.images.delete(name)
+        self.images.delete_node(name)
         self._forget_if_empty(info)
 
     def set_namespace(self, namespace: Namespace) -> None:
@@ -139,7 +139,7 @@ class Snapshot:
         assert service.metadata is not None
         self.services.get(service.metadata.namespace or "", {}).pop(service.metadata.name or "", None)
 
-    def count_by(self, topology_key: str, hosts: Hosts) -> dict[str, int]:
+    def count_by_domain(self, topology_key: str, hosts: Hosts) -> dict[str, int]:
         """Returns the number of pods by the value of a node label. Nodes without the label do not count."""
         counts: dict[str, int] = {}
         for name, count in hosts.items():
@@ -155,22 +155,22 @@ class Snapshot:
             self.delete_pod(uid)
         elif pod.spec.nodeName:
             self._assumed.discard(uid)
-            info, before = pod_info(pod), self.pod(uid)
+            info, before = pod_info(pod), self.find_pod(uid)
             if before is not None and self._places[uid] == pod.spec.nodeName and replace(before, pod=pod) == info:
                 self._nodes[pod.spec.nodeName].pods[uid] = info  # Most changes of a pod leave all sums as they are.
             else:
-                self.place(info, pod.spec.nodeName)
+                self.place_pod(info, pod.spec.nodeName)
 
     def delete_pod(self, uid: str) -> None:
         """Removes a pod."""
         self._assumed.discard(uid)
         if uid in self._places:
-            self._forget_if_empty(self.displace(uid))
+            self._forget_if_empty(self.remove_from_node(uid))
 
     def assume(self, info: PodInfo, node_name: str) -> None:
         """Counts a pod on the node to which it is being bound."""
         self._assumed.add(info.uid)
-        self.place(info, node_name)
+        self.place_pod(info, node_name)
 
     def unassume(self, uid: str) -> None:
         """Removes an assumed pod after its binding failed. Does nothing if the informer has shown it as bound."""
@@ -190,36 +190,36 @@ class Snapshot:
         """Returns the node to which a pod is being bound; "" if none."""
         return self._places.get(uid, "") if uid in self._assumed else ""
 
-    def place(self, info: PodInfo, node_name: str) -> None:
+    def place_pod(self, info: PodInfo, node_name: str) -> None:
         """Counts a pod on this node, and no longer on any other."""
         if info.uid in self._places:
-            self.displace(info.uid)
+            self.remove_from_node(info.uid)
         self._places[info.uid] = node_name
-        node = self._node(node_name)
+        node = self._get_or_create_node(node_name)
         node.add(info)
-        self._changed(node)
-        self.domains.count(info, node, 1)
+        self._invalidate_node(node)
+        self.domains.count_pod(info, node, 1)
         self.census.add(info, node_name)
 
-    def displace(self, uid: str) -> NodeInfo:
+    def remove_from_node(self, uid: str) -> NodeInfo:
         """Removes a pod from its node, and returns the node."""
         node = self._nodes[self._places.pop(uid)]
         info = node.remove(uid)
-        self._changed(node)
-        self.domains.count(info, node, -1)
+        self._invalidate_node(node)
+        self.domains.count_pod(info, node, -1)
         self.census.remove(info, node.name)
         return node
 
-    def _changed(self, node: NodeInfo) -> None:
+    def _invalidate_node(self, node: NodeInfo) -> None:
         if self._existing is not None:
-            self._existing.changed(node)
+            self._existing.invalidate_node(node)
 
-    def _forget_existing(self) -> None:
+    def _invalidate_node_list(self) -> None:
         if self._existing is not None:
             self._existing.is_current = False
         self._existing = None
 
-    def _node(self, name: str) -> NodeInfo:
+    def _get_or_create_node(self, name: str) -> NodeInfo:
         return self._nodes.get(name) or self._nodes.setdefault(name, NodeInfo(name))
 
     def _forget_if_empty(self, info: NodeInfo) -> None:
@@ -232,7 +232,7 @@ def is_finished(pod: Pod) -> bool:
     return pod.status is not None and pod.status.phase in ("Succeeded", "Failed")
 
 
-def snapshot_of(
+def build_snapshot(
     nodes: Iterable[Node],
     pods: Iterable[Pod] = (),
     namespaces: Iterable[Namespace] = (),
@@ -251,6 +251,6 @@ def snapshot_of(
     return snapshot
 
 
-def _sum(total: Amounts, more: Amounts, sign: int) -> None:
+def _add_amounts(total: Amounts, more: Amounts, sign: int) -> None:
     for name, amount in more.items():
         total[name] = total.get(name, 0) + sign * amount

@@ -25,9 +25,9 @@ from minik8s.api.storage_v1 import CSIDRIVERS, CSINODES, CSISTORAGECAPACITIES, S
 from minik8s.api.volumes import volume_matching
 from minik8s.client.client import Client
 from minik8s.client.informer import Informer
-from minik8s.control.scheduler.cycle import Filter, SchedulingError
 from minik8s.control.scheduler.plugins import nodevolumelimits, volumebinding, volumerestrictions, volumezone
 from minik8s.control.scheduler.pod_info import PodInfo
+from minik8s.control.scheduler.scheduling_cycle import Filter, SchedulingError
 from minik8s.control.scheduler.snapshot import Snapshot
 from minik8s.kit.time.clock import Clock
 
@@ -54,15 +54,15 @@ class PodVolumeBinder:
         self.informers: tuple[Informer[Any], ...] = (self._claims, self._volumes, self._classes)
         self.informers += (drivers, capacities, nodes, attachments)
         for informer in self.informers:
-            informer.add_handler(self._note)
-        self._storage = volumebinding.Storage(
+            informer.add_handler(self._on_storage_change)
+        self._storage = volumebinding.StorageObjects(
             self._claims.items, self._volumes.items, self._classes.items, drivers.items, capacities.items
         )
-        self._attached = nodevolumelimits.Attached(nodes.items, attachments.items)
+        self._attached = nodevolumelimits.AttachedVolumes(nodes.items, attachments.items)
 
-    def needs(self, pod: Pod) -> volumebinding.Needs:
+    def volume_needs(self, pod: Pod) -> volumebinding.PodVolumeNeeds:
         """Returns what the pod's claims require of its node."""
-        return volumebinding.needs(pod, self._storage)
+        return volumebinding.pod_volume_needs(pod, self._storage)
 
     def filters(self, info: PodInfo, snapshot: Snapshot, plugins: Container[str]) -> dict[str, Filter]:
         """Creates the volume filters that the pod needs, in order, of the enabled `plugins`."""
@@ -76,36 +76,36 @@ class PodVolumeBinder:
         """
         if (node := find_node()) is None:
             return "its node no longer exists"
-        chosen = self.needs(pod).choose(node)
+        chosen = self.volume_needs(pod).choose_volumes(node)
         for claim, volume in () if isinstance(chosen, str) else chosen:
-            await self._reserve(claim, volume, node)
+            await self._reserve_volume(claim, volume, node)
         try:
             async with asyncio.timeout(_WAIT_S if timeout_s is None else timeout_s):
-                while (needs := self.needs(pod)).waiting or needs.refusal:
+                while (needs := self.volume_needs(pod)).waiting or needs.refusal:
                     await self._changed.wait()
         except TimeoutError:
             return needs.refusal or "timed out waiting for the condition"
         volumes = [self._volumes.get((claim.spec and claim.spec.volumeName) or "") for claim in needs.bound]
         node = find_node() or node
-        if all(volume is not None and volume_matching.is_reachable(volume, node) for volume in volumes):
+        if all(volume is not None and volume_matching.is_accessible_from_node(volume, node) for volume in volumes):
             return ""
         raise SchedulingError("binding volumes: pv's node affinity doesn't match the node")
 
-    async def _reserve(self, claim: PersistentVolumeClaim, volume: PersistentVolume | None, node: Node) -> None:
+    async def _reserve_volume(self, claim: PersistentVolumeClaim, volume: PersistentVolume | None, node: Node) -> None:
         """Reserves a volume for the claim, or selects the node for which a provisioner has to create one."""
         assert claim.metadata is not None and node.metadata is not None
         if volume is not None:
-            if not volume_matching.holds(volume, claim):
-                await self._patch(PERSISTENTVOLUMES, volume, volume_matching.reservation(claim, volume))
-        elif volume_matching.annotation(claim, volume_matching.SELECTED_NODE) != node.metadata.name:
+            if not volume_matching.is_reserved_for_claim(volume, claim):
+                await self._patch_object(PERSISTENTVOLUMES, volume, volume_matching.claim_ref_patch(claim, volume))
+        elif volume_matching.get_annotation(claim, volume_matching.SELECTED_NODE) != node.metadata.name:
             notes = {volume_matching.SELECTED_NODE: node.metadata.name}
-            await self._patch(PERSISTENTVOLUMECLAIMS, claim, {"metadata": {"annotations": notes}})
+            await self._patch_object(PERSISTENTVOLUMECLAIMS, claim, {"metadata": {"annotations": notes}})
 
-    async def _patch(self, kind: Kind[Any], obj: Any, change: dict[str, Any]) -> None:
+    async def _patch_object(self, kind: Kind[Any], obj: Any, change: dict[str, Any]) -> None:
         name, namespace = obj.metadata.name, obj.metadata.namespace or ""
-        await self._client.patch(kind, name, volume_matching.guarded(obj, change), namespace=namespace)
+        await self._client.patch(kind, name, volume_matching.patch_with_precondition(obj, change), namespace=namespace)
 
-    def _note(self, type_: str, old: Any, new: Any) -> None:
+    def _on_storage_change(self, type_: str, old: Any, new: Any) -> None:
         self._changed.set()
         self._changed = asyncio.Event()
         self._on_change()
@@ -115,13 +115,13 @@ def volume_filters(
     info: PodInfo,
     snapshot: Snapshot,
     plugins: Container[str],
-    storage: volumebinding.Storage,
-    attached: nodevolumelimits.Attached,
+    storage: volumebinding.StorageObjects,
+    attached: nodevolumelimits.AttachedVolumes,
 ) -> dict[str, Filter]:
     """Creates the volume filters that a pod needs, in order, of the enabled `plugins`."""
     if not (info.pod.spec and info.pod.spec.volumes):
         return {}
-    needs = volumebinding.needs(info.pod, storage)
+    needs = volumebinding.pod_volume_needs(info.pod, storage)
     bound = (storage.volumes.get((claim.spec and claim.spec.volumeName) or "") for claim in needs.bound)
     filters_by_plugin = {
         volumerestrictions.NAME: volumerestrictions.prepare_filter(info, snapshot, storage.claims),

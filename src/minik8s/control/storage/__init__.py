@@ -1,10 +1,10 @@
 """The CSI storage controllers: the work of upstream's sidecar containers, in one process for each CSI driver."""
 
 from minik8s.control.storage.attacher import Attacher
-from minik8s.control.storage.capacity import Capacity
-from minik8s.control.storage.modifier import Modifier
+from minik8s.control.storage.capacity import CapacityController
+from minik8s.control.storage.modifier import VolumeModifier
 from minik8s.control.storage.provisioner import Provisioner
 from minik8s.control.storage.resizer import VolumeResizer
 from minik8s.control.storage.snapshotter import Snapshotter
 
-ALL = (Provisioner, Attacher, VolumeResizer, Modifier, Capacity, Snapshotter)
+ALL = (Provisioner, Attacher, VolumeResizer, VolumeModifier, CapacityController, Snapshotter)

@@ -17,7 +17,7 @@ from minik8s.api.meta_v1 import key_of
 from minik8s.api.storage_v1 import CSINODES, VOLUMEATTACHMENTS, VolumeAttachment
 from minik8s.api.volumes import volume_matching
 from minik8s.client.controller import Writes
-from minik8s.client.csi_capability import of_volume
+from minik8s.client.csi_capability import persistent_volume_capability
 from minik8s.client.csi_connection import CsiConnectionError
 from minik8s.client.csi_secrets import read_secret
 from minik8s.control.storage.context import Can, Context, Watch
@@ -47,19 +47,19 @@ class Attacher:
 
     def watches(self) -> Iterable[Watch]:
         return (
-            Watch(VOLUMEATTACHMENTS, self._keys),
+            Watch(VOLUMEATTACHMENTS, self._attachment_keys),
             Watch(
                 PERSISTENTVOLUMES, lambda volume: [f"/{key_of(volume)}"] if volume.metadata.deletionTimestamp else []
             ),
         )
 
-    def _keys(self, attachment: VolumeAttachment) -> list[str]:
+    def _attachment_keys(self, attachment: VolumeAttachment) -> list[str]:
         is_ours = attachment.spec.attacher == self._driver.name
         return [key_of(attachment), f"/{attachment.spec.source.persistentVolumeName}"] if is_ours else []
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         if key.startswith("/"):
-            await self._let_go(key.removeprefix("/"), writes)
+            await self._remove_volume_finalizer(key.removeprefix("/"), writes)
             return None
         attachment = self._attachments.get(key)
         if attachment is None or attachment.metadata is None:
@@ -69,16 +69,16 @@ class Attacher:
             if self._finalizer in finalizers:
                 await self._detach(attachment, writes)
                 left = [name for name in finalizers if name != self._finalizer]
-                await self._change(attachment, {"metadata": {"finalizers": left or None}}, writes)
+                await self._patch_attachment(attachment, {"metadata": {"finalizers": left or None}}, writes)
         elif not (attachment.status and attachment.status.attached):
             has_to_attach = Can.PUBLISH_UNPUBLISH_VOLUME in self._driver.abilities
             publish_context = await self._attach(attachment, writes) if has_to_attach else {}
             if publish_context is not None:
                 status = {"attached": True, "attachmentMetadata": publish_context or None, "attachError": None}
-                await self._change(attachment, {"status": status}, writes, subresource="status")
+                await self._patch_attachment(attachment, {"status": status}, writes, subresource="status")
         return None
 
-    async def _let_go(self, name: str, writes: Writes) -> None:
+    async def _remove_volume_finalizer(self, name: str, writes: Writes) -> None:
         """Removes the finalizer of a deleted PersistentVolume once it is attached to no node."""
         volume = self._volumes.get(name)
         finalizers = (volume and volume.metadata and volume.metadata.finalizers) or []
@@ -89,7 +89,7 @@ class Attacher:
         )
         if self._finalizer in finalizers and not is_attached:
             left = [finalizer for finalizer in finalizers if finalizer != self._finalizer]
-            change = volume_matching.guarded(volume, {"metadata": {"finalizers": left or None}})
+            change = volume_matching.patch_with_precondition(volume, {"metadata": {"finalizers": left or None}})
             await writes.patch(PERSISTENTVOLUMES, name, change)
 
     async def _attach(self, attachment: VolumeAttachment, writes: Writes) -> dict[str, str] | None:
@@ -98,43 +98,49 @@ class Attacher:
         Returns None if the finalizers or annotations had to be written first. Raises StatusError.
         """
         try:
-            volume, node_id = self._volume(attachment), self._node_id(attachment)
+            volume, node_id = self._persistent_volume_of(attachment), self._node_id(attachment)
             assert volume.spec is not None and volume.spec.csi is not None
-            if await self._hold(attachment, volume, node_id, writes):
+            if await self._add_finalizers(attachment, volume, node_id, writes):
                 return None
             source = volume.spec.csi
             request = csi.ControllerPublishVolumeRequest(
                 volume_id=source.volumeHandle,
                 node_id=node_id,
-                volume_capability=of_volume(volume, is_finer=Can.SINGLE_NODE_MULTI_WRITER in self._driver.abilities),
+                volume_capability=persistent_volume_capability(
+                    volume, is_finer=Can.SINGLE_NODE_MULTI_WRITER in self._driver.abilities
+                ),
                 readonly=bool(source.readOnly) and Can.PUBLISH_READONLY in self._driver.abilities,
                 secrets=await read_secret(self._client, source.controllerPublishSecretRef),
                 volume_context=source.volumeAttributes,
             )
             return dict((await self._driver.call(request)).publish_context)
         except (CsiConnectionError, StatusError) as error:
-            await self._fail(attachment, "attachError", error, writes)
+            await self._write_error_status(attachment, "attachError", error, writes)
             raise internal(str(error)) from error
 
-    async def _hold(self, attachment: VolumeAttachment, volume: PersistentVolume, node_id: str, writes: Writes) -> bool:
+    async def _add_finalizers(
+        self, attachment: VolumeAttachment, volume: PersistentVolume, node_id: str, writes: Writes
+    ) -> bool:
         """Adds the finalizers and the annotation that detaching needs. Returns whether the VolumeAttachment changed."""
         assert attachment.metadata is not None and volume.metadata is not None
         finalizers = volume.metadata.finalizers or []
         if self._finalizer not in finalizers:
-            change = volume_matching.guarded(volume, {"metadata": {"finalizers": [*finalizers, self._finalizer]}})
+            change = volume_matching.patch_with_precondition(
+                volume, {"metadata": {"finalizers": [*finalizers, self._finalizer]}}
+            )
             await writes.patch(PERSISTENTVOLUMES, key_of(volume), change)
         finalizers = attachment.metadata.finalizers or []
-        if self._finalizer in finalizers and volume_matching.annotation(attachment, _NODE_ID) == node_id:
+        if self._finalizer in finalizers and volume_matching.get_annotation(attachment, _NODE_ID) == node_id:
             return False
         kept = [name for name in finalizers if name != self._finalizer]
         noted = {"finalizers": [*kept, self._finalizer], "annotations": {_NODE_ID: node_id}}
-        await self._change(attachment, {"metadata": noted}, writes)
+        await self._patch_attachment(attachment, {"metadata": noted}, writes)
         return True
 
     async def _detach(self, attachment: VolumeAttachment, writes: Writes) -> None:
         """Detaches a volume and removes the finalizer of its VolumeAttachment. Raises StatusError."""
         try:
-            volume = self._volume(attachment)
+            volume = self._persistent_volume_of(attachment)
             assert volume.spec is not None and volume.spec.csi is not None
             request = csi.ControllerUnpublishVolumeRequest(
                 volume_id=volume.spec.csi.volumeHandle,
@@ -143,10 +149,12 @@ class Attacher:
             )
             await self._driver.call(request)
         except (CsiConnectionError, StatusError) as error:
-            await self._fail(attachment, "detachError", error, writes)
+            await self._write_error_status(attachment, "detachError", error, writes)
             raise internal(str(error)) from error
 
-    async def _fail(self, attachment: VolumeAttachment, field: str, error: Exception, writes: Writes) -> None:
+    async def _write_error_status(
+        self, attachment: VolumeAttachment, field: str, error: Exception, writes: Writes
+    ) -> None:
         """Writes an error to the status of a VolumeAttachment, if it is not there yet."""
         if isinstance(error, StatusError) and error.reason == "Conflict":
             return  # The object has changed; the next reconcile reads it again.
@@ -157,16 +165,19 @@ class Attacher:
                 # The kubelet recognizes by this code that the node's volume limit is reached.
                 new_error["errorCode"] = StatusCode[error.code].value
             status = {"attached": bool(attachment.status and attachment.status.attached), field: new_error}
-            await self._change(attachment, {"status": status}, writes, subresource="status")
+            await self._patch_attachment(attachment, {"status": status}, writes, subresource="status")
 
-    async def _change(
+    async def _patch_attachment(
         self, attachment: VolumeAttachment, change: dict[str, Any], writes: Writes, *, subresource: str = ""
     ) -> None:
         await writes.patch(
-            VOLUMEATTACHMENTS, key_of(attachment), volume_matching.guarded(attachment, change), subresource=subresource
+            VOLUMEATTACHMENTS,
+            key_of(attachment),
+            volume_matching.patch_with_precondition(attachment, change),
+            subresource=subresource,
         )
 
-    def _volume(self, attachment: VolumeAttachment) -> PersistentVolume:
+    def _persistent_volume_of(self, attachment: VolumeAttachment) -> PersistentVolume:
         """Returns the PersistentVolume of a VolumeAttachment. Raises StatusError if there is none of a CSI driver."""
         name = attachment.spec.source.persistentVolumeName or ""
         volume = self._volumes.get(name)
@@ -180,6 +191,6 @@ class Attacher:
         node_ids = (
             driver.nodeID for driver in (csinode.spec.drivers if csinode else ()) if driver.name == self._driver.name
         )
-        if node_id := next(node_ids, "") or volume_matching.annotation(attachment, _NODE_ID):
+        if node_id := next(node_ids, "") or volume_matching.get_annotation(attachment, _NODE_ID):
             return node_id
         raise internal(f"CSINode {attachment.spec.nodeName} does not contain driver {self._driver.name}")

@@ -21,7 +21,7 @@ from minik8s.api.storage_v1 import (
 )
 from minik8s.api.syntax import quantity
 from minik8s.client.controller import Writes
-from minik8s.client.csi_capability import capability
+from minik8s.client.csi_capability import build_volume_capability
 from minik8s.client.csi_connection import CsiConnectionError
 from minik8s.control.storage import storage_class_parameters, topology
 from minik8s.control.storage.context import Can, Context, Watch
@@ -34,7 +34,7 @@ DRIVER = "csi.storage.k8s.io/drivername"
 _SIZES = ("capacity", "maximumVolumeSize")
 
 
-class Capacity:
+class CapacityController:
     """Creates, updates and deletes the driver's CSIStorageCapacity objects. Keys are StorageClasses."""
 
     name = "capacity"
@@ -63,14 +63,16 @@ class Capacity:
         is_ours = storageclass is not None and storageclass.provisioner == self._driver.name
         desired: dict[str, dict[str, Any]] = {}
         if storageclass and is_ours and about and about.spec.storageCapacity:
-            places = topology.places(self._driver.name, self._csinodes.items.values(), self._nodes.items, storageclass)
+            places = topology.allowed_segments(
+                self._driver.name, self._csinodes.items.values(), self._nodes.items, storageclass
+            )
             for place in places:
-                document = await self._document(storageclass, place)
+                document = await self._capacity_document(storageclass, place)
                 desired[document["metadata"]["name"]] = document
         existing = {
             (capacity.metadata and capacity.metadata.name) or "": capacity
             for capacity in self._capacities.items.values()
-            if capacity.storageClassName == key and self._is_ours(capacity)
+            if capacity.storageClassName == key and self._belongs_to_driver(capacity)
         }
         for name in existing.keys() - desired.keys():
             await writes.delete(CSISTORAGECAPACITIES, name, namespace=NAMESPACE)
@@ -85,15 +87,17 @@ class Capacity:
                     await writes.patch(CSISTORAGECAPACITIES, name, change, namespace=NAMESPACE)
         return self._period_s if desired else None
 
-    def _is_ours(self, capacity: CSIStorageCapacity) -> bool:
+    def _belongs_to_driver(self, capacity: CSIStorageCapacity) -> bool:
         return ((capacity.metadata and capacity.metadata.labels) or {}).get(DRIVER) == self._driver.name
 
-    async def _document(self, storageclass: StorageClass, place: topology.Segments) -> dict[str, Any]:
+    async def _capacity_document(self, storageclass: StorageClass, place: topology.Segments) -> dict[str, Any]:
         class_parameters, name = storageclass.parameters or {}, key_of(storageclass)
-        use = capability("ReadWriteOnce", is_finer=False, fs_type=storage_class_parameters.fs_type(class_parameters))
+        use = build_volume_capability(
+            "ReadWriteOnce", is_finer=False, fs_type=storage_class_parameters.fs_type(class_parameters)
+        )
         request = csi.GetCapacityRequest(
             volume_capabilities=[use],
-            parameters=storage_class_parameters.own(class_parameters),
+            parameters=storage_class_parameters.driver_parameters(class_parameters),
             accessible_topology={"segments": place},
         )
         try:
@@ -109,11 +113,11 @@ class Capacity:
             },
             "storageClassName": name,
             "nodeTopology": {"matchLabels": place},
-            "capacity": _size(response.available_capacity),
-            "maximumVolumeSize": maximum and _size(maximum.value),
+            "capacity": _format_mebibytes(response.available_capacity),
+            "maximumVolumeSize": maximum and _format_mebibytes(maximum.value),
         }
 
 
-def _size(count: int) -> str:
+def _format_mebibytes(count: int) -> str:
     """Rounds down to whole mebibytes, so that small changes cause no writes."""
-    return quantity.render(count >> 20 << 20, "binary")
+    return quantity.format_quantity(count >> 20 << 20, "binary")

@@ -15,7 +15,7 @@ from minik8s.client.csi_connection import CsiConnection, CsiConnectionError
 from minik8s.client.leader import LeaderElectionTiming
 from minik8s.wire.csi import csi_pb2 as csi
 
-__all__ = ["Config", "Context", "CsiDriverInfo", "Watch", "write_status"]
+__all__ = ["Config", "Context", "CsiDriverInfo", "Watch", "write_claim_status"]
 
 Can = csi.ControllerServiceCapability.RPC.Type
 
@@ -48,10 +48,10 @@ Context = context.Context[Config]
 """The configuration, API client and informers that every storage controller receives."""
 
 
-async def write_status(claim: PersistentVolumeClaim, status: dict[str, Any], writes: Writes) -> None:
+async def write_claim_status(claim: PersistentVolumeClaim, status: dict[str, Any], writes: Writes) -> None:
     """Patches the status of a claim. Raises StatusError Conflict if the claim has changed since it was read."""
     assert claim.metadata is not None
-    change, meta = volume_matching.guarded(claim, {"status": status}), claim.metadata
+    change, meta = volume_matching.patch_with_precondition(claim, {"status": status}), claim.metadata
     await writes.patch(
         PERSISTENTVOLUMECLAIMS, meta.name or "", change, namespace=meta.namespace or "", subresource="status"
     )

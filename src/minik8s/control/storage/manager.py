@@ -54,21 +54,21 @@ class StorageControllers:
         """Runs the controllers until cancelled."""
         plugin = CsiConnection(self.socket)
         try:
-            driver = await self._meet(plugin)
+            driver = await self._wait_for_driver(plugin)
             config = Config(driver, leader_elect=self.leader_elect, timing=self.timing)
             self._manager = make_manager(config, self.client, clock=self.clock, rng=self.rng, identity=self.identity)
             await self._manager.run()
         finally:
             await plugin.close()
 
-    async def _meet(self, plugin: CsiConnection) -> CsiDriverInfo:
+    async def _wait_for_driver(self, plugin: CsiConnection) -> CsiDriverInfo:
         backoff = Backoff(self.rng, first_s=0.1, max_s=2.0)
         while True:
             try:
                 driver = await read_driver_info(plugin)
             except CsiConnectionError as error:
                 log.info("waiting for the CSI driver", socket=self.socket, error=str(error))
-                await asyncio.sleep(backoff.next_s())
+                await asyncio.sleep(backoff.next_delay_s())
             else:
                 log.info("connected to the CSI driver", driver=driver.name)
                 return driver

@@ -15,13 +15,13 @@ from minik8s.api.volumes import volume_matching
 from minik8s.client.controller import Writes
 from minik8s.client.csi_connection import CsiConnectionError
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.control.storage.context import Can, Context, Watch, write_status
+from minik8s.control.storage.context import Can, Context, Watch, write_claim_status
 from minik8s.wire.csi import csi_pb2 as csi
 
 _INFEASIBLE = ("INVALID_ARGUMENT", "OUT_OF_RANGE", "NOT_FOUND")
 
 
-class Modifier:
+class VolumeModifier:
     """Applies the VolumeAttributesClass of claims to the driver's volumes. Keys are PersistentVolumeClaims."""
 
     name = "modifier"
@@ -38,7 +38,7 @@ class Modifier:
             return ()
         return (
             Watch(PERSISTENTVOLUMECLAIMS, lambda claim: [key_of(claim)]),
-            Watch(PERSISTENTVOLUMES, _holder),
+            Watch(PERSISTENTVOLUMES, _claim_ref_keys),
             Watch(VOLUMEATTRIBUTESCLASSES, lambda _: list(self._claims.items)),
         )
 
@@ -55,18 +55,22 @@ class Modifier:
             or source.driver != self._driver.name
         ):
             return None
-        if not class_name or not volume_matching.is_bound(claim) or not volume_matching.holds(volume, claim):
+        if (
+            not class_name
+            or not volume_matching.is_bound(claim)
+            or not volume_matching.is_reserved_for_claim(volume, claim)
+        ):
             return None
         if volume.spec.volumeAttributesClassName != class_name:
-            await self._modify(claim, volume, class_name, writes)
+            await self._modify_volume(claim, volume, class_name, writes)
         elif claim.status and claim.status.currentVolumeAttributesClassName != class_name:
-            await write_status(
+            await write_claim_status(
                 claim, {"currentVolumeAttributesClassName": class_name, "modifyVolumeStatus": None}, writes
             )
-            self._emit(claim, NORMAL, "VolumeModifySuccessful", "Modify volume succeeded")
+            self._emit_event(claim, NORMAL, "VolumeModifySuccessful", "Modify volume succeeded")
         return None
 
-    async def _modify(
+    async def _modify_volume(
         self, claim: PersistentVolumeClaim, volume: PersistentVolume, class_name: str, writes: Writes
     ) -> None:
         """Has the driver modify a volume, and records the new class in the PersistentVolume. Raises StatusError."""
@@ -87,16 +91,16 @@ class Modifier:
                 class_name,
             ):
                 new_status = {"status": state, "targetVolumeAttributesClassName": class_name}
-                await write_status(claim, {"modifyVolumeStatus": new_status}, writes)
-            self._emit(claim, WARNING, "VolumeModifyFailed", str(error))
+                await write_claim_status(claim, {"modifyVolumeStatus": new_status}, writes)
+            self._emit_event(claim, WARNING, "VolumeModifyFailed", str(error))
             raise internal(str(error)) from error
-        change = volume_matching.guarded(volume, {"spec": {"volumeAttributesClassName": class_name}})
+        change = volume_matching.patch_with_precondition(volume, {"spec": {"volumeAttributesClassName": class_name}})
         await writes.patch(PERSISTENTVOLUMES, key_of(volume), change)
 
-    def _emit(self, claim: PersistentVolumeClaim, type_: str, reason: str, message: str) -> None:
+    def _emit_event(self, claim: PersistentVolumeClaim, type_: str, reason: str, message: str) -> None:
         self._events.event(claim, type_, reason, message, component=f"external-resizer {self._driver.name}")
 
 
-def _holder(volume: PersistentVolume) -> list[str]:
+def _claim_ref_keys(volume: PersistentVolume) -> list[str]:
     held = volume.spec.claimRef if volume.spec else None
     return [f"{held.namespace}/{held.name}"] if held else []

@@ -24,7 +24,7 @@ from minik8s.api.storage_v1 import CSINODES, STORAGECLASSES, VOLUMEATTACHMENTS, 
 from minik8s.api.syntax import quantity
 from minik8s.api.volumes import provisioning, volume_matching
 from minik8s.client.controller import Writes
-from minik8s.client.csi_capability import capability
+from minik8s.client.csi_capability import build_volume_capability
 from minik8s.client.csi_connection import CsiConnectionError
 from minik8s.client.csi_secrets import read_secret
 from minik8s.client.events import NORMAL, WARNING
@@ -39,18 +39,18 @@ _MAY_CHANGE = "snapshot.storage.kubernetes.io/allow-volume-mode-change"
 _DELETION_SECRET = "volume.kubernetes.io/provisioner-deletion-secret-"  # noqa: S105  (an annotation)
 
 
-def volume_for(
+def volume_document(
     claim: PersistentVolumeClaim, storageclass: StorageClass, created: csi.Volume, driver: str
 ) -> dict[str, Any]:
     """Returns the PersistentVolume for a volume that the driver has created. Raises ParameterError."""
     assert claim.spec is not None and claim.spec.resources is not None
-    name, class_parameters = provisioning.name_for(claim), storageclass.parameters or {}
+    name, class_parameters = provisioning.volume_name_for_claim(claim), storageclass.parameters or {}
     notes = {volume_matching.PROVISIONED_BY: driver}
-    if deleting := storage_class_parameters.secret(class_parameters, "provisioner", name, claim):
+    if deleting := storage_class_parameters.operation_secret(class_parameters, "provisioner", name, claim):
         notes |= {f"{_DELETION_SECRET}name": deleting.name, f"{_DELETION_SECRET}namespace": deleting.namespace}
     source: dict[str, Any] = {"driver": driver, "volumeHandle": created.volume_id}
     source |= {"volumeAttributes": dict(created.volume_context)} if created.volume_context else {}
-    source |= storage_class_parameters.references(class_parameters, name, claim)
+    source |= storage_class_parameters.volume_secret_references(class_parameters, name, claim)
     is_block = claim.spec.volumeMode == "Block"
     if not is_block and (fs_type := storage_class_parameters.fs_type(class_parameters)):
         source["fsType"] = fs_type
@@ -59,18 +59,20 @@ def volume_for(
         "metadata": {"name": name, "annotations": notes, "finalizers": [FINALIZER]},
         "spec": {
             "capacity": {
-                "storage": quantity.render(created.capacity_bytes, "binary") if created.capacity_bytes else requested
+                "storage": quantity.format_quantity(created.capacity_bytes, "binary")
+                if created.capacity_bytes
+                else requested
             },
             "accessModes": claim.spec.accessModes,
             "persistentVolumeReclaimPolicy": storageclass.reclaimPolicy or "Delete",
-            "storageClassName": volume_matching.class_of(claim),
+            "storageClassName": volume_matching.storage_class_name(claim),
             "volumeAttributesClassName": claim.spec.volumeAttributesClassName,
             "volumeMode": "Block" if is_block else "Filesystem",
-            "claimRef": provisioning.holder(claim),
+            "claimRef": provisioning.claim_ref(claim),
             "csi": source,
         }
         | ({"mountOptions": storageclass.mountOptions} if storageclass.mountOptions and not is_block else {})
-        | topology.affinity(created.accessible_topology),
+        | topology.volume_node_affinity(created.accessible_topology),
     }
 
 
@@ -127,53 +129,56 @@ class Provisioner:
         if "/" not in key:
             volume = self._volumes.get(key)
             if volume and provisioning.should_be_deleted(volume, self._driver.name, FINALIZER):
-                await self._delete(volume, writes)
-        elif order := self._order(key):
+                await self._delete_volume(volume, writes)
+        elif order := self._provisioning_request(key):
             await self._provision(order, writes)
             return 0.0  # A new claim may have the same name by now.
         return None
 
-    def _order(self, key: str) -> ProvisioningRequest | None:
+    def _provisioning_request(self, key: str) -> ProvisioningRequest | None:
         """Returns the volume to create for the claim with this key, or for a deleted claim that had the same name."""
         claim, begun = self._claims.get(key), self._begun.get(key)
-        if begun and self._volumes.get(provisioning.name_for(begun.claim)):
+        if begun and self._volumes.get(provisioning.volume_name_for_claim(begun.claim)):
             del self._begun[key]
-        elif begun and (claim is None or provisioning.name_for(claim) != provisioning.name_for(begun.claim)):
+        elif begun and (
+            claim is None
+            or provisioning.volume_name_for_claim(claim) != provisioning.volume_name_for_claim(begun.claim)
+        ):
             return begun
-        storageclass = self._classes.get(volume_matching.class_of(claim)) if claim else None
-        if claim is None or storageclass is None or self._volumes.get(provisioning.name_for(claim)):
+        storageclass = self._classes.get(volume_matching.storage_class_name(claim)) if claim else None
+        if claim is None or storageclass is None or self._volumes.get(provisioning.volume_name_for_claim(claim)):
             return None
-        is_ours = provisioning.wants_volume(claim, storageclass, self._driver.name)
+        is_ours = provisioning.should_provision(claim, storageclass, self._driver.name)
         return ProvisioningRequest(claim, storageclass) if is_ours else None
 
     async def _provision(self, order: ProvisioningRequest, writes: Writes) -> None:
         claim, storageclass, request = order
         key = key_of(claim)
         message = f'External provisioner is provisioning volume for claim "{key}"'
-        self._emit(claim, NORMAL, "Provisioning", message)
+        self._emit_event(claim, NORMAL, "Provisioning", message)
         try:
-            request = request or await self._request(claim, storageclass)
+            request = request or await self._create_volume_request(claim, storageclass)
             self._begun[key] = ProvisioningRequest(claim, storageclass, request)
-            volume = await self._make(request)
-            document = volume_for(claim, storageclass, volume, self._driver.name)
+            volume = await self._create_volume(request)
+            document = volume_document(claim, storageclass, volume, self._driver.name)
         except (CsiConnectionError, ParameterError, StatusError) as error:
             named = (storageclass.metadata and storageclass.metadata.name) or ""
             message = f'failed to provision volume with StorageClass "{named}": {error}'
-            self._emit(claim, WARNING, "ProvisioningFailed", message)
+            self._emit_event(claim, WARNING, "ProvisioningFailed", message)
             has_choice = self._driver.has_topology and bool(
-                volume_matching.annotation(claim, volume_matching.SELECTED_NODE)
+                volume_matching.get_annotation(claim, volume_matching.SELECTED_NODE)
             )
             is_full = isinstance(error, CsiConnectionError) and error.code == "RESOURCE_EXHAUSTED" and has_choice
             if is_full or (isinstance(error, CsiConnectionError) and error.is_final):
                 self._begun.pop(key, None)
             if is_full:
-                await self._choose_again(claim, writes)
+                await self._clear_selected_node(claim, writes)
             raise internal(message) from error
         await writes.create(PERSISTENTVOLUMES, document)
         del self._begun[key]
-        self._emit(claim, NORMAL, "ProvisioningSucceeded", f"Successfully provisioned volume {request.name}")
+        self._emit_event(claim, NORMAL, "ProvisioningSucceeded", f"Successfully provisioned volume {request.name}")
 
-    async def _make(self, request: csi.CreateVolumeRequest) -> csi.Volume:
+    async def _create_volume(self, request: csi.CreateVolumeRequest) -> csi.Volume:
         """Has the driver create a volume.
 
         Raises CsiConnectionError, and ParameterError if the volume differs from the request.
@@ -187,12 +192,14 @@ class Provisioner:
             raise ParameterError(why)
         return volume
 
-    async def _request(self, claim: PersistentVolumeClaim, storageclass: StorageClass) -> csi.CreateVolumeRequest:
+    async def _create_volume_request(
+        self, claim: PersistentVolumeClaim, storageclass: StorageClass
+    ) -> csi.CreateVolumeRequest:
         """Builds the CreateVolumeRequest for a claim. Raises ParameterError and StatusError."""
         assert claim.spec is not None and claim.metadata is not None
-        class_parameters, name = storageclass.parameters or {}, provisioning.name_for(claim)
+        class_parameters, name = storageclass.parameters or {}, provisioning.volume_name_for_claim(claim)
         # If the Secrets cannot be resolved, this fails before the volume is created.
-        storage_class_parameters.references(class_parameters, name, claim)
+        storage_class_parameters.volume_secret_references(class_parameters, name, claim)
         fs_type = storage_class_parameters.fs_type(class_parameters)
         is_block = claim.spec.volumeMode == "Block"
         flags = storageclass.mountOptions or ()
@@ -200,22 +207,24 @@ class Provisioner:
         is_finer = Can.SINGLE_NODE_MULTI_WRITER in self._driver.abilities
         request = csi.CreateVolumeRequest(
             name=name,
-            capacity_range={"required_bytes": int(volume_matching.size_of(claim))},
+            capacity_range={"required_bytes": int(volume_matching.requested_size(claim))},
             volume_capabilities=[
-                capability(mode, is_finer=is_finer, fs_type=fs_type, flags=flags, is_block=is_block) for mode in modes
+                build_volume_capability(mode, is_finer=is_finer, fs_type=fs_type, flags=flags, is_block=is_block)
+                for mode in modes
             ],
-            parameters=storage_class_parameters.own(class_parameters) | _about(claim, name),
+            parameters=storage_class_parameters.driver_parameters(class_parameters)
+            | _extra_create_metadata(claim, name),
             secrets=await read_secret(
-                self._client, storage_class_parameters.secret(class_parameters, "provisioner", name, claim)
+                self._client, storage_class_parameters.operation_secret(class_parameters, "provisioner", name, claim)
             ),
-            mutable_parameters=self._mutable(claim),
-            volume_content_source=await self._content(claim),
+            mutable_parameters=self._mutable_parameters(claim),
+            volume_content_source=await self._content_source(claim),
         )
-        if requirement := self._requirement(claim, storageclass):
+        if requirement := self._topology_requirement(claim, storageclass):
             request.accessibility_requirements.CopyFrom(requirement)
         return request
 
-    def _mutable(self, claim: PersistentVolumeClaim) -> dict[str, str]:
+    def _mutable_parameters(self, claim: PersistentVolumeClaim) -> dict[str, str]:
         """Returns the parameters of the claim's VolumeAttributesClass. Raises ParameterError."""
         name = (claim.spec and claim.spec.volumeAttributesClassName) or ""
         attributes_class = self._attributes.get(name)
@@ -223,29 +232,31 @@ class Provisioner:
             raise ParameterError(f'VolumeAttributesClass "{name}" does not exist, or is of another driver')
         return (attributes_class and attributes_class.parameters) or {}
 
-    def _requirement(self, claim: PersistentVolumeClaim, storageclass: StorageClass) -> csi.TopologyRequirement | None:
+    def _topology_requirement(
+        self, claim: PersistentVolumeClaim, storageclass: StorageClass
+    ) -> csi.TopologyRequirement | None:
         """Returns the topology requirement for a new volume; None if there is none. Raises ParameterError."""
         if not self._driver.has_topology:
             return None
         nodes, csinodes = self._nodes.items, self._csinodes.items
-        selected = volume_matching.annotation(claim, volume_matching.SELECTED_NODE)
-        place = topology.segments(self._driver.name, csinodes.get(selected), nodes.get(selected))
+        selected = volume_matching.get_annotation(claim, volume_matching.SELECTED_NODE)
+        place = topology.node_segments(self._driver.name, csinodes.get(selected), nodes.get(selected))
         if selected and not place:
             why = f"no topology key found on node {selected}"
             raise ParameterError(f"error generating accessibility requirements: {why}")
-        all_segments = topology.places(self._driver.name, csinodes.values(), nodes, storageclass)
+        all_segments = topology.allowed_segments(self._driver.name, csinodes.values(), nodes, storageclass)
         if selected and place not in all_segments:
             raise ParameterError(f"topology {place} from selected node {selected} is not in requisite: {all_segments}")
-        return topology.requirement(all_segments, place, (claim.metadata and claim.metadata.name) or "")
+        return topology.topology_requirement(all_segments, place, (claim.metadata and claim.metadata.name) or "")
 
-    async def _content(self, claim: PersistentVolumeClaim) -> csi.VolumeContentSource | None:
+    async def _content_source(self, claim: PersistentVolumeClaim) -> csi.VolumeContentSource | None:
         """Returns the snapshot or volume from which the new volume is copied. Raises ParameterError and StatusError."""
         assert claim.spec is not None and claim.metadata is not None
         source = claim.spec.dataSource or claim.spec.dataSourceRef
         if source is None:
             return None
         if source.kind == "VolumeSnapshot":
-            return await self._snapshot(claim, source.name)
+            return await self._snapshot_source(claim, source.name)
         if source.kind != "PersistentVolumeClaim":
             raise ParameterError(f"unsupported dataSource {source.kind}")
         source_claim = self._claims.get(f"{claim.metadata.namespace}/{source.name}")
@@ -254,47 +265,51 @@ class Provisioner:
             raise ParameterError(f"error getting PVC {source.name} (it is not bound) from api server")
         if volume.spec.csi is None or volume.spec.csi.driver != self._driver.name:
             raise ParameterError(f"the source volume of claim {source.name} is not of driver {self._driver.name}")
-        if _mode(volume) != _mode(claim):
+        if _volume_mode(volume) != _volume_mode(claim):
             why = "the source PVC and destination PVCs must have the same volume mode for cloning."
-            raise ParameterError(f"{why}  Source is {_mode(volume)}, but new PVC requested {_mode(claim)}")
-        if volume_matching.size_of(claim) < volume_matching.size_of(source_claim):
+            raise ParameterError(
+                f"{why}  Source is {_volume_mode(volume)}, but new PVC requested {_volume_mode(claim)}"
+            )
+        if volume_matching.requested_size(claim) < volume_matching.requested_size(source_claim):
             raise ParameterError("error, new PVC request must be greater than or equal in size to the specified PVC")
         return csi.VolumeContentSource(volume={"volume_id": volume.spec.csi.volumeHandle})
 
-    async def _snapshot(self, claim: PersistentVolumeClaim, name: str) -> csi.VolumeContentSource:
+    async def _snapshot_source(self, claim: PersistentVolumeClaim, name: str) -> csi.VolumeContentSource:
         """Returns a VolumeSnapshot as the source of a new volume. Raises ParameterError and StatusError."""
         assert claim.metadata is not None
         snapshot = await self._client.get(VOLUMESNAPSHOTS, name, namespace=claim.metadata.namespace or "")
         if snapshot.status is None or not snapshot.status.readyToUse:
             raise ParameterError(f"snapshot {name} is not Ready")
-        if volume_matching.size_of(claim) < quantity.parse(snapshot.status.restoreSize):
+        if volume_matching.requested_size(claim) < quantity.parse(snapshot.status.restoreSize):
             raise ParameterError(f"requested volume size is less than the size for the source snapshot {name}")
         content = await self._client.get(VOLUMESNAPSHOTCONTENTS, snapshot.status.boundVolumeSnapshotContentName)
         if not is_bound(snapshot, content):
             raise ParameterError(f"snapshot {name} has the content of another one")
         if content.spec.driver != self._driver.name or content.status is None:
             raise ParameterError(f"snapshot {name} is not of driver {self._driver.name}")
-        is_other_mode = content.spec.sourceVolumeMode not in ("", _mode(claim))
-        if is_other_mode and volume_matching.annotation(content, _MAY_CHANGE) != "true":
+        is_other_mode = content.spec.sourceVolumeMode not in ("", _volume_mode(claim))
+        if is_other_mode and volume_matching.get_annotation(content, _MAY_CHANGE) != "true":
             why = "modifies the mode of the source volume but does not have permission to do so."
             where = f"annotation is not present on snapshotcontent {content.metadata.name}"
-            raise ParameterError(f"requested volume {provisioning.name_for(claim)} {why} {_MAY_CHANGE} {where}")
+            raise ParameterError(
+                f"requested volume {provisioning.volume_name_for_claim(claim)} {why} {_MAY_CHANGE} {where}"
+            )
         return csi.VolumeContentSource(snapshot={"snapshot_id": content.status.snapshotHandle})
 
-    async def _choose_again(self, claim: PersistentVolumeClaim, writes: Writes) -> None:
+    async def _clear_selected_node(self, claim: PersistentVolumeClaim, writes: Writes) -> None:
         """Removes the selected node from a claim, so that the scheduler chooses another.
 
         The driver has no capacity there.
         """
         assert claim.metadata is not None
-        if volume_matching.annotation(claim, volume_matching.SELECTED_NODE):
-            change = volume_matching.guarded(
+        if volume_matching.get_annotation(claim, volume_matching.SELECTED_NODE):
+            change = volume_matching.patch_with_precondition(
                 claim, {"metadata": {"annotations": {volume_matching.SELECTED_NODE: None}}}
             )
             meta = claim.metadata
             await writes.patch(PERSISTENTVOLUMECLAIMS, meta.name or "", change, namespace=meta.namespace or "")
 
-    async def _delete(self, volume: PersistentVolume, writes: Writes) -> None:
+    async def _delete_volume(self, volume: PersistentVolume, writes: Writes) -> None:
         assert volume.metadata is not None and volume.metadata.name is not None
         name = volume.metadata.name
         if any(attachment.spec.source.persistentVolumeName == name for attachment in self._attachments.items.values()):
@@ -308,7 +323,9 @@ class Provisioner:
             return
         if provisioning.is_deleted_with_claim(live):
             try:
-                secrets = await read_secret(self._client, storage_class_parameters.noted(live, _DELETION_SECRET))
+                secrets = await read_secret(
+                    self._client, storage_class_parameters.secret_from_annotations(live, _DELETION_SECRET)
+                )
             except StatusError as error:
                 if error.reason != "NotFound":
                     raise
@@ -317,25 +334,27 @@ class Provisioner:
                 request = csi.DeleteVolumeRequest(volume_id=csi_source.volumeHandle, secrets=secrets)
                 await self._driver.call(request)
             except CsiConnectionError as error:
-                self._emit(live, WARNING, "VolumeFailedDelete", str(error))
+                self._emit_event(live, WARNING, "VolumeFailedDelete", str(error))
                 raise internal(str(error)) from error
         if live.metadata.deletionTimestamp is None:
             await writes.delete(PERSISTENTVOLUMES, name, uid=live.metadata.uid or "")
         else:
             left = [finalizer for finalizer in live.metadata.finalizers or () if finalizer != FINALIZER]
             await writes.patch(
-                PERSISTENTVOLUMES, name, volume_matching.guarded(live, {"metadata": {"finalizers": left or None}})
+                PERSISTENTVOLUMES,
+                name,
+                volume_matching.patch_with_precondition(live, {"metadata": {"finalizers": left or None}}),
             )
 
-    def _emit(self, obj: Any, type_: str, reason: str, message: str) -> None:
+    def _emit_event(self, obj: Any, type_: str, reason: str, message: str) -> None:
         self._events.event(obj, type_, reason, message, component=self._driver.name)
 
 
-def _mode(obj: PersistentVolume | PersistentVolumeClaim) -> str:
+def _volume_mode(obj: PersistentVolume | PersistentVolumeClaim) -> str:
     return (obj.spec and obj.spec.volumeMode) or "Filesystem"
 
 
-def _about(claim: PersistentVolumeClaim, volume: str) -> dict[str, str]:
+def _extra_create_metadata(claim: PersistentVolumeClaim, volume: str) -> dict[str, str]:
     """Returns the parameters that name the claim and volume, as with external-provisioner's `--extra-create-metadata`.
 
     Most installations set this flag.

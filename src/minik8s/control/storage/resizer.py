@@ -19,11 +19,11 @@ from minik8s.api.meta_v1 import document_of, key_of
 from minik8s.api.syntax import quantity
 from minik8s.api.volumes import provisioning, volume_matching
 from minik8s.client.controller import Writes
-from minik8s.client.csi_capability import of_volume
+from minik8s.client.csi_capability import persistent_volume_capability
 from minik8s.client.csi_connection import CsiConnectionError
 from minik8s.client.csi_secrets import read_secret
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.control.storage.context import Can, Context, Watch, write_status
+from minik8s.control.storage.context import Can, Context, Watch, write_claim_status
 from minik8s.kit.time.clock import timestamp
 from minik8s.wire.csi import csi_pb2 as csi
 
@@ -56,24 +56,28 @@ class VolumeResizer:
         source = volume.spec.csi if volume and volume.spec else None
         if claim is None or volume is None or source is None or source.driver != self._driver.name:
             return None
-        if size := next_size(claim, volume, is_up_to_nodes=Can.EXPAND_VOLUME not in self._driver.abilities):
-            if _allocated(claim) == size and _state(claim):
-                await self._grow(claim, volume, size, writes)
+        if size := expansion_target_size(claim, volume, is_up_to_nodes=Can.EXPAND_VOLUME not in self._driver.abilities):
+            if _allocated_storage(claim) == size and _resize_status(claim):
+                await self._expand_volume(claim, volume, size, writes)
             else:  # The next reconcile sees the change, and calls the driver.
                 state = {"storage": "ControllerResizeInProgress"}
                 status = {"allocatedResources": {"storage": size}, "allocatedResourceStatuses": state}
-                await write_status(claim, status, writes)
+                await write_claim_status(claim, status, writes)
         return None
 
-    async def _grow(self, claim: PersistentVolumeClaim, volume: PersistentVolume, size: str, writes: Writes) -> None:
+    async def _expand_volume(
+        self, claim: PersistentVolumeClaim, volume: PersistentVolume, size: str, writes: Writes
+    ) -> None:
         assert volume.spec is not None and volume.spec.csi is not None
         name = key_of(volume)
-        self._emit(claim, NORMAL, "Resizing", f"External resizer is resizing volume {name}")
+        self._emit_event(claim, NORMAL, "Resizing", f"External resizer is resizing volume {name}")
         request = csi.ControllerExpandVolumeRequest(
             volume_id=volume.spec.csi.volumeHandle,
-            capacity_range={"required_bytes": quantity.whole(size)},
+            capacity_range={"required_bytes": quantity.integer_value(size)},
             secrets=await read_secret(self._client, volume.spec.csi.controllerExpandSecretRef),
-            volume_capability=of_volume(volume, is_finer=Can.SINGLE_NODE_MULTI_WRITER in self._driver.abilities),
+            volume_capability=persistent_volume_capability(
+                volume, is_finer=Can.SINGLE_NODE_MULTI_WRITER in self._driver.abilities
+            ),
         )
         try:
             if Can.EXPAND_VOLUME in self._driver.abilities:
@@ -82,89 +86,93 @@ class VolumeResizer:
                 answer = csi.ControllerExpandVolumeResponse(node_expansion_required=True)
         except CsiConnectionError as error:
             message = f'resize volume "{name}" by resizer "{self._driver.name}" failed: {error}'
-            self._emit(claim, WARNING, "VolumeResizeFailed", message)
+            self._emit_event(claim, WARNING, "VolumeResizeFailed", message)
             if error.is_final:
                 await self._report_refusal(claim, error, writes)
             raise internal(message) from error
-        has = quantity.render(max(answer.capacity_bytes, quantity.whole(size)), "binary")
+        has = quantity.format_quantity(max(answer.capacity_bytes, quantity.integer_value(size)), "binary")
         await writes.patch(
-            PERSISTENTVOLUMES, name, volume_matching.guarded(volume, {"spec": {"capacity": {"storage": has}}})
+            PERSISTENTVOLUMES,
+            name,
+            volume_matching.patch_with_precondition(volume, {"spec": {"capacity": {"storage": has}}}),
         )
         if answer.node_expansion_required:
-            conditions = [*_other_conditions(claim), self._condition(PENDING, _WAITS)]
-            await write_status(
+            conditions = [*_non_resize_conditions(claim), self._build_condition(PENDING, _WAITS)]
+            await write_claim_status(
                 claim, {"conditions": conditions, "allocatedResourceStatuses": {"storage": "NodeResizePending"}}, writes
             )
             message = "Require file system resize of volume on node"
-            self._emit(claim, NORMAL, "FileSystemResizeRequired", message)
+            self._emit_event(claim, NORMAL, "FileSystemResizeRequired", message)
         else:
-            status = {"capacity": {"storage": has}, "conditions": _other_conditions(claim) or None}
-            await write_status(claim, status | {"allocatedResourceStatuses": None}, writes)
-            self._emit(claim, NORMAL, "VolumeResizeSuccessful", "Resize volume succeeded")
+            status = {"capacity": {"storage": has}, "conditions": _non_resize_conditions(claim) or None}
+            await write_claim_status(claim, status | {"allocatedResourceStatuses": None}, writes)
+            self._emit_event(claim, NORMAL, "VolumeResizeSuccessful", "Resize volume succeeded")
 
     async def _report_refusal(self, claim: PersistentVolumeClaim, error: CsiConnectionError, writes: Writes) -> None:
         """Writes to the claim's status that the driver refuses the new size, with the reason."""
         status: dict[str, Any] = {}
-        if not _has(claim, _ERROR):
-            condition = self._condition(_ERROR, f"failed to expand pvc with {error}")
-            status["conditions"] = [*_conditions(claim), condition]
-        if error.is_infeasible and _state(claim) != _INFEASIBLE:
+        if not _has_condition(claim, _ERROR):
+            condition = self._build_condition(_ERROR, f"failed to expand pvc with {error}")
+            status["conditions"] = [*_condition_documents(claim), condition]
+        if error.is_infeasible and _resize_status(claim) != _INFEASIBLE:
             status["allocatedResourceStatuses"] = {"storage": _INFEASIBLE}
         if status:
-            await write_status(claim, status, writes)
+            await write_claim_status(claim, status, writes)
 
-    def _condition(self, type_: str, message: str) -> dict[str, str]:
+    def _build_condition(self, type_: str, message: str) -> dict[str, str]:
         now = timestamp(self._clock)
         return {"type": type_, "status": "True", "lastTransitionTime": now, "message": message}
 
-    def _emit(self, claim: PersistentVolumeClaim, type_: str, reason: str, message: str) -> None:
+    def _emit_event(self, claim: PersistentVolumeClaim, type_: str, reason: str, message: str) -> None:
         self._events.event(claim, type_, reason, message, component=f"external-resizer {self._driver.name}")
 
 
-def next_size(claim: PersistentVolumeClaim, volume: PersistentVolume, *, is_up_to_nodes: bool = False) -> str:
+def expansion_target_size(
+    claim: PersistentVolumeClaim, volume: PersistentVolume, *, is_up_to_nodes: bool = False
+) -> str:
     """Returns the size to which a volume has to be expanded; "" if none, or if a node has to act first.
 
     `is_up_to_nodes`: only the driver's node service expands volumes.
     """
-    requested, allocated = provisioning.growth(claim, volume), _allocated(claim)
+    requested, allocated = provisioning.requested_expansion_size(claim, volume), _allocated_storage(claim)
     has = quantity.parse(((volume.spec and volume.spec.capacity) or {}).get("storage", "0"))
     if not requested:
         return ""
     has_enough = has >= quantity.parse(requested)
-    match _state(claim):
+    match _resize_status(claim):
         case "NodeResizePending" | "NodeResizeInProgress":
             return allocated if allocated and has < quantity.parse(allocated) else ""
         case "NodeResizeInfeasible":
             return requested if is_up_to_nodes else allocated or requested
-        case "ControllerResizeInProgress" if has_enough or not _has(claim, _ERROR):
+        case "ControllerResizeInProgress" if has_enough or not _has_condition(claim, _ERROR):
             return allocated or requested
         case state if state == _INFEASIBLE and has_enough:
             return allocated or requested
-        case "" if has_enough and _has(claim, PENDING):
+        case "" if has_enough and _has_condition(claim, PENDING):
             return ""  # written by a resizer that does not set allocatedResourceStatuses
     return requested
 
 
-def _allocated(claim: PersistentVolumeClaim) -> str:
+def _allocated_storage(claim: PersistentVolumeClaim) -> str:
     return str(((claim.status and claim.status.allocatedResources) or {}).get("storage", ""))
 
 
-def _state(claim: PersistentVolumeClaim) -> str:
+def _resize_status(claim: PersistentVolumeClaim) -> str:
     return str(((claim.status and claim.status.allocatedResourceStatuses) or {}).get("storage", ""))
 
 
-def _has(claim: PersistentVolumeClaim, type_: str) -> bool:
+def _has_condition(claim: PersistentVolumeClaim, type_: str) -> bool:
     return any(condition.type == type_ for condition in (claim.status and claim.status.conditions) or ())
 
 
-def _conditions(claim: PersistentVolumeClaim) -> list[dict[str, Any]]:
+def _condition_documents(claim: PersistentVolumeClaim) -> list[dict[str, Any]]:
     return [document_of(condition) for condition in (claim.status and claim.status.conditions) or ()]
 
 
-def _other_conditions(claim: PersistentVolumeClaim) -> list[dict[str, Any]]:
+def _non_resize_conditions(claim: PersistentVolumeClaim) -> list[dict[str, Any]]:
     """Returns the claim's conditions that are not about resizing."""
     return [
         condition
-        for condition in _conditions(claim)
+        for condition in _condition_documents(claim)
         if condition["type"] not in (PENDING, _ERROR, "Resizing", "NodeResizeError")
     ]

@@ -49,7 +49,7 @@ class ContentSource(msgspec.Struct):
     snapshotHandle: str = ""
 
 
-class Reference(msgspec.Struct):
+class SnapshotReference(msgspec.Struct):
     """A reference from a VolumeSnapshotContent to its VolumeSnapshot."""
 
     namespace: str = ""
@@ -63,7 +63,7 @@ class ContentSpec(msgspec.Struct):
     driver: str
     deletionPolicy: str
     source: ContentSource
-    volumeSnapshotRef: Reference
+    volumeSnapshotRef: SnapshotReference
     volumeSnapshotClassName: str = ""
     sourceVolumeMode: str = ""  # "": unknown
 

@@ -85,60 +85,64 @@ class Snapshotter:
             return None
         if "/" not in key:
             content = self._contents.get(key)
-            return await self._make(content, writes) if content and content.spec.driver == self._driver.name else None
+            return (
+                await self._sync_content(content, writes)
+                if content and content.spec.driver == self._driver.name
+                else None
+            )
         if snapshot := self._snapshots.get(key):
-            await self._bind(snapshot, self._contents.items, writes)
+            await self._sync_snapshot(snapshot, self._contents.items, writes)
         return None
 
-    async def _bind(
+    async def _sync_snapshot(
         self, snapshot: VolumeSnapshot, contents: Mapping[str, VolumeSnapshotContent], writes: Writes
     ) -> None:
         """Creates or finds the content of a snapshot, and copies its state to the snapshot's status."""
         name = content_name(snapshot)
         if snapshot.metadata.deletionTimestamp is not None:
             if SNAPSHOT_FINALIZER in (snapshot.metadata.finalizers or ()):
-                await self._let_go(snapshot, name, writes)
+                await self._finalize_snapshot(snapshot, name, writes)
         elif content := contents.get(name):
             if content.spec.driver == self._driver.name:
-                await self._join(snapshot, content, writes)
+                await self._bind_to_content(snapshot, content, writes)
         elif snapshot.status and snapshot.status.boundVolumeSnapshotContentName:
             # Do not create another content: it would have the volume's present data.
-            self._warn(snapshot, "SnapshotContentMissing", "VolumeSnapshotContent is missing")
+            self._emit_warning(snapshot, "SnapshotContentMissing", "VolumeSnapshotContent is missing")
         # Add the finalizer first: without it, deleting the snapshot would leave its content behind.
-        elif (document := self._content(snapshot, name)) and not await _protect(
+        elif (document := self._content_document(snapshot, name)) and not await _add_finalizer(
             VOLUMESNAPSHOTS, snapshot, SNAPSHOT_FINALIZER, writes
         ):
             await writes.create(VOLUMESNAPSHOTCONTENTS, document)
 
-    async def _join(self, snapshot: VolumeSnapshot, content: VolumeSnapshotContent, writes: Writes) -> None:
+    async def _bind_to_content(self, snapshot: VolumeSnapshot, content: VolumeSnapshotContent, writes: Writes) -> None:
         """Binds a snapshot and its content by references in both."""
         if not is_bound(snapshot, content):
             why = "VolumeSnapshotContent is not bound to the VolumeSnapshot correctly"
-            self._warn(snapshot, "SnapshotMisbound", why)
+            self._emit_warning(snapshot, "SnapshotMisbound", why)
         elif not content.spec.volumeSnapshotRef.uid:
             # The UID keeps a later snapshot of the same name from using the content.
             change = {"spec": {"volumeSnapshotRef": {"uid": snapshot.metadata.uid}}}
-            await _change(writes, VOLUMESNAPSHOTCONTENTS, content, change)
-        elif not await _protect(VOLUMESNAPSHOTS, snapshot, SNAPSHOT_FINALIZER, writes):
+            await _patch_object(writes, VOLUMESNAPSHOTCONTENTS, content, change)
+        elif not await _add_finalizer(VOLUMESNAPSHOTS, snapshot, SNAPSHOT_FINALIZER, writes):
             await self._update_snapshot(snapshot, content, writes)
 
-    async def _let_go(self, snapshot: VolumeSnapshot, name: str, writes: Writes) -> None:
+    async def _finalize_snapshot(self, snapshot: VolumeSnapshot, name: str, writes: Writes) -> None:
         """Deletes a snapshot's content if its policy is Delete, and then removes the finalizers of the snapshot.
 
         Raises StatusError while a claim is being created from the snapshot: its volume could never be provisioned.
         """
-        if any(_begins_as(claim, snapshot) for claim in self._claims.items.values()):
-            self._warn(snapshot, "SnapshotDeletePending", "Snapshot is being used to restore a PVC")
+        if any(_is_restoring_from(claim, snapshot) for claim in self._claims.items.values()):
+            self._emit_warning(snapshot, "SnapshotDeletePending", "Snapshot is being used to restore a PVC")
             raise internal(f"snapshot {key_of(snapshot)} is being used to restore a PVC")
         # The cache may be stale, and a missed content would never be deleted: read it from the server.
-        content = await self._find(VOLUMESNAPSHOTCONTENTS, name)
+        content = await self._read_object(VOLUMESNAPSHOTCONTENTS, name)
         if content and is_bound(snapshot, content) and content.spec.deletionPolicy == "Delete":
             if content.metadata.deletionTimestamp is None:
                 await writes.delete(VOLUMESNAPSHOTCONTENTS, name, uid=content.metadata.uid or "")
             return  # The controller watches contents, and reconciles the snapshot when this one is gone.
-        await _unprotect(VOLUMESNAPSHOTS, snapshot, SNAPSHOT_FINALIZER, writes)
+        await _remove_finalizer(VOLUMESNAPSHOTS, snapshot, SNAPSHOT_FINALIZER, writes)
 
-    def _content(self, snapshot: VolumeSnapshot, name: str) -> dict[str, Any] | None:
+    def _content_document(self, snapshot: VolumeSnapshot, name: str) -> dict[str, Any] | None:
         """Returns the content to create for a snapshot; None if it is another driver's, or its class is invalid.
 
         Raises StatusError, so that the snapshot is tried again, while its claim is not bound or its class is missing:
@@ -149,22 +153,22 @@ class Snapshotter:
         volume = self._volumes.get((claim and claim.spec and claim.spec.volumeName) or "")
         if claim is None or volume is None or not volume_matching.is_bound(claim):
             raise internal(f"snapshot {key_of(snapshot)} has no bound claim yet")
-        if not self._is_ours(volume):
+        if not self._belongs_to_driver(volume):
             return None
         assert volume.spec is not None and volume.spec.csi is not None
-        snapshot_class = self._class(snapshot.spec.volumeSnapshotClassName)
+        snapshot_class = self._snapshot_class(snapshot.spec.volumeSnapshotClassName)
         if snapshot_class is None:
             why = "Failed to set default snapshot class with error cannot find default snapshot class"
-            self._warn(snapshot, "SetDefaultSnapshotClassFailed", why)
+            self._emit_warning(snapshot, "SetDefaultSnapshotClassFailed", why)
             raise internal(why)
         spaces = {"volumesnapshotcontent.name": name, "volumesnapshot.namespace": meta.namespace or ""}
         try:
-            secret = storage_class_parameters.reference(
+            secret = storage_class_parameters.secret_reference(
                 snapshot_class.parameters, "snapshotter-secret", spaces, {"volumesnapshot.name": meta.name or ""}
             )
         except storage_class_parameters.ParameterError as error:
             why = f"Failed to create snapshot content with error {error}"
-            self._warn(snapshot, "SnapshotContentCreationFailed", why)
+            self._emit_warning(snapshot, "SnapshotContentCreationFailed", why)
             return None
         notes = {f"{_SECRET}name": secret.name, f"{_SECRET}namespace": secret.namespace} if secret else None
         reference = {"apiVersion": snapshot.apiVersion, "kind": snapshot.kind, "uid": meta.uid}
@@ -191,33 +195,33 @@ class Snapshotter:
         status = {
             "boundVolumeSnapshotContentName": content.metadata.name,
             "readyToUse": content_status.readyToUse,
-            "restoreSize": quantity.render(content_status.restoreSize, "binary"),
+            "restoreSize": quantity.format_quantity(content_status.restoreSize, "binary"),
             "creationTime": rfc3339(content_status.creationTime / 1e9),
         }
-        await _change(writes, VOLUMESNAPSHOTS, snapshot, {"status": status}, subresource="status")
+        await _patch_object(writes, VOLUMESNAPSHOTS, snapshot, {"status": status}, subresource="status")
         if content_status.readyToUse:
             message = f"Snapshot {key_of(snapshot)} is ready to use."
             self._events.event(snapshot, NORMAL, "SnapshotReady", message, component=self.name)
 
-    async def _make(self, content: VolumeSnapshotContent, writes: Writes) -> float | None:
+    async def _sync_content(self, content: VolumeSnapshotContent, writes: Writes) -> float | None:
         """Has the driver create or delete the snapshot of a content. Raises StatusError."""
         finalizers, status = content.metadata.finalizers or (), content.status
         try:
             if content.metadata.deletionTimestamp is not None:
                 if CONTENT_FINALIZER in finalizers and not await self._has_snapshot(content):
-                    if content.spec.deletionPolicy == "Delete" and (handle := await self._handle(content)):
-                        secrets = await self._secrets(content)
+                    if content.spec.deletionPolicy == "Delete" and (handle := await self._snapshot_handle(content)):
+                        secrets = await self._read_secrets(content)
                         await self._driver.call(csi.DeleteSnapshotRequest(snapshot_id=handle, secrets=secrets))
-                    await _unprotect(VOLUMESNAPSHOTCONTENTS, content, CONTENT_FINALIZER, writes)
+                    await _remove_finalizer(VOLUMESNAPSHOTCONTENTS, content, CONTENT_FINALIZER, writes)
                 return None
-            if await _protect(VOLUMESNAPSHOTCONTENTS, content, CONTENT_FINALIZER, writes):
+            if await _add_finalizer(VOLUMESNAPSHOTCONTENTS, content, CONTENT_FINALIZER, writes):
                 return None
             if status and status.readyToUse:
                 return None
             if handle := content.spec.source.snapshotHandle:  # An existing snapshot, which the driver need not create.
                 snapshot = csi.Snapshot(snapshot_id=handle, ready_to_use=True)
             else:
-                snapshot = (await self._driver.call(await self._request(content))).snapshot
+                snapshot = (await self._driver.call(await self._create_snapshot_request(content))).snapshot
         except CsiConnectionError as error:
             raise internal(str(error)) from error
         new_status = {
@@ -226,32 +230,32 @@ class Snapshotter:
             "restoreSize": snapshot.size_bytes,
             "creationTime": snapshot.creation_time.seconds * 10**9 + snapshot.creation_time.nanos,
         }
-        await _change(writes, VOLUMESNAPSHOTCONTENTS, content, {"status": new_status}, subresource="status")
+        await _patch_object(writes, VOLUMESNAPSHOTCONTENTS, content, {"status": new_status}, subresource="status")
         return None if snapshot.ready_to_use else _LOOK_AGAIN_S
 
     async def _has_snapshot(self, content: VolumeSnapshotContent) -> bool:
         """Whether a deleted content must stay because its VolumeSnapshot exists and is not being deleted."""
         reference = content.spec.volumeSnapshotRef
-        snapshot = await self._find(VOLUMESNAPSHOTS, reference.name, reference.namespace)
+        snapshot = await self._read_object(VOLUMESNAPSHOTS, reference.name, reference.namespace)
         return (
             snapshot is not None
             and snapshot.metadata.uid == reference.uid
             and snapshot.metadata.deletionTimestamp is None
         )
 
-    async def _handle(self, content: VolumeSnapshotContent) -> str:
+    async def _snapshot_handle(self, content: VolumeSnapshotContent) -> str:
         """Returns the driver's ID of a snapshot; "" if the driver has none. Raises CsiConnectionError."""
         handle = (content.status and content.status.snapshotHandle) or content.spec.source.snapshotHandle
         if handle:
             return handle
         try:  # A snapshot may exist whose ID was never recorded. Repeating the request returns the same snapshot.
-            return str((await self._driver.call(await self._request(content))).snapshot.snapshot_id)
+            return str((await self._driver.call(await self._create_snapshot_request(content))).snapshot.snapshot_id)
         except CsiConnectionError as error:
             if not error.is_final:
                 raise
             return ""
 
-    async def _find(self, kind: Kind[T], name: str, namespace: str = "") -> T | None:
+    async def _read_object(self, kind: Kind[T], name: str, namespace: str = "") -> T | None:
         """Reads an object from the server; None if it does not exist. Raises StatusError."""
         try:
             return await self._context.client.get(kind, name, namespace=namespace)
@@ -260,21 +264,23 @@ class Snapshotter:
                 raise
             return None
 
-    async def _secrets(self, content: VolumeSnapshotContent) -> dict[str, str]:
+    async def _read_secrets(self, content: VolumeSnapshotContent) -> dict[str, str]:
         """Returns the content of the Secret for the driver's calls. Raises StatusError."""
-        return await read_secret(self._context.client, storage_class_parameters.noted(content, _SECRET))
+        return await read_secret(
+            self._context.client, storage_class_parameters.secret_from_annotations(content, _SECRET)
+        )
 
-    async def _request(self, content: VolumeSnapshotContent) -> csi.CreateSnapshotRequest:
+    async def _create_snapshot_request(self, content: VolumeSnapshotContent) -> csi.CreateSnapshotRequest:
         snapshotclass = self._classes.get(content.spec.volumeSnapshotClassName) if self._classes else None
         return csi.CreateSnapshotRequest(
             # As upstream. A repeated request with this name returns the same snapshot.
             name=f"snapshot-{content.spec.volumeSnapshotRef.uid}",
             source_volume_id=content.spec.source.volumeHandle,
-            parameters=storage_class_parameters.own(snapshotclass.parameters) if snapshotclass else {},
-            secrets=await self._secrets(content),
+            parameters=storage_class_parameters.driver_parameters(snapshotclass.parameters) if snapshotclass else {},
+            secrets=await self._read_secrets(content),
         )
 
-    def _class(self, name: str) -> VolumeSnapshotClass | None:
+    def _snapshot_class(self, name: str) -> VolumeSnapshotClass | None:
         """Returns a VolumeSnapshotClass by name, or the driver's default; None if it is of another driver."""
         classes = self._classes.items if self._classes else {}
         ours = {
@@ -286,20 +292,20 @@ class Snapshotter:
             (
                 snapshot_class
                 for snapshot_class in ours.values()
-                if volume_matching.annotation(snapshot_class, _DEFAULT) == "true"
+                if volume_matching.get_annotation(snapshot_class, _DEFAULT) == "true"
             ),
             None,
         )
 
-    def _warn(self, snapshot: VolumeSnapshot, reason: str, message: str) -> None:
+    def _emit_warning(self, snapshot: VolumeSnapshot, reason: str, message: str) -> None:
         self._events.event(snapshot, WARNING, reason, message, component=self.name)
 
-    def _is_ours(self, volume: PersistentVolume) -> bool:
+    def _belongs_to_driver(self, volume: PersistentVolume) -> bool:
         source = volume.spec.csi if volume.spec else None
         return source is not None and source.driver == self._driver.name
 
 
-def _begins_as(claim: PersistentVolumeClaim, snapshot: VolumeSnapshot) -> bool:
+def _is_restoring_from(claim: PersistentVolumeClaim, snapshot: VolumeSnapshot) -> bool:
     """Whether a claim waits for a volume that is created from the snapshot."""
     assert claim.metadata is not None and claim.spec is not None
     source = claim.spec.dataSource
@@ -313,22 +319,26 @@ def _keys_of_content(content: VolumeSnapshotContent) -> list[str]:
     return [key_of(content), f"{held.namespace}/{held.name}"]
 
 
-async def _protect(kind: Kind[Any], obj: Any, finalizer: str, writes: Writes) -> bool:
+async def _add_finalizer(kind: Kind[Any], obj: Any, finalizer: str, writes: Writes) -> bool:
     """Adds a finalizer to an object. Returns False if it has the finalizer already."""
     finalizers = obj.metadata.finalizers or []
     if finalizer in finalizers:
         return False
-    await _change(writes, kind, obj, {"metadata": {"finalizers": [*finalizers, finalizer]}})
+    await _patch_object(writes, kind, obj, {"metadata": {"finalizers": [*finalizers, finalizer]}})
     return True
 
 
-async def _unprotect(kind: Kind[Any], obj: Any, finalizer: str, writes: Writes) -> None:
+async def _remove_finalizer(kind: Kind[Any], obj: Any, finalizer: str, writes: Writes) -> None:
     left = [name for name in obj.metadata.finalizers or () if name != finalizer]
-    await _change(writes, kind, obj, {"metadata": {"finalizers": left or None}})
+    await _patch_object(writes, kind, obj, {"metadata": {"finalizers": left or None}})
 
 
-async def _change(writes: Writes, kind: Any, obj: Any, change: dict[str, Any], *, subresource: str = "") -> None:
+async def _patch_object(writes: Writes, kind: Any, obj: Any, change: dict[str, Any], *, subresource: str = "") -> None:
     meta = obj.metadata
     await writes.patch(
-        kind, meta.name, volume_matching.guarded(obj, change), namespace=meta.namespace or "", subresource=subresource
+        kind,
+        meta.name,
+        volume_matching.patch_with_precondition(obj, change),
+        namespace=meta.namespace or "",
+        subresource=subresource,
     )

@@ -18,7 +18,7 @@ class ParameterError(Exception):
     """A volume cannot be provisioned because its StorageClass or claim has an invalid value."""
 
 
-def own(parameters: Mapping[str, str]) -> dict[str, str]:
+def driver_parameters(parameters: Mapping[str, str]) -> dict[str, str]:
     """Returns the parameters that are passed to the driver."""
     return {name: value for name, value in parameters.items() if not name.startswith(PREFIX)}
 
@@ -28,7 +28,7 @@ def fs_type(parameters: Mapping[str, str]) -> str:
     return parameters.get(f"{PREFIX}fstype", "")
 
 
-def secret(
+def operation_secret(
     parameters: Mapping[str, str], purpose: str, volume: str, claim: PersistentVolumeClaim
 ) -> SecretReference | None:
     """Returns the Secret for an operation, such as controller-publish or node-stage; None if the class names none.
@@ -39,11 +39,11 @@ def secret(
     spaces = {"pv.name": volume, "pvc.namespace": claim.metadata.namespace or ""}
     notes = {f"pvc.annotations['{key}']": value for key, value in (claim.metadata.annotations or {}).items()}
     chosen = {"pvc.name": claim.metadata.name or ""} | notes
-    own = reference(parameters, f"{purpose}-secret", spaces, chosen)
-    return own or reference(parameters, "secret", spaces, chosen)  # the default for all operations
+    own = secret_reference(parameters, f"{purpose}-secret", spaces, chosen)
+    return own or secret_reference(parameters, "secret", spaces, chosen)  # the default for all operations
 
 
-def reference(
+def secret_reference(
     parameters: Mapping[str, str], kind: str, facts: Mapping[str, str], chosen: Mapping[str, str]
 ) -> SecretReference | None:
     """Returns the Secret that a pair of parameters names.
@@ -56,16 +56,20 @@ def reference(
         return None
     if not name or not namespace:
         raise ParameterError(f"either name and namespace for {kind} specified, Both must be specified")
-    return SecretReference(name=_filled(name, {**facts, **chosen}), namespace=_filled(namespace, facts))
+    return SecretReference(
+        name=_expand_template(name, {**facts, **chosen}), namespace=_expand_template(namespace, facts)
+    )
 
 
-def noted(obj: Any, prefix: str) -> SecretReference | None:
+def secret_from_annotations(obj: Any, prefix: str) -> SecretReference | None:
     """Returns the Secret that an object's annotations name; None if they name none."""
-    name, namespace = (volume_matching.annotation(obj, f"{prefix}{part}") for part in ("name", "namespace"))
+    name, namespace = (volume_matching.get_annotation(obj, f"{prefix}{part}") for part in ("name", "namespace"))
     return SecretReference(name=name, namespace=namespace) if name and namespace else None
 
 
-def references(parameters: Mapping[str, str], volume: str, claim: PersistentVolumeClaim) -> dict[str, Any]:
+def volume_secret_references(
+    parameters: Mapping[str, str], volume: str, claim: PersistentVolumeClaim
+) -> dict[str, Any]:
     """Returns the Secret references for a new PersistentVolume. Raises ParameterError."""
     fields = {
         "controller-publish": "controllerPublishSecretRef",
@@ -74,11 +78,11 @@ def references(parameters: Mapping[str, str], volume: str, claim: PersistentVolu
         "controller-expand": "controllerExpandSecretRef",
         "node-expand": "nodeExpandSecretRef",
     }
-    secrets = {field: secret(parameters, purpose, volume, claim) for purpose, field in fields.items()}
+    secrets = {field: operation_secret(parameters, purpose, volume, claim) for purpose, field in fields.items()}
     return {field: {"name": one.name, "namespace": one.namespace} for field, one in secrets.items() if one}
 
 
-def _filled(text: str, values: Mapping[str, str]) -> str:
+def _expand_template(text: str, values: Mapping[str, str]) -> str:
     def value(match: "re.Match[str]") -> str:
         if match[1] not in values:
             raise ParameterError(f'invalid tokens: ["{match[1]}"]')

@@ -13,7 +13,7 @@ from minik8s.wire.csi import csi_pb2 as csi
 Segments = dict[str, str]
 
 
-def segments(driver: str, csinode: CSINode | None, node: Node | None) -> Segments:
+def node_segments(driver: str, csinode: CSINode | None, node: Node | None) -> Segments:
     """Returns the topology segment of a node: the labels that the driver uses.
 
     Empty if the driver is not on the node.
@@ -24,13 +24,13 @@ def segments(driver: str, csinode: CSINode | None, node: Node | None) -> Segment
     return {key: labels[key] for key in keys if key in labels}
 
 
-def places(
+def allowed_segments(
     driver: str, csinodes: Iterable[CSINode], nodes: Mapping[str, Node], storageclass: StorageClass | None = None
 ) -> list[Segments]:
     """Returns all distinct topology segments of the nodes that the StorageClass allows."""
     all_segments: list[Segments] = []
     for csinode in csinodes:
-        place = segments(driver, csinode, nodes.get((csinode.metadata and csinode.metadata.name) or ""))
+        place = node_segments(driver, csinode, nodes.get((csinode.metadata and csinode.metadata.name) or ""))
         if place and place not in all_segments and is_allowed(place, storageclass):
             all_segments.append(place)
     return sorted(all_segments, key=lambda place: sorted(place.items()))
@@ -51,7 +51,7 @@ def is_allowed(place: Mapping[str, str], storageclass: StorageClass | None) -> b
     )
 
 
-def requirement(
+def topology_requirement(
     all_places: Iterable[Segments], selected: Segments | None, claim: str = ""
 ) -> csi.TopologyRequirement | None:
     """Returns the topology requirement for a new volume, with the selected node's segment first; None if any will do.
@@ -61,13 +61,13 @@ def requirement(
     known = list(all_places)
     if not known:
         return None
-    first = known.index(selected) if selected in known else _spread(claim) % len(known)
+    first = known.index(selected) if selected in known else _claim_name_hash(claim) % len(known)
     known = known[first:] + known[:first]
     topologies = [{"segments": place} for place in known]
     return csi.TopologyRequirement(requisite=topologies, preferred=topologies)
 
 
-def _spread(claim: str) -> int:
+def _claim_name_hash(claim: str) -> int:
     """Returns a number for a claim's name, as upstream.
 
     The claims VOLUME-SET-0, VOLUME-SET-1, … of a StatefulSet get successive segments, and the claims of one pod the
@@ -81,7 +81,7 @@ def _spread(claim: str) -> int:
     return hashed + (int(number) if is_of_set else 0)
 
 
-def affinity(accessible: Iterable[csi.Topology]) -> dict[str, Any]:
+def volume_node_affinity(accessible: Iterable[csi.Topology]) -> dict[str, Any]:
     """Returns the nodeAffinity of a volume for the nodes that can access it; empty if all can."""
     terms = [
         {

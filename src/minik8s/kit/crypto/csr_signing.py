@@ -41,32 +41,32 @@ _EXTENDED_USAGES = {
 }
 
 
-class BadRequest(ValueError):
+class InvalidCsr(ValueError):
     """A certificate signing request that cannot be parsed, or whose signature is invalid."""
 
 
 def read_request(pem: bytes) -> x509.CertificateSigningRequest:
-    """Parses a certificate signing request and verifies its signature. Raises BadRequest."""
+    """Parses a certificate signing request and verifies its signature. Raises InvalidCsr."""
     try:
         request = x509.load_pem_x509_csr(pem)
         if request.is_signature_valid:
             return request
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:
-        raise BadRequest(f"unable to parse the request: {error}") from error
-    raise BadRequest("the signature of the request is invalid")
+        raise InvalidCsr(f"unable to parse the request: {error}") from error
+    raise InvalidCsr("the signature of the request is invalid")
 
 
 def alternative_names(request: x509.CertificateSigningRequest) -> x509.SubjectAlternativeName | None:
-    """Returns the subject alternative names in the request, or None. Raises BadRequest."""
+    """Returns the subject alternative names in the request, or None. Raises InvalidCsr."""
     try:
         return request.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:
         return None
     except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType) as error:
-        raise BadRequest(f"unable to parse the request: {error}") from error
+        raise InvalidCsr(f"unable to parse the request: {error}") from error
 
 
-def names_of(certificate: bytes) -> frozenset[str]:
+def certificate_alt_names(certificate: bytes) -> frozenset[str]:
     """Returns the subject alternative names of a certificate (PEM). Raises ValueError."""
     extensions = x509.load_pem_x509_certificate(certificate).extensions
     try:
@@ -93,7 +93,7 @@ class Signer:
     ) -> bytes:
         """Returns a signed certificate (PEM) with the subject, key and alternative names of the request.
 
-        It is never a CA certificate, and it expires no later than that of the CA. Raises BadRequest.
+        It is never a CA certificate, and it expires no later than that of the CA. Raises InvalidCsr.
         """
         now = datetime.datetime.fromtimestamp(now_s, datetime.UTC)
         until = min(now + datetime.timedelta(seconds=lifetime_s), self._certificate.not_valid_after_utc)
@@ -121,7 +121,7 @@ class Signer:
         try:
             certificate = builder.sign(self._key, hashes.SHA256())
         except (ValueError, TypeError, UnsupportedAlgorithm) as error:
-            raise BadRequest(f"unable to sign: {error}") from error
+            raise InvalidCsr(f"unable to sign: {error}") from error
         return certificate.public_bytes(serialization.Encoding.PEM)
 
 

@@ -58,12 +58,12 @@ class SignedToken(msgspec.Struct, frozen=True):
     @property
     def algorithm(self) -> str:
         """The signature algorithm that the token's header names."""
-        return text(self.header, "alg")
+        return string_claim(self.header, "alg")
 
     @property
     def key_id(self) -> str:
         """The ID of the signing key that the token's header names, or empty."""
-        return text(self.header, "kid")
+        return string_claim(self.header, "kid")
 
 
 class VerificationKey(msgspec.Struct, frozen=True):
@@ -77,22 +77,27 @@ class VerificationKey(msgspec.Struct, frozen=True):
         """Raises BadToken unless the token was signed with this key."""
         if token.algorithm not in self.algorithms:
             raise BadToken("the algorithm is not one of the key's")
-        if not _algorithm(token.algorithm).verify(token.signed, self.key, token.signature):
+        if not _algorithm_by_name(token.algorithm).verify(token.signed, self.key, token.signature):
             raise BadToken("invalid signature")
 
-    def jwk(self) -> dict[str, str]:
+    def to_jwk(self) -> dict[str, str]:
         """Returns the key as a JSON Web Key (RFC 7517). API servers call this at their start, so it needs no PyJWT."""
         common = {"use": "sig", "kid": self.id, "alg": self.algorithms[0]}
         if isinstance(self.key, rsa.RSAPublicKey):
             numbers = self.key.public_numbers()
-            return {"kty": "RSA", **common, "n": _encoded_int(numbers.n), "e": _encoded_int(numbers.e)}
+            return {
+                "kty": "RSA",
+                **common,
+                "n": _encode_int_base64url(numbers.n),
+                "e": _encode_int_base64url(numbers.e),
+            }
         size, point = (self.key.curve.key_size + 7) // 8, self.key.public_numbers()
         return {
             "kty": "EC",
             **common,
             "crv": f"P-{self.key.curve.key_size}",
-            "x": _encoded(point.x.to_bytes(size)),
-            "y": _encoded(point.y.to_bytes(size)),
+            "x": _encode_base64url(point.x.to_bytes(size)),
+            "y": _encode_base64url(point.y.to_bytes(size)),
         }
 
 
@@ -110,11 +115,11 @@ class SigningKey(msgspec.Struct, frozen=True):
         return api_jws.encode(msgspec.json.encode(claims), self.key, self.public.algorithms[0], header)
 
 
-def detached(content: bytes, key_id: str, secret: str) -> str:
+def sign_detached(content: bytes, key_id: str, secret: str) -> str:
     """Returns a detached HMAC signature (RFC 7515, appendix F). A verifier with the same secret can compute it, too."""
-    header = _encoded(msgspec.json.encode({"alg": "HS256", "kid": key_id}))
-    signature = _algorithm("HS256").sign(f"{header}.{_encoded(content)}".encode(), secret.encode())
-    return f"{header}..{_encoded(signature)}"
+    header = _encode_base64url(msgspec.json.encode({"alg": "HS256", "kid": key_id}))
+    signature = _algorithm_by_name("HS256").sign(f"{header}.{_encode_base64url(content)}".encode(), secret.encode())
+    return f"{header}..{_encode_base64url(signature)}"
 
 
 def parse(token: str) -> SignedToken:
@@ -152,13 +157,13 @@ def verify(token: SignedToken, keys: Sequence[VerificationKey]) -> None:
     raise BadToken("no known key has signed it")
 
 
-def text(claims: Mapping[str, Any], name: str) -> str:
+def string_claim(claims: Mapping[str, Any], name: str) -> str:
     """Returns a string claim; empty if the claim is missing or not a string."""
     value = claims.get(name)
     return value if isinstance(value, str) else ""
 
 
-def seconds(claims: Mapping[str, Any], name: str) -> float | None:
+def time_claim(claims: Mapping[str, Any], name: str) -> float | None:
     """Returns a numeric time claim, or None if it is missing. Raises BadToken if it is not a number."""
     value = claims.get(name)
     if value is None:
@@ -168,7 +173,7 @@ def seconds(claims: Mapping[str, Any], name: str) -> float | None:
     return float(value)
 
 
-def texts(claims: Mapping[str, Any], name: str) -> tuple[str, ...]:
+def string_list_claim(claims: Mapping[str, Any], name: str) -> tuple[str, ...]:
     """Returns a claim that is a string or a list of strings. Raises BadToken for other types."""
     value = claims.get(name)
     if value is None:
@@ -183,7 +188,7 @@ def check_times(
     claims: Mapping[str, Any], now_s: float, leeway_s: float, *, not_before_leeway_s: float | None = None
 ) -> None:
     """Raises BadToken if the token has expired, is not valid yet, or has no expiry time."""
-    expires_s, not_before_s = seconds(claims, "exp"), seconds(claims, "nbf")
+    expires_s, not_before_s = time_claim(claims, "exp"), time_claim(claims, "nbf")
     if expires_s is None:
         raise BadToken("it does not expire")
     if now_s > expires_s + leeway_s:
@@ -193,7 +198,7 @@ def check_times(
         raise BadToken("token is not valid yet")
 
 
-def generate() -> bytes:
+def generate_private_key() -> bytes:
     """Returns a new ECDSA P-256 private key in PEM (PKCS #8). Generating an RSA key would take 100 times as long."""
     return ec.generate_private_key(ec.SECP256R1()).private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
@@ -251,35 +256,35 @@ def verification_key(key: object, id_: str = "", algorithms: Sequence[str] = ())
     else:
         raise BadKey("only RSA keys and those on the curves P-256, P-384 and P-521 are supported")
     der = key.public_bytes(serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)
-    name = id_ or _encoded(hashlib.sha256(der).digest())
+    name = id_ or _encode_base64url(hashlib.sha256(der).digest())
     return VerificationKey(name, key, tuple(each for each in algorithms or usual if each in possible))
 
 
-def from_jwk(document: Mapping[str, Any]) -> VerificationKey:
+def key_from_jwk(document: Mapping[str, Any]) -> VerificationKey:
     """Returns the key of a JSON Web Key. Raises BadKey if it is not for signatures or not supported."""
     from jwt import PyJWK, PyJWTError
 
-    if text(document, "use") not in ("", "sig"):
+    if string_claim(document, "use") not in ("", "sig"):
         raise BadKey("the key is not for signatures")
-    if text(document, "kty") not in ("RSA", "EC"):
+    if string_claim(document, "kty") not in ("RSA", "EC"):
         raise BadKey("unknown type of key")
     try:
-        key = PyJWK({name: text(document, name) for name in _PUBLIC_MEMBERS if name in document}).key
+        key = PyJWK({name: string_claim(document, name) for name in _PUBLIC_MEMBERS if name in document}).key
     except (PyJWTError, ValueError) as error:
         raise BadKey(str(error)) from None
-    rsa_algorithms = (text(document, "alg"),) if text(document, "alg") else _RSA_ALGORITHMS
-    return verification_key(key, text(document, "kid"), rsa_algorithms if document["kty"] == "RSA" else ())
+    rsa_algorithms = (string_claim(document, "alg"),) if string_claim(document, "alg") else _RSA_ALGORITHMS
+    return verification_key(key, string_claim(document, "kid"), rsa_algorithms if document["kty"] == "RSA" else ())
 
 
-def _algorithm(name: str) -> Any:
+def _algorithm_by_name(name: str) -> Any:
     from jwt import get_algorithm_by_name
 
     return get_algorithm_by_name(name)
 
 
-def _encoded(data: bytes) -> str:
+def _encode_base64url(data: bytes) -> str:
     return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
-def _encoded_int(number: int) -> str:
-    return _encoded(number.to_bytes((number.bit_length() + 7) // 8))
+def _encode_int_base64url(number: int) -> str:
+    return _encode_base64url(number.to_bytes((number.bit_length() + 7) // 8))

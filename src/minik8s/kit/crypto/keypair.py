@@ -17,22 +17,22 @@ _SWITCHED = (
 _NO_KEY = "found a certificate rather than a key in the PEM for the private key"
 
 
-def pair_fault(certificate: bytes, key: bytes) -> str:
+def key_pair_error(certificate: bytes, key: bytes) -> str:
     """Returns the reason why a server cannot use this certificate with this key; empty if it can."""
-    return _fault(certificate.replace(b"\r\n", b"\n"), key.replace(b"\r\n", b"\n"))
+    return _find_pair_error(certificate.replace(b"\r\n", b"\n"), key.replace(b"\r\n", b"\n"))
 
 
-def _fault(certificate: bytes, key: bytes) -> str:
-    certificate_block, skipped = _first(certificate, lambda kind: kind == "CERTIFICATE")
+def _find_pair_error(certificate: bytes, key: bytes) -> str:
+    certificate_block, skipped = _first_pem_block(certificate, lambda kind: kind == "CERTIFICATE")
     if not certificate_block:
         if len(skipped) == 1 and skipped[0].endswith("PRIVATE KEY"):
             return f"tls: {_SWITCHED}"
-        return _missing('"CERTIFICATE" PEM block', "certificate", skipped)
-    private, skipped = _first(key, lambda kind: kind == "PRIVATE KEY" or kind.endswith(" PRIVATE KEY"))
+        return _missing_block_message('"CERTIFICATE" PEM block', "certificate", skipped)
+    private, skipped = _first_pem_block(key, lambda kind: kind == "PRIVATE KEY" or kind.endswith(" PRIVATE KEY"))
     if not private:
         if skipped == ["CERTIFICATE"]:
             return f"tls: {_NO_KEY}"
-        return _missing('PEM block with type ending in "PRIVATE KEY"', "key", skipped)
+        return _missing_block_message('PEM block with type ending in "PRIVATE KEY"', "key", skipped)
     try:
         public = x509.load_pem_x509_certificate(certificate_block).public_key()
     except (ValueError, UnsupportedAlgorithm):
@@ -46,17 +46,17 @@ def _fault(certificate: bytes, key: bytes) -> str:
     return "" if public == key_public else "tls: private key does not match public key"
 
 
-def _first(pem: bytes, is_wanted: Callable[[str], bool]) -> tuple[bytes, list[str]]:
+def _first_pem_block(pem: bytes, is_wanted: Callable[[str], bool]) -> tuple[bytes, list[str]]:
     """Returns the first PEM block of a wanted type, or empty, and the types of the blocks before it."""
     skipped: list[str] = []
-    for kind, block in _blocks(pem):
+    for kind, block in _pem_blocks(pem):
         if is_wanted(kind):
             return block, skipped
         skipped.append(kind)
     return b"", skipped
 
 
-def _blocks(pem: bytes) -> Iterator[tuple[str, bytes]]:
+def _pem_blocks(pem: bytes) -> Iterator[tuple[str, bytes]]:
     """Yields the type of each PEM block, and its text without headers.
 
     Like Go, it skips blocks that are not valid base64. Content lines may be indented and contain spaces; BEGIN and END
@@ -87,7 +87,7 @@ def _is_base64(text: bytes) -> bool:
     return True
 
 
-def _missing(what: str, where: str, skipped: list[str]) -> str:
+def _missing_block_message(what: str, where: str, skipped: list[str]) -> str:
     if not skipped:
         return f"tls: failed to find any PEM data in {where} input"
     kinds = " ".join(skipped)

@@ -21,20 +21,20 @@ def import_aiohttp() -> None:
         del ssl.SSLContext.set_default_verify_paths  # restores the method of the C class
     for context in vars(connector).values():
         if isinstance(context, ssl.SSLContext):
-            context.__class__ = _Late
+            context.__class__ = _LazyTrustContext
 
 
-class _Late(ssl.SSLContext):
+class _LazyTrustContext(ssl.SSLContext):
     """A TLS context that loads the machine's CA certificates before its first connection."""
 
     def wrap_bio(self, *args: Any, **options: Any) -> ssl.SSLObject:
-        self._read()
+        self._load_trust_store()
         return self.wrap_bio(*args, **options)
 
     def wrap_socket(self, *args: Any, **options: Any) -> ssl.SSLSocket:
-        self._read()
+        self._load_trust_store()
         return self.wrap_socket(*args, **options)
 
-    def _read(self) -> None:
+    def _load_trust_store(self) -> None:
         self.__class__ = ssl.SSLContext  # type: ignore[assignment]
         self.set_default_verify_paths()

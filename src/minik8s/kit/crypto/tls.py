@@ -40,7 +40,7 @@ class Identity(DataclassCompatible, msgspec.Struct, frozen=True):
         return status.st_ino, status.st_mtime_ns
 
 
-class Authority:
+class CertificateAuthority:
     """A certificate authority that issues certificates, with its own certificate and key in `directory`.
 
     They are stored as NAME.crt and NAME.key, and created if they are missing.
@@ -58,13 +58,15 @@ class Authority:
             return
         self._key = ec.generate_private_key(ec.SECP256R1())
         subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"minik8s-{name}")])
-        builder = _builder(subject, subject, self._key.public_key(), signed_by=self._key.public_key(), days=3650)
+        builder = _certificate_builder(
+            subject, subject, self._key.public_key(), signed_by=self._key.public_key(), days=3650
+        )
         builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         builder = builder.add_extension(_key_usage(ca=True), critical=True)
         self._cert = builder.sign(self._key, hashes.SHA256())
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-        write_private(self.key_file, _key_pem(self._key))
-        write_private(self.cert_file, self._cert.public_bytes(serialization.Encoding.PEM))
+        write_private_file(self.key_file, _key_pem(self._key))
+        write_private_file(self.cert_file, self._cert.public_bytes(serialization.Encoding.PEM))
 
     @property
     def subject(self) -> x509.Name:
@@ -90,7 +92,9 @@ class Authority:
         else:
             key = ec.generate_private_key(ec.SECP256R1())
         public, own = key.public_key(), self._key.public_key()
-        builder = _builder(_subject(user, groups), self._cert.subject, public, signed_by=own, days=days)
+        builder = _certificate_builder(
+            _subject_name(user, groups), self._cert.subject, public, signed_by=own, days=days
+        )
         builder = builder.add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         builder = builder.add_extension(_key_usage(ca=False), critical=True)
         usages = [ExtendedKeyUsageOID.CLIENT_AUTH, ExtendedKeyUsageOID.SERVER_AUTH]
@@ -98,8 +102,8 @@ class Authority:
         if alternatives:
             builder = builder.add_extension(x509.SubjectAlternativeName(alternatives), critical=False)
         cert = builder.sign(self._key, hashes.SHA256())
-        write_private(identity.key_file, _key_pem(key))
-        write_private(identity.cert_file, cert.public_bytes(serialization.Encoding.PEM))
+        write_private_file(identity.key_file, _key_pem(key))
+        write_private_file(identity.cert_file, cert.public_bytes(serialization.Encoding.PEM))
         return identity
 
     def renew(self, file: Path, *, days: float = 365) -> None:
@@ -112,19 +116,19 @@ class Authority:
         old = x509.load_pem_x509_certificate(data)
         key, own = old.public_key(), self._key.public_key()
         assert isinstance(key, ec.EllipticCurvePublicKey)
-        builder = _builder(old.subject, self._cert.subject, key, signed_by=own, days=days)
+        builder = _certificate_builder(old.subject, self._cert.subject, key, signed_by=own, days=days)
         for extension in old.extensions:
             if not isinstance(extension.value, x509.SubjectKeyIdentifier | x509.AuthorityKeyIdentifier):
                 builder = builder.add_extension(extension.value, critical=extension.critical)
         new = builder.sign(self._key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
         # The key may be in the same file.
-        write_private(file, data.replace(old.public_bytes(serialization.Encoding.PEM), new))
+        write_private_file(file, data.replace(old.public_bytes(serialization.Encoding.PEM), new))
 
 
-def new_request(*, user: str, groups: Iterable[str] = (), hosts: Iterable[str] = ()) -> tuple[bytes, bytes]:
+def new_key_and_csr(*, user: str, groups: Iterable[str] = (), hosts: Iterable[str] = ()) -> tuple[bytes, bytes]:
     """Returns a new private key and a certificate signing request (PKCS #10) for it; both PEM."""
     key = ec.generate_private_key(ec.SECP256R1())
-    builder = x509.CertificateSigningRequestBuilder().subject_name(_subject(user, groups))
+    builder = x509.CertificateSigningRequestBuilder().subject_name(_subject_name(user, groups))
     if alternatives := [_general_name(host) for host in hosts]:
         builder = builder.add_extension(x509.SubjectAlternativeName(alternatives), critical=False)
     return _key_pem(key), builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
@@ -137,7 +141,7 @@ def user_of(identity: Identity) -> tuple[str, list[str]]:
     return str(user.value), [str(group.value) for group in groups]
 
 
-def trusting(
+def context_trusting_ca(
     purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH, *, cafile: str | None = None, cadata: str | None = None
 ) -> ssl.SSLContext:
     """Returns a TLS context that trusts these CA certificates, by default those of the machine.
@@ -153,13 +157,13 @@ def trusting(
 
 
 @functools.cache
-def machine_trust() -> ssl.SSLContext:
+def system_trust_context() -> ssl.SSLContext:
     """Returns a shared TLS context that trusts the machine's CA certificates. Do not modify it."""
-    return trusting()
+    return context_trusting_ca()
 
 
 @functools.cache
-def unchecked_context() -> ssl.SSLContext:
+def unverified_context() -> ssl.SSLContext:
     """Returns a shared TLS context that accepts any certificate, for HTTPS probes and the like. Do not modify it."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
@@ -171,8 +175,8 @@ def server_context(identity: Identity, *, require_client: bool = False) -> ssl.S
 
     It verifies client certificates, and requires one with `require_client`. Raises OSError, SSLError.
     """
-    context = trusting(ssl.Purpose.CLIENT_AUTH, cafile=str(identity.ca_file))
-    present(context, identity)
+    context = context_trusting_ca(ssl.Purpose.CLIENT_AUTH, cafile=str(identity.ca_file))
+    set_reloading_certificate(context, identity)
     context.verify_mode = ssl.CERT_REQUIRED if require_client else ssl.CERT_OPTIONAL
     # Neither Go's clients nor ours resume sessions, and tickets took a third of each handshake.
     context.num_tickets = 0
@@ -184,22 +188,22 @@ def client_context(identity: Identity) -> ssl.SSLContext:
 
     Raises OSError, SSLError.
     """
-    context = trusting(cafile=str(identity.ca_file))
-    present(context, identity)
+    context = context_trusting_ca(cafile=str(identity.ca_file))
+    set_reloading_certificate(context, identity)
     return context
 
 
-def present(context: ssl.SSLContext, identity: Identity) -> None:
+def set_reloading_certificate(context: ssl.SSLContext, identity: Identity) -> None:
     """Sets the certificate that connections present, and reloads it when its file changes. Raises OSError, SSLError."""
     stamp = identity.stamp()
     context.load_cert_chain(identity.cert_file, identity.key_file)
     # ssl.create_default_context cannot create objects of our class, so the class is changed here. The attributes are
     # set first, as another thread may already use the context.
     vars(context).update(identity=identity, stamp=stamp)
-    context.__class__ = _Renewing
+    context.__class__ = _ReloadingContext
 
 
-class _Renewing(ssl.SSLContext):
+class _ReloadingContext(ssl.SSLContext):
     """A TLS context that reloads its certificate before a connection if the file has changed.
 
     All libraries create connections with one of these two methods.
@@ -209,21 +213,21 @@ class _Renewing(ssl.SSLContext):
     stamp: tuple[int, int]
 
     def wrap_bio(self, *args: Any, **options: Any) -> ssl.SSLObject:
-        self._look()
+        self._reload_if_changed()
         return super().wrap_bio(*args, **options)
 
     def wrap_socket(self, *args: Any, **options: Any) -> ssl.SSLSocket:
-        self._look()
+        self._reload_if_changed()
         return super().wrap_socket(*args, **options)
 
-    def _look(self) -> None:
+    def _reload_if_changed(self) -> None:
         with suppress(OSError, ssl.SSLError):  # The file is being replaced; the next connection tries again.
             if (stamp := self.identity.stamp()) != self.stamp:
                 self.load_cert_chain(self.identity.cert_file, self.identity.key_file)
                 self.stamp = stamp
 
 
-def write_private(path: Path, data: bytes) -> None:
+def write_private_file(path: Path, data: bytes) -> None:
     """Replace `path` atomically with a file only its owner can read. Raises OSError."""
     scratch = path.with_name(f".{path.name}.{os.getpid()}")
     fd = os.open(scratch, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
@@ -246,12 +250,12 @@ def _is_valid_for(file: Path, hosts: Iterable[x509.GeneralName]) -> bool:
     return all(host in names for host in hosts)
 
 
-def _subject(user: str, groups: Iterable[str]) -> x509.Name:
+def _subject_name(user: str, groups: Iterable[str]) -> x509.Name:
     names = [x509.NameAttribute(NameOID.COMMON_NAME, user)]
     return x509.Name(names + [x509.NameAttribute(NameOID.ORGANIZATION_NAME, group) for group in groups])
 
 
-def _builder(
+def _certificate_builder(
     subject: x509.Name,
     issuer: x509.Name,
     key: ec.EllipticCurvePublicKey,

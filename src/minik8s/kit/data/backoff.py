@@ -15,7 +15,7 @@ class Backoff:
     jitter: float = 0.5
     attempts: int = 0
 
-    def next_s(self) -> float:
+    def next_delay_s(self) -> float:
         """Returns the delay before the next attempt."""
         # The exponent is bounded, as a float overflows at about 2**1024.
         delay_s = min(self.max_s, self.first_s * self.factor ** min(self.attempts, 64))

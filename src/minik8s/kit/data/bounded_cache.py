@@ -47,7 +47,7 @@ class ExpiringCache(Generic[K, V]):
         return self._entries.put(key, (self._clock.monotonic_s() + ttl_s, value))[1]
 
 
-class SizedCache(Generic[K, V]):
+class SizeLimitedCache(Generic[K, V]):
     """A cache whose limit is the sum of the sizes of its entries."""
 
     def __init__(self, bytes_max: int, size_bytes: Callable[[K, V], int]) -> None:

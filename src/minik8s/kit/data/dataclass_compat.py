@@ -15,7 +15,7 @@ _FACTORY = type(_SAMPLE.__struct_defaults__[0])  # the type in which msgspec sto
 
 
 @functools.cache
-def _dataclass(struct: type[msgspec.Struct]) -> type:
+def _equivalent_dataclass(struct: type[msgspec.Struct]) -> type:
     """Returns a dataclass with the same fields as a Struct."""
     import dataclasses  # imported here, as the import is slow
     import inspect
@@ -39,19 +39,19 @@ def _dataclass(struct: type[msgspec.Struct]) -> type:
     return dataclasses.make_dataclass(struct.__name__, reversed(fields), kw_only=True)
 
 
-class _OfDataclass:
+class _DataclassAttribute:
     """A class attribute whose value comes from the matching dataclass."""
 
     def __set_name__(self, owner: type, name: str) -> None:
         self._name = name
 
     def __get__(self, instance: object, owner: type[msgspec.Struct]) -> Any:
-        return getattr(_dataclass(owner), self._name)
+        return getattr(_equivalent_dataclass(owner), self._name)
 
 
 class DataclassCompatible:
     """A base class for Structs that the functions of `dataclasses` accept."""
 
     __slots__ = ()
-    __dataclass_fields__: ClassVar[Any] = _OfDataclass()
-    __dataclass_params__: ClassVar[Any] = _OfDataclass()
+    __dataclass_fields__: ClassVar[Any] = _DataclassAttribute()
+    __dataclass_params__: ClassVar[Any] = _DataclassAttribute()

@@ -4,7 +4,7 @@ from collections.abc import Hashable
 from typing import Any, Generic, TypeVar
 
 from minik8s.kit.data.bounded_cache import BoundedCache
-from minik8s.kit.data.tree import copied, counted
+from minik8s.kit.data.json_tree import count_keys_and_values, deep_copy
 
 T = TypeVar("T")
 
@@ -31,5 +31,5 @@ class DocumentResultCache(Generic[T]):
     def put(self, document: Any, template_key: Hashable, result: T) -> None:
         """Caches a result. The caller may modify the document later."""
         self._entries.pop(template_key, None)
-        if counted(document)[1] <= _VALUES_MAX:
-            self._entries.put(template_key, (copied(document), result))
+        if count_keys_and_values(document)[1] <= _VALUES_MAX:
+            self._entries.put(template_key, (deep_copy(document), result))

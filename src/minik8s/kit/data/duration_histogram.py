@@ -38,7 +38,7 @@ class DurationHistogram(Collector):
         self._counts: dict[Labels, list[int]] = {}  # for each bucket, and for longer durations
         self._sums_s: dict[Labels, float] = {}
         if not label_names:  # The only series exists from the start.
-            self._add(())
+            self._add_series(())
         registry.register(self)
 
     def __contains__(self, labels: Labels) -> bool:
@@ -47,11 +47,11 @@ class DurationHistogram(Collector):
     def observe(self, labels: Labels, duration_s: float) -> None:
         """Counts one duration."""
         if labels not in self._counts:
-            self._add(labels)
+            self._add_series(labels)
         self._counts[labels][bisect_left(self._buckets_s, duration_s)] += 1
         self._sums_s[labels] += duration_s
 
-    def _add(self, labels: Labels) -> None:
+    def _add_series(self, labels: Labels) -> None:
         self._sums_s[labels] = 0.0
         self._counts[labels] = [0] * (len(self._buckets_s) + 1)
 

@@ -17,7 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
 
-from minik8s.kit.linux.system_calls import call
+from minik8s.kit.linux.system_calls import call_libc
 
 T = TypeVar("T")
 
@@ -45,7 +45,9 @@ ALL_IDS = 2**32 - 1
 
 def mount(source: Path | str, target: Path | str, kind: str = "", flags: int = 0, data: str = "") -> None:
     """Calls mount(2)."""
-    call("mount", os.fsencode(source), os.fsencode(target), kind.encode(), ctypes.c_ulong(flags), os.fsencode(data))
+    call_libc(
+        "mount", os.fsencode(source), os.fsencode(target), kind.encode(), ctypes.c_ulong(flags), os.fsencode(data)
+    )
 
 
 def unmount(target: Path, *, is_patient: bool = True) -> None:
@@ -54,15 +56,15 @@ def unmount(target: Path, *, is_patient: bool = True) -> None:
     With `is_patient=False`, raises OSError (EBUSY) if the mount is in use.
     """
     while is_mounted(target):
-        call("umount2", os.fsencode(target), _MNT_DETACH if is_patient else 0)
+        call_libc("umount2", os.fsencode(target), _MNT_DETACH if is_patient else 0)
 
 
 def unmount_top(target: Path) -> None:
     """Removes the uppermost mount at `target`, as soon as it is unused."""
-    call("umount2", os.fsencode(target), _MNT_DETACH)
+    call_libc("umount2", os.fsencode(target), _MNT_DETACH)
 
 
-def release(directory: Path) -> None:
+def unmount_below(directory: Path) -> None:
     """Unmounts everything below a directory, so that deleting the directory cannot delete mounted files.
 
     Raises OSError if a mount remains. The mounts are read from /proc: bind mounts have the same device number as their
@@ -72,26 +74,26 @@ def release(directory: Path) -> None:
         raise OSError(errno.EBUSY, "refusing to unmount the file systems of the machine", "/")
     for path in reversed(_mounts_below(directory)):
         with suppress(OSError):  # It may have been unmounted together with another.
-            call("umount2", os.fsencode(path), _MNT_DETACH)
+            call_libc("umount2", os.fsencode(path), _MNT_DETACH)
     if left := _mounts_below(directory):
         raise OSError(errno.EBUSY, "still mounted", str(left[0]))
 
 
 def unshare(flags: int) -> None:
     """Calls unshare(2) for the calling thread. Use it within `in_new_thread`."""
-    call("unshare", flags)
+    call_libc("unshare", flags)
 
 
-def enter(namespace: Path) -> None:
+def enter_namespace(namespace: Path) -> None:
     """Calls setns(2) for the calling thread. Use it within `in_new_thread`."""
     fd = os.open(namespace, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        call("setns", fd, 0)
+        call_libc("setns", fd, 0)
     finally:
         os.close(fd)
 
 
-def filter_calls(program: bytes) -> None:
+def install_seccomp_filter(program: bytes) -> None:
     """Installs a seccomp filter (BPF program) for the calling thread and its children. Use it within `in_new_thread`.
 
     This sets no_new_privs, so set-user-ID programs run without the rights of their owner.
@@ -100,18 +102,18 @@ def filter_calls(program: bytes) -> None:
     # struct sock_fprog: the number of instructions, and a pointer to them
     head = struct.pack("HP", len(program) // _INSTRUCTION_BYTES, ctypes.addressof(text))
     one, none = ctypes.c_ulong(1), ctypes.c_ulong(0)
-    call("prctl", _PR_SET_NO_NEW_PRIVS, one, none, none, none)
-    call("prctl", _PR_SET_SECCOMP, ctypes.c_ulong(_SECCOMP_MODE_FILTER), ctypes.c_char_p(head), none, none)
+    call_libc("prctl", _PR_SET_NO_NEW_PRIVS, one, none, none, none)
+    call_libc("prctl", _PR_SET_SECCOMP, ctypes.c_ulong(_SECCOMP_MODE_FILTER), ctypes.c_char_p(head), none, none)
 
 
 def die_with_parent(number: int) -> None:
     """Makes the kernel send this signal to the process when its parent ends. The parent may have ended already."""
-    call("prctl", _PR_SET_PDEATHSIG, ctypes.c_ulong(number))
+    call_libc("prctl", _PR_SET_PDEATHSIG, ctypes.c_ulong(number))
 
 
-def allow_inspection() -> None:
+def allow_proc_inspection() -> None:
     """Lets other processes of the same user read /proc/PID of this process, which a gain of privileges disables."""
-    call("prctl", _PR_SET_DUMPABLE, ctypes.c_ulong(1))
+    call_libc("prctl", _PR_SET_DUMPABLE, ctypes.c_ulong(1))
 
 
 def watch_renames(directory: Path) -> int:
@@ -119,16 +121,16 @@ def watch_renames(directory: Path) -> int:
 
     Reading it does not block. The caller closes it.
     """
-    fd = call("inotify_init1", os.O_NONBLOCK | os.O_CLOEXEC)
+    fd = call_libc("inotify_init1", os.O_NONBLOCK | os.O_CLOEXEC)
     try:
-        call("inotify_add_watch", fd, os.fsencode(directory), _IN_MOVED_TO)
+        call_libc("inotify_add_watch", fd, os.fsencode(directory), _IN_MOVED_TO)
     except OSError:
         os.close(fd)
         raise
     return fd
 
 
-def new_network() -> int:
+def new_network_namespace() -> int:
     """Creates a network namespace and returns a file descriptor that keeps it alive, as processes and mounts do."""
 
     def make() -> int:
@@ -138,7 +140,7 @@ def new_network() -> int:
     return in_new_thread(make)
 
 
-def ids_count(kind: str = "uid") -> int:
+def mapped_id_count(kind: str = "uid") -> int:
     """Returns how many user IDs (`uid`) or group IDs (`gid`) exist in this process's user namespace, counted from 0."""
     spans = sorted(tuple(map(int, line.split())) for line in Path(f"/proc/self/{kind}_map").read_text().splitlines())
     count = 0
@@ -148,9 +150,9 @@ def ids_count(kind: str = "uid") -> int:
     return count
 
 
-def is_confined() -> bool:
+def is_in_user_namespace() -> bool:
     """Returns whether this process is in a user namespace with a limited range of IDs, so not root on the machine."""
-    return ids_count() < ALL_IDS
+    return mapped_id_count() < ALL_IDS
 
 
 def is_mounted(path: Path) -> bool:

@@ -28,7 +28,7 @@ class MountEntry(msgspec.Struct, frozen=True):
     is_shared: bool
 
 
-def propagate(directory: Path) -> None:
+def ensure_propagation(directory: Path) -> None:
     """Makes sure that `directory` propagates mounts. Raises OSError.
 
     Does nothing if something is mounted below it, which the new mount would hide.
@@ -36,19 +36,19 @@ def propagate(directory: Path) -> None:
     directory = directory.resolve()
     mounts = parse_mounts(_MOUNT_INFO.read_bytes())
     is_empty = not any(directory in Path(mount.path).parents for mount in mounts)
-    if is_empty and not containing(mounts, directory).is_shared:
+    if is_empty and not mount_containing(mounts, directory).is_shared:
         kernel.mount(directory, directory, flags=kernel.MS_BIND)
         kernel.mount("", directory, flags=kernel.MS_SHARED)
 
 
 def stop_propagation(directory: Path) -> None:
-    """Removes the mount that `propagate` has made, if there is one. Raises OSError."""
+    """Removes the mount that `ensure_propagation` has made, if there is one. Raises OSError."""
     directory = directory.resolve()
     if is_bound_to_itself(parse_mounts(_MOUNT_INFO.read_bytes()), directory):
         kernel.unmount_top(directory)
 
 
-def containing(mounts: Sequence[MountEntry], path: Path) -> MountEntry:
+def mount_containing(mounts: Sequence[MountEntry], path: Path) -> MountEntry:
     """Returns the mount that contains `path`. Of several at one place, the last one is on top."""
     return max(
         (mount for mount in reversed(mounts) if path.is_relative_to(mount.path)),
@@ -58,7 +58,7 @@ def containing(mounts: Sequence[MountEntry], path: Path) -> MountEntry:
 
 def is_bound_to_itself(mounts: Sequence[MountEntry], path: Path) -> bool:
     """Returns whether the mount at `path` shows the same files as would be there without it."""
-    mount = containing(mounts, path)
+    mount = mount_containing(mounts, path)
     below = next((other for other in mounts if other.id == mount.parent), None)
     if mount.path != path or below is None or below.device != mount.device:
         return False
@@ -72,10 +72,12 @@ def parse_mounts(mount_info: bytes) -> list[MountEntry]:
         id_, parent, device, root, path, _, *more = line.split(b" ")
         options = more[: more.index(b"-")]
         is_shared = any(option.startswith(b"shared:") for option in options)
-        mounts.append(MountEntry(int(id_), int(parent), device.decode(), _path(root), _path(path), is_shared))
+        mounts.append(
+            MountEntry(int(id_), int(parent), device.decode(), _unescape_path(root), _unescape_path(path), is_shared)
+        )
     return mounts
 
 
-def _path(text: bytes) -> PurePosixPath:
+def _unescape_path(text: bytes) -> PurePosixPath:
     """Returns a path from /proc, where spaces and other special characters are escaped as octal numbers."""
     return PurePosixPath(os.fsdecode(re.sub(rb"\\([0-7]{3})", lambda match: bytes([int(match[1], 8)]), text)))

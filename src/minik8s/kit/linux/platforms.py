@@ -8,7 +8,7 @@ _WAYS = {
 }
 
 
-def unsupported_platform() -> str:
+def unsupported_platform_hint() -> str:
     """Returns a sentence on how to get Linux on this machine; "" if it runs Linux."""
     if sys.platform.startswith("linux"):
         return ""

@@ -18,17 +18,17 @@ _LIBC = ctypes.CDLL(None, use_errno=True)
 
 def memfd_create(name: str) -> int:
     """Returns the descriptor of a new file in memory, which other programs do not inherit."""
-    return call("memfd_create", name.encode(), _MFD_CLOEXEC)
+    return call_libc("memfd_create", name.encode(), _MFD_CLOEXEC)
 
 
 def pidfd_open(pid: int) -> int:
     """Returns a descriptor that refers to a process, and becomes readable when it ends. Needs Linux 5.3."""
-    return call("syscall", *map(ctypes.c_long, (_PIDFD_OPEN, pid, 0)))
+    return call_libc("syscall", *map(ctypes.c_long, (_PIDFD_OPEN, pid, 0)))
 
 
 def pidfd_send_signal(pidfd: int, number: int) -> None:
     """Sends a signal to the process that a descriptor refers to."""
-    call("syscall", *map(ctypes.c_long, (_PIDFD_SEND_SIGNAL, pidfd, number, 0, 0)))
+    call_libc("syscall", *map(ctypes.c_long, (_PIDFD_SEND_SIGNAL, pidfd, number, 0, 0)))
 
 
 def spawn_in_new_session(
@@ -51,7 +51,7 @@ def spawn_in_new_session(
         return os.posix_spawn(setsid, [setsid, *argv], environment, **options)
 
 
-def call(name: str, *arguments: object) -> int:
+def call_libc(name: str, *arguments: object) -> int:
     """Calls a function of the C library that returns a negative number if it fails."""
     result: int = getattr(_LIBC, name)(*arguments)
     if result < 0:

@@ -33,13 +33,13 @@ class BlockingClient:
     ) -> Iterator[HTTPResponse]:
         """Yields the response. Its connection is kept if it was read to its end. Raises OSError and HTTPException."""
         response = None
-        if connection := self._take_idle():
+        if connection := self._take_idle_connection():
             connection.sock.settimeout(timeout_s)
             with contextlib.suppress(*((ConnectionError, ssl.SSLError) if self._repeats else ())):
-                response = _exchange(connection, method, target, body, headers)
+                response = _send_request(connection, method, target, body, headers)
         if connection is None or response is None:
             connection = self._connect(timeout_s)
-            response = _exchange(connection, method, target, body, headers)
+            response = _send_request(connection, method, target, body, headers)
         try:
             yield response
             if self._keeps_alive and response.isclosed() and connection.sock:
@@ -49,7 +49,7 @@ class BlockingClient:
             if connection:
                 connection.close()
 
-    def _take_idle(self) -> HTTPConnection | None:
+    def _take_idle_connection(self) -> HTTPConnection | None:
         with contextlib.suppress(IndexError):
             while True:
                 connection, readable = self._idle.pop(), select.poll()
@@ -60,7 +60,7 @@ class BlockingClient:
         return None
 
 
-def _exchange(
+def _send_request(
     connection: HTTPConnection, method: str, target: str, body: bytes | None, headers: Headers
 ) -> HTTPResponse:
     """Sends a request, and reads the head of its response. Closes the connection if that fails."""

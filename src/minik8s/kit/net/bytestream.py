@@ -36,20 +36,20 @@ class SocketStream:
         """The headers of the HTTP response that started this stream, if it began as an HTTP upgrade."""
         self._reader = reader
         self._writer = writer
-        notice_loss(writer.transport)
+        enable_tcp_keepalive(writer.transport)
 
     async def read(self) -> bytes:
         return await self._reader.read(CHUNK_BYTES)
 
     async def write(self, data: bytes) -> None:
-        await send(self._writer, data)
+        await write_and_drain(self._writer, data)
 
     async def close(self) -> None:
         """Takes at most `CLOSE_TIMEOUT_S`, then aborts the connection."""
         writer = self._writer
         try:
             async with asyncio.timeout(CLOSE_TIMEOUT_S):
-                if end_output(writer):
+                if half_close(writer):
                     # If a socket is closed with unread input, the kernel resets the connection, and the peer loses the
                     # last bytes. TLS connections handle this themselves.
                     while await self._reader.read(CHUNK_BYTES):
@@ -64,7 +64,7 @@ class SocketStream:
                 writer.transport.abort()
 
 
-async def send(writer: asyncio.StreamWriter, data: bytes) -> None:
+async def write_and_drain(writer: asyncio.StreamWriter, data: bytes) -> None:
     """Writes data, and waits while the buffer is full. Raises OSError if the connection is broken."""
     try:
         writer.write(data)
@@ -73,7 +73,7 @@ async def send(writer: asyncio.StreamWriter, data: bytes) -> None:
     await writer.drain()
 
 
-def end_output(writer: asyncio.StreamWriter) -> bool:
+def half_close(writer: asyncio.StreamWriter) -> bool:
     """Closes the sending direction; False if the transport does not support this. Raises OSError if it is broken."""
     try:
         if can := writer.can_write_eof():
@@ -83,7 +83,7 @@ def end_output(writer: asyncio.StreamWriter) -> bool:
     return can
 
 
-def notice_loss(transport: asyncio.BaseTransport) -> None:
+def enable_tcp_keepalive(transport: asyncio.BaseTransport) -> None:
     """Enables TCP keepalive, so that a connection to a machine that is gone breaks after a minute."""
     connection = transport.get_extra_info("socket")
     if connection is not None and connection.family in (socket.AF_INET, socket.AF_INET6):
@@ -99,7 +99,7 @@ async def relay(left: ByteStream, right: ByteStream) -> None:
     """
     try:
         async with asyncio.TaskGroup() as group:
-            passing = [group.create_task(_pass(left, right)), group.create_task(_pass(right, left))]
+            passing = [group.create_task(_copy_stream(left, right)), group.create_task(_copy_stream(right, left))]
             await asyncio.wait(passing, return_when=asyncio.FIRST_COMPLETED)
             for task in passing:
                 task.cancel()
@@ -107,7 +107,7 @@ async def relay(left: ByteStream, right: ByteStream) -> None:
         await asyncio.gather(left.close(), right.close())
 
 
-async def _pass(source: ByteStream, sink: ByteStream) -> None:
+async def _copy_stream(source: ByteStream, sink: ByteStream) -> None:
     with contextlib.suppress(OSError):
         while data := await source.read():
             await sink.write(data)

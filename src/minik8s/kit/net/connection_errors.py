@@ -7,11 +7,11 @@ import ssl
 import aiohttp
 
 
-def message_of(error: Exception) -> str:
+def go_error_message(error: Exception) -> str:
     """Returns the message for an exception of aiohttp, or for TimeoutError."""
     match error:
         case aiohttp.ClientConnectorCertificateError():
-            return _certificate_fault(error)
+            return _certificate_error_message(error)
         case aiohttp.ClientConnectorSSLError():
             reason = getattr(error.os_error, "reason", "") or str(error.os_error)
             if reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE"):
@@ -35,7 +35,7 @@ def message_of(error: Exception) -> str:
     return str(error) or type(error).__name__
 
 
-def _certificate_fault(error: aiohttp.ClientConnectorCertificateError) -> str:
+def _certificate_error_message(error: aiohttp.ClientConnectorCertificateError) -> str:
     cause = error.certificate_error
     if isinstance(cause, ssl.SSLCertVerificationError):
         if cause.verify_code in (62, 64):  # X509_V_ERR_HOSTNAME_MISMATCH, …_IP_ADDRESS_MISMATCH

@@ -10,9 +10,9 @@ from urllib.parse import SplitResult
 import aiohttp
 from yarl import URL
 
+from minik8s.kit.net.duplicate_content_length import accept_repeated_lengths
 from minik8s.kit.net.proxies import ProxySettings
-from minik8s.kit.net.repeated_lengths import accept_repeated_lengths
-from minik8s.kit.net.retry_after import RETRIES_MAX, busy_s
+from minik8s.kit.net.retry_after import RETRIES_MAX, retry_delay_if_busy_s
 
 HEADER_BYTES_MAX = 10 * 1024 * 1024  # the limit of Go's clients
 _CHUNK_BYTES = 64 * 1024
@@ -52,7 +52,7 @@ async def send_writes_once(request: aiohttp.ClientRequest, send: aiohttp.ClientH
 
 def proxy_for(settings: ProxySettings, url: URL) -> URL | None:
     """Returns the proxy for `url` in the form that aiohttp expects. Raises ValueError."""
-    return proxy_url(settings.find(url.scheme, url.host or "", url.port))
+    return proxy_url(settings.find_proxy(url.scheme, url.host or "", url.port))
 
 
 def proxy_url(proxy: SplitResult | None) -> URL | None:
@@ -70,14 +70,16 @@ async def post(session: aiohttp.ClientSession, url: URL, **options: Any) -> Asyn
     """
     for attempt in range(RETRIES_MAX + 1):
         async with session.post(url, **options) as response:
-            wait_s = busy_s(response.status, response.headers.get("Retry-After"), response.headers.get("Date"))
+            wait_s = retry_delay_if_busy_s(
+                response.status, response.headers.get("Retry-After"), response.headers.get("Date")
+            )
             if wait_s is None or attempt == RETRIES_MAX:
                 yield response
                 return
         await sleep(wait_s)
 
 
-async def read_start(response: aiohttp.ClientResponse, bytes_max: int) -> bytes:
+async def read_body_prefix(response: aiohttp.ClientResponse, bytes_max: int) -> bytes:
     """Returns at most `bytes_max` bytes of the response body."""
     body = bytearray()
     async for chunk in response.content.iter_chunked(_CHUNK_BYTES):
@@ -87,9 +89,9 @@ async def read_start(response: aiohttp.ClientResponse, bytes_max: int) -> bytes:
     return bytes(body[:bytes_max])
 
 
-async def read_whole(response: aiohttp.ClientResponse, bytes_max: int) -> bytes:
+async def read_whole_body(response: aiohttp.ClientResponse, bytes_max: int) -> bytes:
     """Returns the response body. Raises BodyTooLarge if it exceeds `bytes_max`."""
-    body = await read_start(response, bytes_max + 1)
+    body = await read_body_prefix(response, bytes_max + 1)
     if len(body) > bytes_max:
         raise BodyTooLarge(f"the response is larger than {bytes_max} bytes")
     return body

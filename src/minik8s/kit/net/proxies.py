@@ -22,13 +22,13 @@ class ProxySettings(DataclassCompatible, msgspec.Struct, frozen=True):
     https: str = ""
     exceptions: str = ""  # in the format of NO_PROXY
 
-    def find(self, scheme: str, host: str, port: int | None = None) -> SplitResult | None:
+    def find_proxy(self, scheme: str, host: str, port: int | None = None) -> SplitResult | None:
         """Returns the proxy for a server, or None. Raises ValueError if the setting is not a valid proxy URL."""
         text = self.https if scheme == "https" else self.http
-        if not text or _is_this_machine(host) or is_excepted(host, port or PORTS.get(scheme, 0), self.exceptions):
+        if not text or _is_this_machine(host) or matches_no_proxy(host, port or PORTS.get(scheme, 0), self.exceptions):
             return None
         try:
-            return parse(text if "://" in text else f"http://{text}")
+            return parse_proxy_url(text if "://" in text else f"http://{text}")
         except ValueError as error:
             raise ValueError(f'invalid proxy address "{text}": {error}') from None
 
@@ -36,7 +36,7 @@ class ProxySettings(DataclassCompatible, msgspec.Struct, frozen=True):
 NO_PROXIES = ProxySettings()
 
 
-def of_environment(environment: Mapping[str, str]) -> ProxySettings:
+def settings_from_environment(environment: Mapping[str, str]) -> ProxySettings:
     """Returns the proxy settings from environment variables."""
     http, https, exceptions = (
         environment.get(name) or environment.get(name.lower(), "") for name in ("HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY")
@@ -44,7 +44,7 @@ def of_environment(environment: Mapping[str, str]) -> ProxySettings:
     return ProxySettings(http, https, exceptions)
 
 
-def parse(text: str) -> SplitResult:
+def parse_proxy_url(text: str) -> SplitResult:
     """Parses the URL of a proxy. Raises ValueError."""
     proxy = urlsplit(text)
     if proxy.scheme not in PORTS or not proxy.hostname or proxy.port == 0:
@@ -52,20 +52,22 @@ def parse(text: str) -> SplitResult:
     return proxy
 
 
-def is_excepted(host: str, port: int, rules: str) -> bool:
+def matches_no_proxy(host: str, port: int, rules: str) -> bool:
     """Returns whether NO_PROXY contains a server: by `*`, a network, an address or a parent domain.
 
     Addresses and domains may have a port.
     """
-    address = _address(host)
-    return any(_fits(host.lower(), port, address, rule) for rule in map(str.strip, rules.lower().split(",")) if rule)
+    address = _parse_ip_address(host)
+    return any(
+        _matches_rule(host.lower(), port, address, rule) for rule in map(str.strip, rules.lower().split(",")) if rule
+    )
 
 
 _Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 _WITH_PORT = re.compile(r"\[(.+)\]:(.*)|([^:]+):([^:]*)")  # an IPv6 address has brackets, if it has a port
 
 
-def _fits(host: str, port: int, address: _Address | None, rule: str) -> bool:
+def _matches_rule(host: str, port: int, address: _Address | None, rule: str) -> bool:
     if rule == "*":
         return True
     if "/" in rule:
@@ -77,18 +79,18 @@ def _fits(host: str, port: int, address: _Address | None, rule: str) -> bool:
     name, number = (match[1] or match[3], match[2] or match[4]) if match else (rule, "")
     if number and number != str(port):
         return False
-    if (excepted := _address(name)) is not None:
+    if (excepted := _parse_ip_address(name)) is not None:
         return address == excepted
     domain = name.removeprefix("*") if name.startswith("*.") else name
     return host == domain or host.endswith(domain if domain.startswith(".") else f".{domain}")
 
 
 def _is_this_machine(host: str) -> bool:
-    address = _address(host)
+    address = _parse_ip_address(host)
     return host == "localhost" or (address is not None and address.is_loopback)
 
 
-def _address(text: str) -> _Address | None:
+def _parse_ip_address(text: str) -> _Address | None:
     try:
         address = ipaddress.ip_address(text)
     except ValueError:

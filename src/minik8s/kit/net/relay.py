@@ -14,7 +14,7 @@ HIGH_WATER_BYTES = 256 * 1024
 
 
 class RelayConnection(asyncio.Protocol):
-    """One of the two connections of a TCP relay. Reading is paused until `join`.
+    """One of the two connections of a TCP relay. Reading is paused until `join_connections`.
 
     uvloop may read some data before that; it is buffered.
     """
@@ -45,9 +45,9 @@ class RelayConnection(asyncio.Protocol):
 
     def eof_received(self) -> bool:
         self.has_ended = True
-        return self.peer is None or self._end(self.peer)
+        return self.peer is None or self._half_close_peer(self.peer)
 
-    def meet(self, peer: "RelayConnection") -> None:
+    def start_relaying_to(self, peer: "RelayConnection") -> None:
         """Starts to copy data to `peer`, beginning with the buffered data."""
         assert self.transport and peer.transport
         self.peer = peer
@@ -58,11 +58,11 @@ class RelayConnection(asyncio.Protocol):
         elif self.transport.is_closing():
             peer.transport.close()
         elif self.has_ended:
-            self._end(peer)
+            self._half_close_peer(peer)
         else:
             self.transport.resume_reading()
 
-    def _end(self, peer: "RelayConnection") -> bool:
+    def _half_close_peer(self, peer: "RelayConnection") -> bool:
         """Closes the sending direction of the peer's connection. Returns False if this side can be closed, too."""
         if peer.transport is None or peer.transport.is_closing():
             return False
@@ -103,11 +103,11 @@ class RelayConnection(asyncio.Protocol):
         self.transport.abort()
 
 
-def join(client: RelayConnection, server: RelayConnection) -> None:
+def join_connections(client: RelayConnection, server: RelayConnection) -> None:
     """Connects the two sides. If one connection is already closed, closes the other."""
     client.peer, server.peer = server, client
-    client.meet(server)
-    server.meet(client)
+    client.start_relaying_to(server)
+    server.start_relaying_to(client)
 
 
 def parse_sockaddr(sockaddr: bytes) -> tuple[str, int]:

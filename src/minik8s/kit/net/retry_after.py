@@ -6,7 +6,7 @@ from http import HTTPStatus
 RETRIES_MAX = 10  # the limit of client-go
 
 
-def wait_s(retry_after: str | None, date: str | None) -> float | None:
+def parse_retry_after_s(retry_after: str | None, date: str | None) -> float | None:
     """Returns the seconds that `Retry-After` specifies, or None. A date counts from the response's `Date` header."""
     retry_after = (retry_after or "").strip()
     if retry_after.isascii() and retry_after.isdecimal():
@@ -17,6 +17,6 @@ def wait_s(retry_after: str | None, date: str | None) -> float | None:
         return None
 
 
-def busy_s(status: int, retry_after: str | None, date: str | None) -> float | None:
+def retry_delay_if_busy_s(status: int, retry_after: str | None, date: str | None) -> float | None:
     """Returns how long to wait before a retry if the status is 429 or 5xx; otherwise None."""
-    return wait_s(retry_after, date) if status == HTTPStatus.TOO_MANY_REQUESTS or status >= 500 else None
+    return parse_retry_after_s(retry_after, date) if status == HTTPStatus.TOO_MANY_REQUESTS or status >= 500 else None

@@ -1,6 +1,6 @@
 """HTTP Upgrade (RFC 9110 §7.8) for clients and servers: turns the connection of a request into a ByteStream.
 
-`ask` is for clients, `accept` for request handlers of servers. Both work with any protocol.
+`request_upgrade` is for clients, `accept_upgrade` for request handlers of servers. Both work with any protocol.
 """
 
 import asyncio
@@ -40,7 +40,7 @@ class UpgradeRefused(Exception):
         self.body = body
 
 
-async def ask(
+async def request_upgrade(
     host: str,
     port: int,
     target: str,
@@ -63,7 +63,7 @@ async def ask(
     """
     address = server_name or (f"[{host}]:{port}" if ":" in host else f"{host}:{port}")
     fields = [("Host", address), ("Connection", "Upgrade"), ("Upgrade", protocol), ("Content-Length", "0"), *headers]
-    request = _head(f"{method} {target} HTTP/1.1", fields)
+    request = _encode_http_head(f"{method} {target} HTTP/1.1", fields)
     async with asyncio.timeout(timeout_s):
         destination: dict[str, Any] = {"host": host, "port": port} if connection is None else {"sock": connection}
         name = (tls_name or server_name or host) if tls else None
@@ -81,7 +81,9 @@ async def ask(
     return SocketStream(reader, writer, answer)
 
 
-async def accept(request: UpgradableRequest, protocol: str, headers: Iterable[tuple[str, str]] = ()) -> SocketStream:
+async def accept_upgrade(
+    request: UpgradableRequest, protocol: str, headers: Iterable[tuple[str, str]] = ()
+) -> SocketStream:
     """Sends the response 101 and takes the connection over from its protocol.
 
     The handler closes the stream before it returns; its return value is not sent. Raises ConnectionError if the client
@@ -92,15 +94,15 @@ async def accept(request: UpgradableRequest, protocol: str, headers: Iterable[tu
         raise ConnectionResetError("the client has disconnected")
     fields = CIMultiDict([("Connection", "Upgrade"), ("Upgrade", protocol), *headers])
     reader = asyncio.StreamReader(limit=CHUNK_BYTES)
-    successor = _Successor(reader, request.protocol)
+    successor = _UpgradedProtocol(reader, request.protocol)
     transport.set_protocol(successor)
     successor.connection_made(transport)
     writer = asyncio.StreamWriter(transport, successor, reader, asyncio.get_running_loop())
-    writer.write(_head("HTTP/1.1 101 Switching Protocols", fields.items()))
+    writer.write(_encode_http_head("HTTP/1.1 101 Switching Protocols", fields.items()))
     return SocketStream(reader, writer, fields)
 
 
-class _Successor(asyncio.StreamReaderProtocol):
+class _UpgradedProtocol(asyncio.StreamReaderProtocol):
     """Handles the upgraded connection, and reports its loss to aiohttp's protocol, so that the server forgets it."""
 
     def __init__(self, reader: asyncio.StreamReader, predecessor: asyncio.BaseProtocol) -> None:
@@ -112,7 +114,7 @@ class _Successor(asyncio.StreamReaderProtocol):
         self._predecessor.connection_lost(exc)
 
 
-def _head(first: str, fields: Iterable[tuple[str, str]]) -> bytes:
+def _encode_http_head(first: str, fields: Iterable[tuple[str, str]]) -> bytes:
     lines = [first, *(f"{name}: {value}" for name, value in fields)]
     if any("\r" in line or "\n" in line for line in lines):
         raise ValueError("a header line cannot contain a line break")

@@ -15,7 +15,7 @@ _BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
 @contextlib.contextmanager
-def hold(path: Path) -> Iterator[None]:
+def hold_shared_lock(path: Path) -> Iterator[None]:
     """Holds a shared lock on the file within the context. Several processes can hold it at once."""
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
     try:
@@ -27,7 +27,7 @@ def hold(path: Path) -> Iterator[None]:
         os.close(descriptor)
 
 
-def is_held(path: Path) -> bool:
+def is_locked(path: Path) -> bool:
     """Returns whether any process holds a lock on the file."""
     try:
         descriptor = os.open(path, os.O_RDWR)
@@ -42,7 +42,7 @@ def is_held(path: Path) -> bool:
     return False
 
 
-def keep(path: Path, identity: str) -> str:
+def reserve_stored_identity(path: Path, identity: str) -> str:
     """Returns the identity that is stored in `path` and reserves it for this process; stores `identity` if there is
     none.
 

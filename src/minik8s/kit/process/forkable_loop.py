@@ -81,13 +81,14 @@ class ForkableLoop(asyncio.SelectorEventLoop):
         return future
 
     def continue_in_child(self, kept: socket.socket) -> None:
-        """Replaces everything that a forked process shares with its parent, except `kept` and files (`move_files`).
+        """Replaces everything that a forked process shares with its parent, except `kept` and files
+        (`reopen_files_under`).
 
         The parent must not read from its connections meanwhile.
         """
         asyncio._set_running_loop(self)
         for old, new in zip((self._ssock, self._csock), socket.socketpair(), strict=True):
-            _replace(old.fileno(), new)
+            _replace_socket_fd(old.fileno(), new)
         signal.set_wakeup_fd(self._csock.fileno(), warn_on_full_buffer=False)
         self._replace_sockets(except_for={self._ssock.fileno(), self._csock.fileno(), kept.fileno()})
         # The parent's epoll instance must not change, so nothing is unregistered there.
@@ -99,7 +100,7 @@ class ForkableLoop(asyncio.SelectorEventLoop):
 
     def _replace_sockets(self, except_for: set[int]) -> None:
         ends: dict[tuple[Any, Any], int] = {}
-        for fd in _sockets() - except_for:
+        for fd in _socket_fds() - except_for:
             with socket.socket(fileno=os.dup(fd)) as old:
                 if old.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
                     self._replace_listener(fd, old)
@@ -115,7 +116,7 @@ class ForkableLoop(asyncio.SelectorEventLoop):
         for fd in ends.values():
             ours, theirs = socket.socketpair()
             theirs.close()
-            _replace(fd, ours)
+            _replace_socket_fd(fd, ours)
 
     def _replace_listener(self, fd: int, old: socket.socket) -> None:
         name, new = old.getsockname(), socket.socket(old.family)
@@ -129,12 +130,12 @@ class ForkableLoop(asyncio.SelectorEventLoop):
                 wanted: found if address == name else address for wanted, address in self.addresses.items()
             }
         new.listen(_BACKLOG)
-        _replace(fd, new)
+        _replace_socket_fd(fd, new)
 
 
-def move_files(old: Path, new: Path) -> None:
+def reopen_files_under(old: Path, new: Path) -> None:
     """Opens the files that this process can write below the directory `old` again, below `new`. Raises OSError."""
-    for fd, link in _open_files():
+    for fd, link in _list_open_files():
         path = link.readlink()
         if not path.is_relative_to(old):
             continue
@@ -151,28 +152,28 @@ def move_files(old: Path, new: Path) -> None:
         os.close(fresh)
 
 
-def _open_files() -> list[tuple[int, Path]]:
+def _list_open_files() -> list[tuple[int, Path]]:
     """Returns all open file descriptors with their links in /proc."""
     # The descriptor with which the directory is read is closed afterwards, and has no link any more.
     return [(int(link.name), link) for link in list(Path("/proc/self/fd").iterdir()) if link.is_symlink()]
 
 
-def _sockets() -> set[int]:
-    return {fd for fd, _ in _open_files() if stat.S_ISSOCK(os.fstat(fd).st_mode)}
+def _socket_fds() -> set[int]:
+    return {fd for fd, _ in _list_open_files() if stat.S_ISSOCK(os.fstat(fd).st_mode)}
 
 
 def _replace_connection(first: int, second: int) -> None:
     """Replaces the two ends of a connection by a new one, with the data that neither end has read yet."""
     with socket.socket(fileno=os.dup(first)) as one, socket.socket(fileno=os.dup(second)) as other:
-        family, unread = one.family, (_unread(one), _unread(other))
-    ends = socket.socketpair() if family == socket.AF_UNIX else _connection()
+        family, unread = one.family, (_peek_unread_data(one), _peek_unread_data(other))
+    ends = socket.socketpair() if family == socket.AF_UNIX else _connected_socket_pair()
     for end, data in zip(ends, reversed(unread), strict=True):
         end.sendall(data)
     for fd, end in zip((first, second), ends, strict=True):
-        _replace(fd, end)
+        _replace_socket_fd(fd, end)
 
 
-def _unread(end: socket.socket) -> bytes:
+def _peek_unread_data(end: socket.socket) -> bytes:
     """Returns the data that has arrived, and leaves it there for the parent."""
     try:
         return end.recv(_BUFFERED_BYTES_MAX, socket.MSG_PEEK | socket.MSG_DONTWAIT)
@@ -180,7 +181,7 @@ def _unread(end: socket.socket) -> bytes:
         return b""
 
 
-def _connection() -> tuple[socket.socket, socket.socket]:
+def _connected_socket_pair() -> tuple[socket.socket, socket.socket]:
     with socket.create_server((_LOOPBACK, 0)) as listener:
         client = socket.create_connection(listener.getsockname())
         server, _ = listener.accept()
@@ -189,7 +190,7 @@ def _connection() -> tuple[socket.socket, socket.socket]:
     return client, server
 
 
-def _replace(fd: int, new: socket.socket) -> None:
+def _replace_socket_fd(fd: int, new: socket.socket) -> None:
     """Makes a file descriptor refer to another socket."""
     new.setblocking(False)
     os.dup2(new.fileno(), fd, inheritable=False)

@@ -1,6 +1,6 @@
 """Checks the version of data formats on disk and between machines, and refuses formats of newer releases.
 
-Every reader of a format calls `check` before it writes anything. docs/upgrades.md lists all formats.
+Every reader of a format calls `check_format_version` before it writes anything. docs/upgrades.md lists all formats.
 """
 
 from minik8s.kit.process.errors import StartError
@@ -10,7 +10,7 @@ class NewerFormat(StartError):
     """The data was written by a newer release with an unknown format. Nothing was changed."""
 
 
-def check(what: object, version: int, supported: int) -> None:
+def check_format_version(what: object, version: int, supported: int) -> None:
     """Raises NewerFormat if the format `version` of `what` is newer than `supported`."""
     if version > supported:
         raise NewerFormat(

@@ -22,7 +22,7 @@ class CheckResult(DataclassCompatible, msgspec.Struct, frozen=True):
     text: str
 
 
-class Indicators:
+class HealthIndicators:
     """Service level indicators: the results of health checks, as /metrics/slis shows them."""
 
     def __init__(self) -> None:
@@ -39,38 +39,38 @@ class Indicators:
         self._results.labels(name, probe).set(passed)
         self._counts.labels(name, probe, "success" if passed else "error").inc()
 
-    def page(self) -> bytes:
+    def render_metrics(self) -> bytes:
         """Returns the indicators in the Prometheus text format."""
         return generate_latest(self._registry)
 
 
-def routes(checks: Mapping[str, Check], registry: CollectorRegistry) -> list[web.RouteDef]:
-    """Returns the health and metrics routes for the web application of a component. See `examine`."""
+def health_routes(checks: Mapping[str, Check], registry: CollectorRegistry) -> list[web.RouteDef]:
+    """Returns the health and metrics routes for the web application of a component. See `run_health_checks`."""
 
-    indicators = Indicators()
+    indicators = HealthIndicators()
 
     async def probe(request: web.Request) -> web.Response:
         query = {name: request.query.getall(name) for name in request.query}
-        result = examine(request.path, query, checks, indicators=indicators)
+        result = run_health_checks(request.path, query, checks, indicators=indicators)
         return web.Response(text=result.text, status=result.code) if result else web.Response(status=404)
 
     async def metrics(request: web.Request) -> web.Response:
         return web.Response(body=generate_latest(registry), headers={"Content-Type": CONTENT_TYPE_LATEST})
 
     async def slis(request: web.Request) -> web.Response:
-        return web.Response(body=indicators.page(), headers={"Content-Type": CONTENT_TYPE_LATEST})
+        return web.Response(body=indicators.render_metrics(), headers={"Content-Type": CONTENT_TYPE_LATEST})
 
     probes = [web.get(path, probe) for name in PROBES for path in (f"/{name}", f"/{name}/{{check}}")]
     return [*probes, web.get("/metrics", metrics), web.get("/metrics/slis", slis)]
 
 
-def examine(
+def run_health_checks(
     path: str,
     query: Mapping[str, Sequence[str]],
     checks: Mapping[str, Check],
     *,
     is_public: bool = False,
-    indicators: Indicators | None = None,
+    indicators: HealthIndicators | None = None,
 ) -> CheckResult | None:
     """Runs the health checks of a path and returns the response; None if there is no such check.
 
@@ -80,7 +80,7 @@ def examine(
     record the results, except for requests for a single check.
     """
     probe, _, name = path.strip("/").partition("/")
-    selected: dict[str, Check] = {"ping": _is_well}
+    selected: dict[str, Check] = {"ping": _always_healthy}
     if probe == "readyz":
         selected |= checks
     if name:
@@ -111,5 +111,5 @@ def examine(
     return CheckResult(500 if failed else 200, "\n".join(lines) + "\n")
 
 
-def _is_well() -> str | None:
+def _always_healthy() -> str | None:
     return None

@@ -13,7 +13,7 @@ from typing import Any
 _running = threading.RLock()
 
 
-class _Late(ModuleType):
+class _LazyPackage(ModuleType):
     """A package that runs its `__init__` when a missing attribute is read, then becomes a normal module."""
 
     def __getattr__(self, name: str) -> Any:
@@ -21,7 +21,7 @@ class _Late(ModuleType):
         assert spec and spec.loader
         # Other threads wait until it is complete. Modules that it imports may look up names that it defines later.
         with _running:
-            if type(self) is _Late and not spec.loader_state:
+            if type(self) is _LazyPackage and not spec.loader_state:
                 spec.loader_state = "running"
                 try:
                     spec.loader.exec_module(self)
@@ -31,9 +31,9 @@ class _Late(ModuleType):
         return ModuleType.__getattribute__(self, name)
 
 
-def package(name: str) -> None:
+def defer_package_init(name: str) -> None:
     """Makes `import NAME.below` skip the package's own `__init__` until it is needed. Ignores imported packages."""
     if name not in sys.modules and (spec := find_spec(name)):
         module = module_from_spec(spec)
-        module.__class__ = _Late
+        module.__class__ = _LazyPackage
         sys.modules[name] = module

@@ -51,7 +51,7 @@ class _Formatter(logging.Formatter):
 
     def format(self, record: logging.LogRecord) -> str:
         at = datetime.fromtimestamp(record.created, UTC).strftime("%Y-%m-%dT%H:%M:%S.%f")[:-3] + "Z"
-        facts = "".join(f" {key}={_quoted(value)}" for key, value in getattr(record, "facts", {}).items())
+        facts = "".join(f" {key}={_quote_if_needed(value)}" for key, value in getattr(record, "facts", {}).items())
         name = record.name.removeprefix("minik8s.")
         line = f"{at} {record.levelname} {name} {record.getMessage()}{facts}"
         if record.exc_info:
@@ -59,7 +59,7 @@ class _Formatter(logging.Formatter):
         return line
 
 
-def _quoted(value: Any) -> str:
+def _quote_if_needed(value: Any) -> str:
     text = value if isinstance(value, str) else str(value)
     # json.dumps escapes line breaks, so that each event stays on one line.
     return text if text and not any(c in text for c in ' "=\n\r\t') else json.dumps(text, ensure_ascii=False)
@@ -72,16 +72,18 @@ def configure(level: str = "info", stream: TextIO | None = None) -> None:
     """
     stream = stream or sys.stderr
     root = logging.getLogger()
-    if root.level == logging.getLevelName(level.upper()) and any(_leads_to(stream, each) for each in root.handlers):
+    if root.level == logging.getLevelName(level.upper()) and any(
+        _writes_to_stream(stream, each) for each in root.handlers
+    ):
         return  # Setting a level modifies all loggers, and so copies memory pages that forked processes share.
     handler = logging.StreamHandler(stream)
     handler.setFormatter(_Formatter())
     logging.basicConfig(level=level.upper(), handlers=[handler], force=True)
     logging.getLogger("aiohttp.access").setLevel(logging.WARNING)
-    logging.getLogger("aiohttp.server").addFilter(_is_ours)
+    logging.getLogger("aiohttp.server").addFilter(_is_server_side_failure)
 
 
-def _leads_to(stream: TextIO, handler: logging.Handler) -> bool:
+def _writes_to_stream(stream: TextIO, handler: logging.Handler) -> bool:
     return (
         isinstance(handler, logging.StreamHandler)
         and handler.stream is stream
@@ -89,7 +91,7 @@ def _leads_to(stream: TextIO, handler: logging.Handler) -> bool:
     )
 
 
-def _is_ours(record: logging.LogRecord) -> bool:
+def _is_server_side_failure(record: logging.LogRecord) -> bool:
     """Returns whether a failure is not caused by a client. aiohttp logs a traceback for each malformed request."""
     error = record.exc_info and record.exc_info[1]
     return not 400 <= getattr(error, "code", 500) < 500

@@ -14,7 +14,7 @@ log = get_logger(__name__)
 _UNWATCHED_S = 10.0
 
 
-async def renames(directory: Path, *, settle_s: float = 0.0) -> AsyncIterator[None]:
+async def watch_for_renames(directory: Path, *, settle_s: float = 0.0) -> AsyncIterator[None]:
     """Yields at once, and again whenever files were renamed into the directory.
 
     With `settle_s`, it waits that long after the first of several renames. If the kernel cannot watch the directory,
@@ -31,14 +31,14 @@ async def renames(directory: Path, *, settle_s: float = 0.0) -> AsyncIterator[No
                 with suppress(BlockingIOError):
                     os.read(fd, 1 << 16)
             yield
-            await (_readable(fd) if fd >= 0 else asyncio.sleep(_UNWATCHED_S))
+            await (_wait_until_readable(fd) if fd >= 0 else asyncio.sleep(_UNWATCHED_S))
             await asyncio.sleep(settle_s)
     finally:
         if fd >= 0:
             os.close(fd)
 
 
-async def _readable(fd: int) -> None:
+async def _wait_until_readable(fd: int) -> None:
     is_readable, loop = asyncio.Event(), asyncio.get_running_loop()
     loop.add_reader(fd, is_readable.set)
     try:

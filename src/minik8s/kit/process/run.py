@@ -17,7 +17,7 @@ from prometheus_client import CollectorRegistry
 from minik8s.kit.process import health
 from minik8s.kit.process.errors import StartError as StartError
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.time import clock_offset, cluster_timers, timeouts
+from minik8s.kit.time import clock_offset, cluster_timers, timeout_backport
 
 log = get_logger(__name__)
 
@@ -38,7 +38,7 @@ class Component(Protocol):
         """Returns the health checks that /readyz runs."""
 
 
-class ServedComponent(msgspec.Struct, frozen=True):
+class ComponentWithHealthAddress(msgspec.Struct, frozen=True):
     """A component and the address of its health endpoints."""
 
     component: Component
@@ -58,15 +58,15 @@ def serve(component: Component, *, health_address: tuple[str, int] | None = None
     Returns the exit code: 0 stopped by a signal, 1 cannot start, 2 crashed. With `time_dir`, it follows the cluster
     time that is stored there (`minik8s clock`).
     """
-    return serve_all([ServedComponent(component, health_address)], time_dir=time_dir)
+    return serve_all([ComponentWithHealthAddress(component, health_address)], time_dir=time_dir)
 
 
-def serve_all(parts: Sequence[ServedComponent], *, time_dir: Path | None = None) -> int:
+def serve_all(parts: Sequence[ComponentWithHealthAddress], *, time_dir: Path | None = None) -> int:
     """Runs several components in one process, as `serve` does. They end together."""
 
     async def main() -> None:
         if time_dir:
-            follow = partial(clock_offset.follow, time_dir, cluster_timers.move)
+            follow = partial(clock_offset.apply_stored_offset, time_dir, cluster_timers.set_clock_offset)
             asyncio.get_running_loop().add_signal_handler(clock_offset.SIGNAL, follow)
             follow()
         if len(parts) == 1:
@@ -93,7 +93,7 @@ def run_until_signalled(
             loop.add_signal_handler(number, task.cancel)
         await task
 
-    timeouts.fix_asyncio_timeout()
+    timeout_backport.fix_asyncio_timeout()
     try:
         with asyncio.Runner(loop_factory=new_loop) as runner:
             runner.run(supervised())
@@ -112,7 +112,7 @@ def run_until_signalled(
 @contextlib.asynccontextmanager
 async def _health_server(component: Component, address: tuple[str, int]):  # type: ignore[no-untyped-def]
     app = web.Application()
-    app.add_routes(health.routes(component.checks(), component.registry))
+    app.add_routes(health.health_routes(component.checks(), component.registry))
     runner = web.AppRunner(app, access_log=None)
     await runner.setup()
     try:

@@ -10,7 +10,7 @@ from contextlib import suppress
 _PARTING_S = 5.0
 
 _limited: "set[subprocess.Popen[str]]" = set()  # running commands with a time limit
-_starting = threading.Lock()  # so that `end_all` does not miss a command that has just started
+_starting = threading.Lock()  # so that `end_all_commands` does not miss a command that has just started
 
 
 class ProgramTimeout(OSError):
@@ -38,14 +38,14 @@ def run(*command: str, timeout_s: float | None, parting_s: float = _PARTING_S) -
     try:
         stdout, stderr = process.communicate(timeout=timeout_s)
     except subprocess.TimeoutExpired:
-        _end(process, parting_s)
+        _end_process_group(process, parting_s)
         raise ProgramTimeout(f"timed out after {timeout_s:g}s") from None
     finally:
         _limited.discard(process)
     return subprocess.CompletedProcess(command, process.returncode, stdout, stderr)
 
 
-def output(*command: str, timeout_s: float | None, good: Container[int] = (0,)) -> str:
+def check_output(*command: str, timeout_s: float | None, good: Container[int] = (0,)) -> str:
     """Returns the output of a command. Raises OSError unless its exit code is `good`.
 
     The error contains the name of the program without its arguments, which may contain passwords.
@@ -62,7 +62,7 @@ def output(*command: str, timeout_s: float | None, good: Container[int] = (0,)) 
     return done.stdout
 
 
-def end_all() -> None:
+def end_all_commands() -> None:
     """Ends all commands with a time limit. Call it on shutdown, which would otherwise wait for their threads."""
     with _starting:
         running = list(_limited)
@@ -71,7 +71,7 @@ def end_all() -> None:
             os.killpg(process.pid, signal.SIGTERM)
 
 
-def _end(process: subprocess.Popen[str], parting_s: float) -> None:
+def _end_process_group(process: subprocess.Popen[str], parting_s: float) -> None:
     """Ends a process group. Leaves a process that the kernel cannot kill yet, as it waits for a disk."""
     for parting in (signal.SIGTERM, signal.SIGKILL):
         with suppress(ProcessLookupError):

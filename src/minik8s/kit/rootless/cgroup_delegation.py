@@ -15,14 +15,14 @@ _OWN = "own"  # the child cgroup of the cluster's components
 def delegated_cgroup() -> Path | None:
     """Returns the delegated cgroup of this process, ready for pods. If it returns None, pods have no limits."""
     try:
-        if place := find():
-            take(place)
+        if place := find_delegated_cgroup():
+            prepare_cgroup_for_pods(place)
         return place
     except OSError:
         return None
 
 
-def find(
+def find_delegated_cgroup(
     root: Path = ROOT,
     *,
     membership: str | None = None,
@@ -44,12 +44,12 @@ def find(
     return place if members <= {os.getpid(), os.getppid()} else None
 
 
-def unlimited(place: Path) -> list[str]:
+def unlimited_resources(place: Path) -> list[str]:
     """Returns the resources (cpu, memory, pids) that cannot be limited in this cgroup. Raises OSError."""
     return sorted({"cpu", "memory", "pids"} - {*(place / "cgroup.controllers").read_text().split()})
 
 
-def take(place: Path) -> None:
+def prepare_cgroup_for_pods(place: Path) -> None:
     """Moves the processes of the cgroup to a child, and enables all its controllers for the pods. Raises OSError."""
     own = place / _OWN
     own.mkdir(exist_ok=True)

@@ -29,12 +29,12 @@ class IdMappings(msgspec.Struct, frozen=True):
     groups: tuple[Span, ...]
 
     @property
-    def is_single(self) -> bool:
+    def is_root_only(self) -> bool:
         """Whether root is the only user."""
         return self.users[-1][2] == 1
 
 
-def spans(own: int, grants: str, names: set[str]) -> tuple[Span, ...]:
+def id_ranges(own: int, grants: str, names: set[str]) -> tuple[Span, ...]:
     """Maps `own` to root, and the ranges that `grants` (like /etc/subuid) gives to one of `names` to the IDs from 1.
 
     Pure.
@@ -50,7 +50,7 @@ def spans(own: int, grants: str, names: set[str]) -> tuple[Span, ...]:
     return tuple(mappings)
 
 
-def own_ids() -> IdMappings:
+def current_user_mappings() -> IdMappings:
     """Returns the IDs that the current user can map into a user namespace."""
     uid, gid = os.getuid(), os.getgid()
     if uid == 0:
@@ -58,8 +58,10 @@ def own_ids() -> IdMappings:
     single = IdMappings(((0, uid, 1),), ((0, gid, 1),))
     if not all(map(shutil.which, PROGRAMS.values())):
         return single
-    names = {str(uid), name_of(uid)}
-    granted = IdMappings(spans(uid, _read(_GRANTS["uid"]), names), spans(gid, _read(_GRANTS["gid"]), names))
+    names = {str(uid), user_name_of(uid)}
+    granted = IdMappings(
+        id_ranges(uid, _read_id_file(_GRANTS["uid"]), names), id_ranges(gid, _read_id_file(_GRANTS["gid"]), names)
+    )
     return single if 1 in (len(granted.users), len(granted.groups)) else granted
 
 
@@ -68,19 +70,19 @@ def add_sbin_to_path() -> None:
     os.environ["PATH"] = f"{os.environ.get('PATH', '')}:/usr/local/sbin:/usr/sbin:/sbin"
 
 
-def name_of(uid: int) -> str:
+def user_name_of(uid: int) -> str:
     """Returns the name of a user, or the ID if there is none, as is common in containers."""
     with suppress(KeyError):
         return pwd.getpwuid(uid).pw_name
     return str(uid)
 
 
-def grant(pid: int, ids: IdMappings) -> None:
+def write_id_mappings(pid: int, ids: IdMappings) -> None:
     """Writes the ID mappings of another process's new user namespace. Raises OSError."""
-    if ids.is_single:
+    if ids.is_root_only:
         Path(f"/proc/{pid}/setgroups").write_text("deny")
     for kind, granted in (("uid", ids.users), ("gid", ids.groups)):
-        if ids.is_single or os.getuid() == 0:
+        if ids.is_root_only or os.getuid() == 0:
             Path(f"/proc/{pid}/{kind}_map").write_text(" ".join(map(str, granted[0])))
             continue
         numbers = [str(number) for span in granted for number in span]
@@ -89,7 +91,7 @@ def grant(pid: int, ids: IdMappings) -> None:
             raise OSError(f"{PROGRAMS[kind]}: {done.stderr.strip()}")
 
 
-def _read(path: Path) -> str:
+def _read_id_file(path: Path) -> str:
     try:
         return path.read_text()
     except OSError:

@@ -37,13 +37,16 @@ def main(home: Path, address: str, port: str) -> None:
     """Sets up the network and serves sockets until it is killed. Raises OSError."""
     id_mappings.add_sbin_to_path()
     kernel.unshare(kernel.CLONE_NEWNET | kernel.CLONE_NEWIPC)
-    for name, value in (("ip_unprivileged_port_start", "0"), ("ping_group_range", f"0 {kernel.ids_count('gid') - 1}")):
+    for name, value in (
+        ("ip_unprivileged_port_start", "0"),
+        ("ping_group_range", f"0 {kernel.mapped_id_count('gid') - 1}"),
+    ):
         with suppress(OSError):
             Path("/proc/sys/net/ipv4", name).write_text(value)
     commands = "link set lo up\nroute add local default dev lo\n"
     subprocess.run(["ip", "-batch", "-"], input=commands, text=True, check=True)
     subprocess.run(["nft", "-f", "-"], input=_RULES.format(address=address, port=port), text=True, check=True)
-    with socket_broker.open_gate(home / GATE) as listener:
+    with socket_broker.open_broker_socket(home / GATE) as listener:
         socket_broker.serve(listener)
 
 

@@ -10,13 +10,13 @@ import tempfile
 from pathlib import Path
 
 from minik8s.kit.linux import kernel
-from minik8s.kit.process.python import PYTHON
+from minik8s.kit.process.python_command import PYTHON
 from minik8s.kit.rootless import rootless_namespaces
 
 _TIMEOUT_S = 20.0
 
 
-def fault() -> str:
+def unavailable_reason() -> str:
     """Returns the reason why a rootless cluster cannot run; "" if it can."""
     line = [*PYTHON, "-m", "minik8s.kit.rootless.probe_user_namespaces"]
     try:
@@ -30,8 +30,8 @@ def _main() -> None:
     with tempfile.TemporaryDirectory(prefix="minik8s-") as place:
         scratch = Path(place)
         try:
-            gate = rootless_namespaces.confine(scratch / "gate.sock", "127.0.0.1")
-            rootless_namespaces.close(gate, os.open("/proc/self/ns/net", os.O_RDONLY))
+            gate = rootless_namespaces.enter_new_namespaces(scratch / "gate.sock", "127.0.0.1")
+            rootless_namespaces.create_pid_namespace(gate, os.open("/proc/self/ns/net", os.O_RDONLY))
             for name in ("lower", "upper", "work", "all"):
                 (scratch / name).mkdir()
             layers = ",".join(f"{name}dir={scratch / name}" for name in ("lower", "upper", "work"))

@@ -1,9 +1,9 @@
 """Creates the user, network, mount and PID namespaces of a rootless cluster, in which its user is root.
 
-The supervisor calls `confine`, sets up networks as root does, and calls `close`. Processes that it forks afterwards see
-only processes of the cluster. The supervisor itself stays outside of the PID namespace, so it uses the machine's PIDs.
-The first process in the PID namespace does nothing. When it ends, even by `kill -9`, the kernel ends all others and
-removes the mounts, links and addresses.
+The supervisor calls `enter_new_namespaces`, sets up networks as root does, and calls `create_pid_namespace`. Processes
+that it forks afterwards see only processes of the cluster. The supervisor itself stays outside of the PID namespace, so
+it uses the machine's PIDs. The first process in the PID namespace does nothing. When it ends, even by `kill -9`, the
+kernel ends all others and removes the mounts, links and addresses.
 """
 
 import os
@@ -29,14 +29,14 @@ class RootlessNamespaces(msgspec.Struct, frozen=True):
     def enter(self) -> None:
         """Enters the mount namespace of the components.
 
-        Call it in a single-threaded process that was forked after `close`.
+        Call it in a single-threaded process that was forked after `create_pid_namespace`.
         """
         place = Path.cwd()
-        kernel.enter(Path(f"/proc/self/fd/{self.view}"))
+        kernel.enter_namespace(Path(f"/proc/self/fd/{self.view}"))
         os.chdir(place)  # setns changes the working directory to the root.
 
 
-def confine(place: Path, nameserver: str, held: Iterable[int] = (), cgroup: Path | None = None) -> int:
+def enter_new_namespaces(place: Path, nameserver: str, held: Iterable[int] = (), cgroup: Path | None = None) -> int:
     """Makes this single-threaded process root in new namespaces.
 
     Returns the PID of the socket broker, which listens at `place`.
@@ -44,21 +44,21 @@ def confine(place: Path, nameserver: str, held: Iterable[int] = (), cgroup: Path
     Processes there send DNS queries to `nameserver`. The broker closes the file descriptors `held`. `cgroup` is mounted
     as the root of all cgroups. Raises OSError.
     """
-    granted, parent = id_mappings.own_ids(), os.getpid()
-    with socket_broker.open_gate(place) as listener:
+    granted, parent = id_mappings.current_user_mappings(), os.getpid()
+    with socket_broker.open_broker_socket(place) as listener:
         ours, theirs = socket.socketpair()
         with ours, theirs:
             pid = os.fork()
             if pid == 0:
                 ours.close()
-                _be_gate(listener, theirs, parent, granted, held)
+                _run_socket_broker(listener, theirs, parent, granted, held)
             theirs.close()
             kernel.unshare(kernel.CLONE_NEWUSER | kernel.CLONE_NEWNET | kernel.CLONE_NEWNS | kernel.CLONE_NEWIPC)
-            kernel.allow_inspection()
+            kernel.allow_proc_inspection()
             ours.sendall(b"\n")
             if error := ours.recv(4096).decode().strip():
                 raise OSError(f"cannot map users into the user namespace: {error}")
-    if not granted.is_single:
+    if not granted.is_root_only:
         os.setgroups([])
     os.setresgid(0, 0, 0)
     os.setresuid(0, 0, 0)
@@ -73,7 +73,7 @@ def confine(place: Path, nameserver: str, held: Iterable[int] = (), cgroup: Path
     return pid
 
 
-def close(gate_pid: int, outside: int, held: Iterable[int] = ()) -> RootlessNamespaces:
+def create_pid_namespace(gate_pid: int, outside: int, held: Iterable[int] = ()) -> RootlessNamespaces:
     """Creates the PID namespace for all processes that are forked from now on.
 
     No new threads can be started afterwards.
@@ -86,7 +86,7 @@ def close(gate_pid: int, outside: int, held: Iterable[int] = ()) -> RootlessName
     pid = os.fork()
     if pid == 0:
         os.close(reader)
-        _be_keeper(writer, outside, held)
+        _run_init_process(writer, outside, held)
     os.close(writer)
     with os.fdopen(reader) as status_pipe:
         if (error := status_pipe.read()) != "ready":
@@ -95,7 +95,7 @@ def close(gate_pid: int, outside: int, held: Iterable[int] = ()) -> RootlessName
     return RootlessNamespaces(pid, gate_pid, os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY | os.O_CLOEXEC))
 
 
-def _be_gate(
+def _run_socket_broker(
     listener: socket.socket, channel: socket.socket, parent: int, granted: id_mappings.IdMappings, held: Iterable[int]
 ) -> NoReturn:
     try:
@@ -105,7 +105,7 @@ def _be_gate(
         for fd in held:
             os.close(fd)
         try:
-            id_mappings.grant(parent, granted)
+            id_mappings.write_id_mappings(parent, granted)
         except OSError as error:
             channel.sendall(str(error).encode())
             os._exit(1)
@@ -116,11 +116,11 @@ def _be_gate(
         os._exit(1)
 
 
-def _be_keeper(writer: int, outside: int, held: Iterable[int]) -> NoReturn:
+def _run_init_process(writer: int, outside: int, held: Iterable[int]) -> NoReturn:
     """Runs the first process of the PID namespace, which reaps orphaned processes."""
     try:
         kernel.die_with_parent(signal.SIGKILL)
-        kernel.enter(Path(f"/proc/self/fd/{outside}"))
+        kernel.enter_namespace(Path(f"/proc/self/fd/{outside}"))
         for fd in held:
             os.close(fd)
         signals = {signal.SIGCHLD, signal.SIGTERM}
@@ -136,12 +136,12 @@ def _be_keeper(writer: int, outside: int, held: Iterable[int]) -> NoReturn:
         os.write(writer, b"ready")
         os.close(writer)
         while signal.sigwait(signals) == signal.SIGCHLD:
-            _reap()
+            _reap_children()
     finally:
         os._exit(1)
 
 
-def _reap() -> None:
+def _reap_children() -> None:
     try:
         while os.waitpid(-1, os.WNOHANG)[0]:
             pass

@@ -32,7 +32,7 @@ def start(command: Sequence[str], **options: Any) -> "subprocess.Popen[bytes]":
     os.close(reader)
     try:
         if os.read(ours, 1):
-            id_mappings.grant(process.pid, id_mappings.own_ids())
+            id_mappings.write_id_mappings(process.pid, id_mappings.current_user_mappings())
             os.write(writer, b"\n")
     except OSError:
         process.kill()

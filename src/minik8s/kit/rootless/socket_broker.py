@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.kit.net import resolv
-from minik8s.kit.net.socket_paths import short_path
+from minik8s.kit.net.long_socket_paths import short_path
 from minik8s.kit.rootless.userspace_network import UserspaceNetwork, has_uplink
 
 Address = tuple[str, int]
@@ -40,40 +40,40 @@ class SocketBroker:
 
         Raises OSError as `bind`.
         """
-        return self._socket({"kind": int(kind), "address": address})
+        return self._request_socket({"kind": int(kind), "address": address})
 
-    def make(self, kind: socket.SocketKind) -> socket.socket:
+    def create_socket(self, kind: socket.SocketKind) -> socket.socket:
         """Returns an unconnected socket that can reach everything that this machine reaches. Raises OSError."""
-        return self._socket({"kind": int(kind)})
+        return self._request_socket({"kind": int(kind)})
 
     def nameservers(self) -> list[str]:
         """Returns the DNS servers that this machine uses now. Raises OSError."""
-        with self._request({"nameservers": True}) as channel:
-            return [str(each) for each in _decode(channel.recv(_MESSAGE_BYTES_MAX))["nameservers"]]
+        with self._open_request_channel({"nameservers": True}) as channel:
+            return [str(each) for each in _decode_response(channel.recv(_MESSAGE_BYTES_MAX))["nameservers"]]
 
-    def carry(self, name: str, network: str) -> None:
+    def start_uplink(self, name: str, network: str) -> None:
         """Starts one of CARRIERS for the caller's network, and waits for its link, which has addresses of `network`.
 
         Raises OSError.
         """
-        self._send({"carrier": name, "network": network})
+        self._send_request({"carrier": name, "network": network})
         deadline_s = time.monotonic() + _CARRIER_S
         while not has_uplink():
-            self._send({"is_late": time.monotonic() > deadline_s})
+            self._send_request({"is_late": time.monotonic() > deadline_s})
             time.sleep(_LOOK_EVERY_S)
 
-    def _send(self, request: dict[str, Any]) -> None:
-        with self._request(request) as channel:
-            _decode(channel.recv(_MESSAGE_BYTES_MAX))
+    def _send_request(self, request: dict[str, Any]) -> None:
+        with self._open_request_channel(request) as channel:
+            _decode_response(channel.recv(_MESSAGE_BYTES_MAX))
 
-    def _socket(self, request: dict[str, Any]) -> socket.socket:
-        with self._request(request) as channel:
+    def _request_socket(self, request: dict[str, Any]) -> socket.socket:
+        with self._open_request_channel(request) as channel:
             data, received, _, _ = socket.recv_fds(channel, _MESSAGE_BYTES_MAX, 1)
-        _decode(data)
+        _decode_response(data)
         os.set_inheritable(received[0], False)
         return socket.socket(fileno=received[0])
 
-    def _request(self, request: dict[str, Any]) -> socket.socket:
+    def _open_request_channel(self, request: dict[str, Any]) -> socket.socket:
         channel = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         try:
             with short_path(self._place) as place:
@@ -85,7 +85,7 @@ class SocketBroker:
         return channel
 
 
-def _decode(answer: bytes) -> dict[str, Any]:
+def _decode_response(answer: bytes) -> dict[str, Any]:
     if not answer:
         raise ConnectionResetError("the socket broker is not running")
     response: dict[str, Any] = json.loads(answer)
@@ -94,7 +94,7 @@ def _decode(answer: bytes) -> dict[str, Any]:
     return response
 
 
-def open_gate(place: Path) -> socket.socket:
+def open_broker_socket(place: Path) -> socket.socket:
     """Returns the socket on which `serve` accepts requests. Raises OSError.
 
     The file exists only when clients can connect, as they wait for it.
@@ -116,10 +116,10 @@ def serve(listener: socket.socket) -> None:
     while True:
         channel, _ = listener.accept()
         with channel, contextlib.suppress(OSError, ValueError):  # clients may disconnect at any time
-            _answer(channel, carrier)
+            _handle_request(channel, carrier)
 
 
-def _answer(channel: socket.socket, carrier: UserspaceNetwork) -> None:
+def _handle_request(channel: socket.socket, carrier: UserspaceNetwork) -> None:
     request = json.loads(channel.recv(_MESSAGE_BYTES_MAX))
     if "carrier" in request or "is_late" in request:
         pid, _, _ = struct.unpack("3i", channel.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
@@ -127,9 +127,9 @@ def _answer(channel: socket.socket, carrier: UserspaceNetwork) -> None:
             if "carrier" in request:
                 carrier.start(request["carrier"], pid, request["network"])
             else:
-                carrier.check(is_late=request["is_late"])
+                carrier.check_running(is_late=request["is_late"])
         except OSError as error:
-            channel.sendall(_fault(error))
+            channel.sendall(_encode_error(error))
         else:
             channel.sendall(b"{}")
         return
@@ -138,19 +138,19 @@ def _answer(channel: socket.socket, carrier: UserspaceNetwork) -> None:
         channel.sendall(json.dumps({"nameservers": resolv.parse(text).nameservers}).encode())
         return
     try:
-        new_socket = _make(socket.SocketKind(request["kind"]), request.get("address"))
+        new_socket = _create_socket(socket.SocketKind(request["kind"]), request.get("address"))
     except OSError as error:
-        channel.sendall(_fault(error))
+        channel.sendall(_encode_error(error))
         return
     with new_socket:
         socket.send_fds(channel, [b"{}"], [new_socket.fileno()])
 
 
-def _fault(error: OSError) -> bytes:
+def _encode_error(error: OSError) -> bytes:
     return json.dumps({"errno": error.errno, "error": error.strerror}).encode()
 
 
-def _make(kind: socket.SocketKind, address: list[Any] | None) -> socket.socket:
+def _create_socket(kind: socket.SocketKind, address: list[Any] | None) -> socket.socket:
     new_socket = socket.socket(socket.AF_INET, kind)
     try:
         if address:

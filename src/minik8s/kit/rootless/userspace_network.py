@@ -19,7 +19,7 @@ DEVICE = Path("/dev/net/tun")
 Network = ipaddress.IPv4Network
 
 
-def _pasta(pid: int, network: Network) -> list[str]:
+def _pasta_command(pid: int, network: Network) -> list[str]:
     addresses = ["--address", str(network[100]), "--netmask", str(network.prefixlen), "--gateway", str(network[2])]
     # By default pasta forwards ports between the loopback interfaces of the machine and the namespace.
     closed = ["--no-map-gw", *(part for option in "tuTU" for part in (f"-{option}", "none"))]
@@ -27,12 +27,15 @@ def _pasta(pid: int, network: Network) -> list[str]:
     return ["pasta", *rest, *closed, *addresses, "--ns-ifname", LINK, str(pid)]
 
 
-def _slirp4netns(pid: int, network: Network) -> list[str]:
+def _slirp4netns_command(pid: int, network: Network) -> list[str]:
     rest = ["--configure", "--mtu=65520", "--disable-host-loopback", "--disable-dns"]
     return ["slirp4netns", *rest, f"--cidr={network}", str(pid), LINK]
 
 
-CARRIERS: Mapping[str, Callable[[int, Network], list[str]]] = {"pasta": _pasta, "slirp4netns": _slirp4netns}
+CARRIERS: Mapping[str, Callable[[int, Network], list[str]]] = {
+    "pasta": _pasta_command,
+    "slirp4netns": _slirp4netns_command,
+}
 """Functions that return the command line for a process's network and the link's addresses; preferred program first."""
 
 
@@ -62,7 +65,7 @@ class UserspaceNetwork:
             preexec_fn=lambda: kernel.die_with_parent(signal.SIGKILL),
         )
 
-    def check(self, *, is_late: bool) -> None:
+    def check_running(self, *, is_late: bool) -> None:
         """Raises OSError with the program's error message if it has ended. If `is_late`, ends it first."""
         if self._process and (is_late or self._process.poll() is not None):
             self.stop()

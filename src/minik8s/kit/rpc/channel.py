@@ -22,7 +22,7 @@ from minik8s.kit.crypto import tls
 from minik8s.kit.data import ids
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.bounded_cache import BoundedCache
-from minik8s.kit.net.socket_paths import PATH_BYTES_MAX, short_path
+from minik8s.kit.net.long_socket_paths import PATH_BYTES_MAX, short_path
 from minik8s.kit.rpc import headers
 from minik8s.kit.rpc.client_call import ClientCall
 from minik8s.kit.rpc.client_connection import ClientConnection
@@ -81,19 +81,19 @@ class Channel:
 
     async def call(self, path: str, message: bytes, *, timeout_s: float | None, metadata: Metadata = ()) -> bytes:
         """Sends a unary call and returns the response. There is no deadline if `timeout_s` is None. Raises RpcError."""
-        block = self._block(path, metadata)
+        block = self._header_block(path, metadata)
         if timeout_s is None:
-            call = await self._begin(block, None)
+            call = await self._begin_call(block, None)
             try:
-                return await call.ask(message)
+                return await call.call_unary(message)
             finally:
                 call.cancel()
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + timeout_s
-        call = await self._begin(block + headers.timeout(timeout_s), timeout_s)
+        call = await self._begin_call(block + headers.encode_timeout(timeout_s), timeout_s)
         timer = loop.call_at(deadline_s, call.cancel, "Deadline Exceeded", StatusCode.DEADLINE_EXCEEDED)
         try:
-            return await call.ask(message)
+            return await call.call_unary(message)
         finally:
             timer.cancel()
             call.cancel()
@@ -103,7 +103,7 @@ class Channel:
 
         Raises CallNotProcessed if it cannot start in time.
         """
-        return await self._begin(self._block(path, metadata), timeout_s)
+        return await self._begin_call(self._header_block(path, metadata), timeout_s)
 
     def connect(self) -> "asyncio.Task[None] | None":
         """Starts to connect if there is no connection attempt yet. Returns None during the back-off after a failure."""
@@ -121,26 +121,28 @@ class Channel:
         for connection in self._connections:
             await connection.abort()
 
-    def _block(self, path: str, metadata: Metadata) -> bytes:
+    def _header_block(self, path: str, metadata: Metadata) -> bytes:
         key = (path, tuple(metadata))
         if (block := self._blocks.get(key)) is None:
-            block = headers.request(path, self._server_name, metadata, is_secure=self._identity is not None)
+            block = headers.encode_request_headers(
+                path, self._server_name, metadata, is_secure=self._identity is not None
+            )
             self._blocks.put(key, block)
         return block
 
-    async def _begin(self, block: bytes, timeout_s: float | None) -> ClientCall:
+    async def _begin_call(self, block: bytes, timeout_s: float | None) -> ClientCall:
         """Starts a call on an open connection. Raises CallNotProcessed."""
         connection = self._connections[-1] if self._connections else None
-        if connection is None or not connection.has_room:
+        if connection is None or not connection.has_call_slot:
             try:
                 async with asyncio.timeout(timeout_s):
-                    connection = await self._connected()
-                    await connection.room()
+                    connection = await self._ensure_connection()
+                    await connection.wait_for_call_slot()
             except TimeoutError:
                 raise CallNotProcessed(StatusCode.DEADLINE_EXCEEDED, f"{self.address}: no connection in time") from None
-        return connection.begin(block)
+        return connection.begin_call(block)
 
-    async def _connected(self) -> ClientConnection:
+    async def _ensure_connection(self) -> ClientConnection:
         """Returns an open connection. Raises CallNotProcessed."""
         if not self.is_ready and (attempt := self.connect()):
             await asyncio.wait([attempt])
@@ -148,7 +150,7 @@ class Channel:
             raise CallNotProcessed(StatusCode.UNAVAILABLE, self.failure)
         return self._connections[-1]
 
-    def _context(self) -> ssl.SSLContext | None:
+    def _tls_context(self) -> ssl.SSLContext | None:
         """Returns the TLS context for a new connection, which uses renewed certificates. Raises OSError."""
         if self._identity is None:
             return None
@@ -176,13 +178,13 @@ class Channel:
         connection: ClientConnection | None = None
         try:
             async with _connecting.setdefault(loop, asyncio.Semaphore(_CONNECTING_MAX)):
-                context = self._context()
+                context = self._tls_context()
                 async with asyncio.timeout(self._connect_timeout_s):
                     connection = await self._dial(context)
                     await connection.ready
         except OSError as error:  # includes TLS errors and timeouts
             self.failure = f"failed to connect to {self.address}: {str(error) or 'timed out'}"
-            self._rests_until_s = loop.time() + self._backoff.next_s()
+            self._rests_until_s = loop.time() + self._backoff.next_delay_s()
             if isinstance(error, TimeoutError) and self._limits.connect_timeout_max_s:
                 # With many new clients, a busy server would otherwise start handshakes forever and finish none.
                 self._connect_timeout_s = min(2 * self._connect_timeout_s, self._limits.connect_timeout_max_s)

@@ -6,14 +6,14 @@ from collections.abc import AsyncIterator
 from typing import Protocol
 
 from minik8s.kit.rpc import frames
-from minik8s.kit.rpc.headers import ResponseHead
+from minik8s.kit.rpc.headers import GrpcResponseHeaders
 from minik8s.kit.rpc.limits import RpcLimits
-from minik8s.kit.rpc.messages import PREFIX_BYTES, MessageReader, packed
+from minik8s.kit.rpc.messages import PREFIX_BYTES, MessageReader, with_length_prefix
 from minik8s.kit.rpc.status import RpcError, StatusCode
 from minik8s.kit.rpc.write_buffer import WriteBuffer
 
 
-class _Connection(Protocol):
+class _ClientConnectionInterface(Protocol):
     """The part of a gRPC client's connection that its calls use."""
 
     write_buffer: WriteBuffer
@@ -35,7 +35,7 @@ class ClientCall:
         "stream_id", "window",
     )  # fmt: skip
 
-    def __init__(self, connection: _Connection, stream_id: int, block: bytes) -> None:
+    def __init__(self, connection: _ClientConnectionInterface, stream_id: int, block: bytes) -> None:
         self.stream_id = stream_id
         self.window = connection.write_buffer.initial_window
         """The flow-control window: how many more bytes the server accepts."""
@@ -66,14 +66,14 @@ class ClientCall:
 
     # Methods for callers.
 
-    async def ask(self, message: bytes) -> bytes:
+    async def call_unary(self, message: bytes) -> bytes:
         """Sends the message of a unary call and returns the response. Raises RpcError."""
         self._is_unary = True
         self._farewell = frames.END_STREAM
-        self._pending = packed(message)
-        self.pump()
+        self._pending = with_length_prefix(message)
+        self.send_pending()
         if not self._ending:
-            await self._wait()
+            await self._wait_for_arrival()
         self._raise_failure()
         if len(self._messages) != 1:
             raise RpcError(StatusCode.INTERNAL, f"the response of a unary call has {len(self._messages)} messages")
@@ -87,10 +87,10 @@ class ClientCall:
         if self._ending:
             self._raise_failure()
             raise RpcError(StatusCode.CANCELLED, "the call has ended")
-        self._pending += packed(message)
-        self.pump()
+        self._pending += with_length_prefix(message)
+        self.send_pending()
         if self._pending or self._write_buffer.is_full:
-            self._write_buffer.hold(self)
+            self._write_buffer.suspend_call(self)
             self._drained = self._drained or asyncio.Event()
             self._drained.clear()
             await self._drained.wait()
@@ -98,12 +98,12 @@ class ClientCall:
     def half_close(self) -> None:
         """Ends the request: no more messages will be sent."""
         self._farewell = frames.END_STREAM
-        self.pump()
+        self.send_pending()
 
-    async def begun(self) -> None:
+    async def wait_until_accepted(self) -> None:
         """Waits until the server has accepted the call. Raises RpcError if it refused the call."""
         while not self._has_begun and not self._ending:
-            await self._wait()
+            await self._wait_for_arrival()
         self._raise_failure()
 
     async def __aiter__(self) -> AsyncIterator[bytes]:
@@ -112,32 +112,32 @@ class ClientCall:
             while self._messages:
                 message = self._messages.popleft()
                 self._unread_bytes -= len(message) + PREFIX_BYTES
-                self._refill()
+                self._refill_window()
                 yield message
             if self._ending:
                 self._raise_failure()
                 return
-            await self._wait()
+            await self._wait_for_arrival()
 
     def cancel(self, text: str = "the call was cancelled", code: StatusCode = StatusCode.CANCELLED) -> None:
         """Cancels the call. Does nothing if it has ended."""
         if not self._ending:
-            self._write_buffer.send(frames.rst_stream(self.stream_id, frames.ErrorCode.CANCEL))
+            self._write_buffer.send(frames.encode_rst_stream(self.stream_id, frames.ErrorCode.CANCEL))
             self.end(RpcError(code, text))
 
     # Methods for the connection.
 
-    def on_headers(self, answer: ResponseHead, *, is_last: bool) -> None:
+    def on_headers(self, answer: GrpcResponseHeaders, *, is_last: bool) -> None:
         """Handles the headers or the trailers of the response."""
         self._inbox.encoding = answer.encoding
         if answer.code is None and not is_last:
             self._has_begun = True
             if not self._is_unary:
-                self._wake()
+                self._wake_reader()
             return
         if not self._is_half_closed:
             # The response is complete, so the rest of the request is not needed.
-            self._write_buffer.send(frames.rst_stream(self.stream_id, frames.ErrorCode.NO_ERROR))
+            self._write_buffer.send(frames.encode_rst_stream(self.stream_id, frames.ErrorCode.NO_ERROR))
         if answer.code is None:
             self.end(RpcError(StatusCode.UNKNOWN, "the server ended the call without a status"))
         else:
@@ -158,9 +158,9 @@ class ClientCall:
         for message in messages:
             self._messages.append(message)
             self._unread_bytes += len(message) + PREFIX_BYTES
-        self._refill()
+        self._refill_window()
         if messages and not self._is_unary:
-            self._wake()
+            self._wake_reader()
 
     def end(self, ending: RpcError) -> None:
         """Ends the call with a status; nothing more is sent or received."""
@@ -169,27 +169,27 @@ class ClientCall:
         self._ending = ending
         self._pending, self._sent = b"", 0
         self._connection.remove_call(self)
-        self._wake()
+        self._wake_reader()
         if self._drained:
             self._drained.set()
 
-    def pump(self) -> None:
+    def send_pending(self) -> None:
         """Sends as much pending data as the windows and the network allow."""
         if self._ending or self._is_half_closed:
             return
         parts: list[bytes] = []
         if self._pending:
-            parts, self._sent = self._write_buffer.cut(self, self._pending, self._sent, self._farewell)
+            parts, self._sent = self._write_buffer.cut_data_frames(self, self._pending, self._sent, self._farewell)
             if self._sent * 2 >= len(self._pending):  # Only when half of it was sent, as each time the rest is copied.
                 self._pending, self._sent = self._pending[self._sent :], 0
         elif self._farewell:
-            parts.append(frames.frame(frames.DATA, self._farewell, self.stream_id))
+            parts.append(frames.encode_frame(frames.DATA, self._farewell, self.stream_id))
         self._is_half_closed = bool(self._farewell) and not self._pending
         if parts:
             self._write_buffer.send(b"".join(parts))
         if self._drained:
             if self._pending or self._write_buffer.is_full:
-                self._write_buffer.hold(self)
+                self._write_buffer.suspend_call(self)
             else:
                 self._drained.set()
 
@@ -199,17 +199,17 @@ class ClientCall:
         if self._ending and self._ending.code is not StatusCode.OK:
             raise self._ending
 
-    def _refill(self) -> None:
+    def _refill_window(self) -> None:
         """Reopens the server's window, unless the caller reads too slowly."""
         window_bytes = self._connection.limits.window_bytes
         if self._credit * 2 >= window_bytes > self._unread_bytes and not self._ending:
-            self._write_buffer.send(frames.window_update(self.stream_id, self._credit))
+            self._write_buffer.send(frames.encode_window_update(self.stream_id, self._credit))
             self._credit = 0
 
-    async def _wait(self) -> None:
+    async def _wait_for_arrival(self) -> None:
         self._arrived = asyncio.get_running_loop().create_future()
         await self._arrived
 
-    def _wake(self) -> None:
+    def _wake_reader(self) -> None:
         if self._arrived and not self._arrived.done():
             self._arrived.set_result(None)

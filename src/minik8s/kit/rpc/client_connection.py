@@ -13,7 +13,7 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.rpc import frames, headers
 from minik8s.kit.rpc.client_call import ClientCall
 from minik8s.kit.rpc.frame_reader import FrameReader
-from minik8s.kit.rpc.frames import ConnectionFault, ErrorCode
+from minik8s.kit.rpc.frames import ErrorCode, Http2ConnectionError
 from minik8s.kit.rpc.header_cache import ANSWER_LIST_BYTES_MAX, HeaderDecoder
 from minik8s.kit.rpc.keepalive import KeepAlive
 from minik8s.kit.rpc.limits import RpcLimits
@@ -45,7 +45,7 @@ class ClientConnection(BufferedConnection):
         self._transport: asyncio.Transport
         self._keepalive: KeepAlive
         self._loop = asyncio.get_running_loop()
-        self._decoder = HeaderDecoder(headers.read_answer, ANSWER_LIST_BYTES_MAX)
+        self._decoder = HeaderDecoder(headers.parse_response_headers, ANSWER_LIST_BYTES_MAX)
         self._frame_reader = FrameReader(ANSWER_LIST_BYTES_MAX)
         self._calls: dict[int, ClientCall] = {}
         self._next_id = 1
@@ -61,22 +61,24 @@ class ClientConnection(BufferedConnection):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)  # uvloop's transports only have the methods, not the type
         self.write_buffer = WriteBuffer(self._transport, self.limits.unsent_bytes_max)
-        self._keepalive = KeepAlive(self.limits, self.write_buffer, self._give_up, matters=lambda: bool(self._calls))
+        self._keepalive = KeepAlive(
+            self.limits, self.write_buffer, self._abort_unresponsive, matters=lambda: bool(self._calls)
+        )
         settings = {frames.ENABLE_PUSH: 0, frames.INITIAL_WINDOW_SIZE: self.limits.window_bytes}
-        everything = frames.window_update(0, frames.WINDOW_MAX - frames.WINDOW_DEFAULT)
-        self.write_buffer.send(frames.PREFACE + frames.settings(settings) + everything)
+        everything = frames.encode_window_update(0, frames.WINDOW_MAX - frames.WINDOW_DEFAULT)
+        self.write_buffer.send(frames.PREFACE + frames.encode_settings(settings) + everything)
 
     def connection_lost(self, error: Exception | None) -> None:
         self.is_open = False
         self._lost.set()
-        self._keepalive.end()
+        self._keepalive.stop()
         why = f"{self._name}: {error or self._why}"
         if not self.ready.done():
             self.ready.set_exception(ConnectionError(why))
             self.ready.exception()  # Marks it as retrieved: its caller may have been cancelled.
         for call in list(self._calls.values()):
             call.end(RpcError(StatusCode.UNAVAILABLE, why))
-        self._admit()
+        self._wake_waiting_callers()
 
     def data_received(self, data: bytes) -> None:
         self._keepalive.heard_s = self._loop.time()
@@ -90,19 +92,19 @@ class ClientConnection(BufferedConnection):
                         call.on_headers(answer, is_last=bool(flags & frames.END_STREAM))
                 else:
                     self._on_control(kind, stream_id, flags, payload)
-        except ConnectionFault as error:
+        except Http2ConnectionError as error:
             self._why = f"the server broke the protocol: {error.why}"
-            self.write_buffer.send(frames.goaway(0, error.code, error.why))
-            self._leave()
+            self.write_buffer.send(frames.encode_goaway(0, error.code, error.why))
+            self._flush_and_close()
 
     def _on_data(self, stream_id: int, flags: int, payload: bytes) -> None:
         size = len(payload)
         self._credit += size
         if self._credit >= _CREDIT_BYTES:
-            self.write_buffer.send(frames.window_update(0, self._credit))
+            self.write_buffer.send(frames.encode_window_update(0, self._credit))
             self._credit = 0
         if call := self._calls.get(stream_id):  # otherwise the call has ended meanwhile
-            call.on_data(frames.unpadded(payload, flags), size, is_last=bool(flags & frames.END_STREAM))
+            call.on_data(frames.strip_padding(payload, flags), size, is_last=bool(flags & frames.END_STREAM))
 
     def _on_control(self, kind: int, stream_id: int, flags: int, payload: bytes) -> None:
         match kind:
@@ -112,24 +114,24 @@ class ClientConnection(BufferedConnection):
                 self.write_buffer.on_window_update(stream_id, payload, self._calls.get(stream_id))
             case frames.RST_STREAM:
                 if call := self._calls.get(stream_id):
-                    call.end(_reset(int.from_bytes(payload, "big")))
+                    call.end(_rst_stream_error(int.from_bytes(payload, "big")))
             case frames.PING if not flags & frames.ACK:
-                self.write_buffer.pong(payload)
+                self.write_buffer.send_ping_ack(payload)
             case frames.PUSH_PROMISE:
-                raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "an unexpected server push")
+                raise Http2ConnectionError(ErrorCode.PROTOCOL_ERROR, "an unexpected server push")
             case frames.GOAWAY:
                 self._on_goaway(payload)
 
     def _on_settings(self, values: dict[int, int]) -> None:
-        self.write_buffer.reply(frames.frame(frames.SETTINGS, frames.ACK, 0))
+        self.write_buffer.send_control_reply(frames.encode_frame(frames.SETTINGS, frames.ACK, 0))
         self.write_buffer.on_settings(values, self._calls.values())
         if not self.ready.done():
             self._calls_max = frames.WINDOW_MAX  # the default without a limit from the server
             self.is_open = True
-            self._keepalive.begin()
+            self._keepalive.start()
             self.ready.set_result(None)
         self._calls_max = values.get(frames.MAX_CONCURRENT_STREAMS, self._calls_max)
-        self._admit()
+        self._wake_waiting_callers()
 
     def _on_goaway(self, payload: bytes) -> None:
         """Stops new calls.
@@ -144,7 +146,7 @@ class ClientConnection(BufferedConnection):
         for stream_id, call in list(self._calls.items()):
             if stream_id > last & frames.WINDOW_MAX:
                 call.end(CallNotProcessed(StatusCode.UNAVAILABLE, self._why))
-        self._admit()
+        self._wake_waiting_callers()
         self._leave_if_idle()
 
     # Methods for channels.
@@ -155,13 +157,13 @@ class ClientConnection(BufferedConnection):
         return self._lost.is_set()
 
     @property
-    def has_room(self) -> bool:
+    def has_call_slot(self) -> bool:
         """Whether the server accepts another call now."""
         return self.is_open and len(self._calls) < self._calls_max and not self._transport.is_closing()
 
-    async def room(self) -> None:
+    async def wait_for_call_slot(self) -> None:
         """Waits until the server accepts another call. Raises CallNotProcessed if there will be none."""
-        while not self.has_room:
+        while not self.has_call_slot:
             if not self.is_open or self._transport.is_closing():
                 raise CallNotProcessed(StatusCode.UNAVAILABLE, f"{self._name}: {self._why}")
             room = self._loop.create_future()
@@ -169,11 +171,11 @@ class ClientConnection(BufferedConnection):
             try:
                 await room
             except asyncio.CancelledError:
-                self._admit()  # This caller may have been admitted already: admit another one instead.
+                self._wake_waiting_callers()  # This caller may have been admitted already: admit another one instead.
                 raise
 
-    def begin(self, block: bytes) -> ClientCall:
-        """Starts a call with these headers. Requires `has_room`."""
+    def begin_call(self, block: bytes) -> ClientCall:
+        """Starts a call with these headers. Requires `has_call_slot`."""
         stream_id = self._next_id
         self._next_id += 2
         if self._next_id > _STREAM_ID_MAX:
@@ -194,13 +196,13 @@ class ClientConnection(BufferedConnection):
         self._calls.pop(call.stream_id, None)
         self.write_buffer.remove_stream(call.stream_id)
         if self._waiting:
-            self._admit()
+            self._wake_waiting_callers()
         if not self.is_open:
             self._leave_if_idle()
 
     # Internal methods.
 
-    def _admit(self) -> None:
+    def _wake_waiting_callers(self) -> None:
         """Wakes as many waiting callers as the server accepts calls; all of them if the connection is closing."""
         room = self._calls_max - len(self._calls) if self.is_open else len(self._waiting)
         while self._waiting and room > 0:
@@ -211,20 +213,20 @@ class ClientConnection(BufferedConnection):
 
     def _leave_if_idle(self) -> None:
         if not self._calls and not self._transport.is_closing():
-            self._loop.call_soon(self._leave)
+            self._loop.call_soon(self._flush_and_close)
 
-    def _leave(self) -> None:
+    def _flush_and_close(self) -> None:
         self.is_open = False
         self.write_buffer.flush()
         if not self._transport.is_closing():  # Python 3.11.2 cannot abort a TLS transport that was closed twice.
             self._transport.close()
 
-    def _give_up(self) -> None:
+    def _abort_unresponsive(self) -> None:
         self._why = "the server does not respond to pings" if self.ready.done() else "the server does not respond"
         self._transport.abort()
 
 
-def _reset(code: int) -> RpcError:
+def _rst_stream_error(code: int) -> RpcError:
     text = f"stream terminated by RST_STREAM with error code: {code}"
     if code == ErrorCode.REFUSED_STREAM:
         return CallNotProcessed(StatusCode.UNAVAILABLE, text)

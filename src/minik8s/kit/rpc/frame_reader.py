@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from minik8s.kit.rpc import frames
-from minik8s.kit.rpc.frames import ConnectionFault, ErrorCode
+from minik8s.kit.rpc.frames import ErrorCode, Http2ConnectionError
 from minik8s.kit.rpc.header_cache import HEADER_LIST_BYTES_MAX
 
 _BLOCK_PER_LIST = 4
@@ -46,7 +46,7 @@ class FrameReader:
     def feed(self, data: bytes) -> Iterator[Frame]:
         """Yields all complete frames. HEADERS frames contain their whole block, without padding.
 
-        Raises ConnectionFault.
+        Raises Http2ConnectionError.
         """
         data = self._input + data if self._input else data
         start, end = 0, len(data)
@@ -54,7 +54,7 @@ class FrameReader:
             length_and_kind, flags, stream_id = frames.HEADER.unpack_from(data, start)
             length = length_and_kind >> 8
             if length > frames.FRAME_BYTES_MAX:
-                raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, f"a frame of {length} bytes")
+                raise Http2ConnectionError(ErrorCode.FRAME_SIZE_ERROR, f"a frame of {length} bytes")
             next_start = start + frames.HEADER_BYTES + length
             if next_start > end:
                 break
@@ -62,30 +62,32 @@ class FrameReader:
             payload = data[start + 9 : next_start]
             start = next_start
             if kind == frames.HEADERS or kind == frames.CONTINUATION or self._block:
-                frame = self._gather(kind, flags, stream_id, payload)
+                frame = self._add_header_fragment(kind, flags, stream_id, payload)
                 if frame:
                     yield frame
             else:
                 yield kind, flags, stream_id, payload
         self._input = data[start:]
 
-    def _gather(self, kind: int, flags: int, stream_id: int, payload: bytes) -> Frame | None:
+    def _add_header_fragment(self, kind: int, flags: int, stream_id: int, payload: bytes) -> Frame | None:
         """Adds a frame to the header block. Returns the joined frame if the block is complete.
 
-        Raises ConnectionFault.
+        Raises Http2ConnectionError.
         """
         if kind == frames.HEADERS and not self._block:
-            block = frames.header_block(payload, flags)
+            block = frames.header_block_fragment(payload, flags)
             if flags & frames.END_HEADERS:
                 return frames.HEADERS, flags, stream_id, block
             self._block = (stream_id, flags, bytearray(block))
         else:
             if not self._block or kind != frames.CONTINUATION or self._block[0] != stream_id:
-                raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "a header block is interrupted, or has no beginning")
+                raise Http2ConnectionError(
+                    ErrorCode.PROTOCOL_ERROR, "a header block is interrupted, or has no beginning"
+                )
             _, first_flags, gathered = self._block
             gathered += payload
             if len(gathered) > self._block_bytes_max:
-                raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, "a header block is too large")
+                raise Http2ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, "a header block is too large")
             if flags & frames.END_HEADERS:
                 self._block = None
                 return frames.HEADERS, first_flags, stream_id, bytes(gathered)

@@ -38,7 +38,7 @@ class ErrorCode(IntEnum):
     ENHANCE_YOUR_CALM = 0xB
 
 
-class ConnectionFault(Exception):
+class Http2ConnectionError(Exception):
     """The peer violated the HTTP/2 protocol. The connection is closed with this error code and reason."""
 
     def __init__(self, code: ErrorCode, why: str) -> None:
@@ -47,65 +47,65 @@ class ConnectionFault(Exception):
         self.why = why
 
 
-def frame(kind: int, flags: int, stream_id: int, payload: bytes = b"") -> bytes:
+def encode_frame(kind: int, flags: int, stream_id: int, payload: bytes = b"") -> bytes:
     """Encodes a frame."""
     return HEADER.pack(len(payload) << 8 | kind, flags, stream_id) + payload
 
 
-def header_frames(flags: int, stream_id: int, block: bytes) -> bytes:
+def encode_header_frames(flags: int, stream_id: int, block: bytes) -> bytes:
     """Encodes a header block as a HEADERS frame, followed by CONTINUATION frames if it is too large for one frame."""
     if len(block) <= FRAME_BYTES_MAX:
-        return frame(HEADERS, flags | END_HEADERS, stream_id, block)
+        return encode_frame(HEADERS, flags | END_HEADERS, stream_id, block)
     first, *rest = (block[place : place + FRAME_BYTES_MAX] for place in range(0, len(block), FRAME_BYTES_MAX))
-    parts = [frame(HEADERS, flags, stream_id, first)]
-    parts += [frame(CONTINUATION, 0, stream_id, part) for part in rest[:-1]]
-    parts.append(frame(CONTINUATION, END_HEADERS, stream_id, rest[-1]))
+    parts = [encode_frame(HEADERS, flags, stream_id, first)]
+    parts += [encode_frame(CONTINUATION, 0, stream_id, part) for part in rest[:-1]]
+    parts.append(encode_frame(CONTINUATION, END_HEADERS, stream_id, rest[-1]))
     return b"".join(parts)
 
 
-def settings(values: dict[int, int]) -> bytes:
+def encode_settings(values: dict[int, int]) -> bytes:
     """Encodes a SETTINGS frame."""
     payload = b"".join(name.to_bytes(2, "big") + value.to_bytes(4, "big") for name, value in values.items())
-    return frame(SETTINGS, 0, 0, payload)
+    return encode_frame(SETTINGS, 0, 0, payload)
 
 
 def parse_settings(payload: bytes) -> dict[int, int]:
-    """Parses the payload of a SETTINGS frame. Raises ConnectionFault."""
+    """Parses the payload of a SETTINGS frame. Raises Http2ConnectionError."""
     if len(payload) % 6:
-        raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "SETTINGS of a length that is no multiple of 6")
+        raise Http2ConnectionError(ErrorCode.FRAME_SIZE_ERROR, "SETTINGS of a length that is no multiple of 6")
     parts = (payload[place : place + 6] for place in range(0, len(payload), 6))
     return {int.from_bytes(part[:2], "big"): int.from_bytes(part[2:], "big") for part in parts}
 
 
-def window_update(stream_id: int, increment: int) -> bytes:
+def encode_window_update(stream_id: int, increment: int) -> bytes:
     """Encodes a WINDOW_UPDATE frame: the peer may send `increment` more bytes."""
-    return frame(WINDOW_UPDATE, 0, stream_id, increment.to_bytes(4, "big"))
+    return encode_frame(WINDOW_UPDATE, 0, stream_id, increment.to_bytes(4, "big"))
 
 
-def rst_stream(stream_id: int, code: ErrorCode) -> bytes:
+def encode_rst_stream(stream_id: int, code: ErrorCode) -> bytes:
     """Encodes an RST_STREAM frame, which ends a stream in both directions."""
-    return frame(RST_STREAM, 0, stream_id, code.to_bytes(4, "big"))
+    return encode_frame(RST_STREAM, 0, stream_id, code.to_bytes(4, "big"))
 
 
-def goaway(last_stream_id: int, code: ErrorCode, why: str = "") -> bytes:
+def encode_goaway(last_stream_id: int, code: ErrorCode, why: str = "") -> bytes:
     """Encodes a GOAWAY frame: streams after `last_stream_id` are not processed."""
-    return frame(GOAWAY, 0, 0, last_stream_id.to_bytes(4, "big") + code.to_bytes(4, "big") + why.encode())
+    return encode_frame(GOAWAY, 0, 0, last_stream_id.to_bytes(4, "big") + code.to_bytes(4, "big") + why.encode())
 
 
-def unpadded(payload: bytes, flags: int) -> bytes:
-    """Returns the payload of a DATA or HEADERS frame without padding. Raises ConnectionFault."""
+def strip_padding(payload: bytes, flags: int) -> bytes:
+    """Returns the payload of a DATA or HEADERS frame without padding. Raises Http2ConnectionError."""
     if not flags & PADDED:
         return payload
     if not payload or payload[0] >= len(payload):
-        raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "more padding than payload")
+        raise Http2ConnectionError(ErrorCode.PROTOCOL_ERROR, "more padding than payload")
     return payload[1 : len(payload) - payload[0]]
 
 
-def header_block(payload: bytes, flags: int) -> bytes:
-    """Returns the part of a header block that a HEADERS frame contains. Raises ConnectionFault."""
-    block = unpadded(payload, flags)
+def header_block_fragment(payload: bytes, flags: int) -> bytes:
+    """Returns the part of a header block that a HEADERS frame contains. Raises Http2ConnectionError."""
+    block = strip_padding(payload, flags)
     if not flags & PRIORITY_FLAG:
         return block
     if len(block) < PRIORITY_BYTES:
-        raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "HEADERS too short for its priority")
+        raise Http2ConnectionError(ErrorCode.FRAME_SIZE_ERROR, "HEADERS too short for its priority")
     return block[PRIORITY_BYTES:]

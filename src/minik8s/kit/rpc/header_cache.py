@@ -9,7 +9,7 @@ from typing import Generic, TypeVar
 
 import hpack
 
-from minik8s.kit.rpc.frames import ConnectionFault, ErrorCode
+from minik8s.kit.rpc.frames import ErrorCode, Http2ConnectionError
 
 HEADER_LIST_BYTES_MAX = 16_384  # the limit for requests
 ANSWER_LIST_BYTES_MAX = 16 << 20  # the limit of grpc-go's clients, as error details can be large
@@ -23,7 +23,7 @@ Fields = list[tuple[str, str]]
 
 
 class HeaderDecoder(Generic[Meaning]):
-    """Decodes the HTTP/2 header blocks of one peer. `read` parses their fields, and may raise ConnectionFault."""
+    """Decodes the HTTP/2 header blocks of one peer. `read` parses their fields, and may raise Http2ConnectionError."""
 
     def __init__(self, read: Callable[[Fields], Meaning], list_bytes_max: int = HEADER_LIST_BYTES_MAX) -> None:
         self._read = read
@@ -34,37 +34,37 @@ class HeaderDecoder(Generic[Meaning]):
     def decode(self, block: bytes) -> Meaning:
         """Returns the parsed header block.
 
-        Raises ConnectionFault: after an invalid block, no later block can be decoded.
+        Raises Http2ConnectionError: after an invalid block, no later block can be decoded.
         """
         if meaning := self._remembered.get(block):
             return meaning
-        newest, size = self._table()
-        fields = self._fields(block)
+        newest, size = self._table_state()
+        fields = self._decode_fields(block)
         meaning = self._read(fields)
-        if (after := self._table())[0] is not newest or after[1] != size or self._cache_bytes > _CACHE_BYTES_MAX:
-            self._clear()
+        if (after := self._table_state())[0] is not newest or after[1] != size or self._cache_bytes > _CACHE_BYTES_MAX:
+            self._clear_cache()
         elif len(block) <= _REMEMBERED_BYTES_MAX:
             self._remembered[block] = meaning
             self._cache_bytes += len(block) + sum(len(name) + len(value) + _FIELD_BYTES for name, value in fields)
         return meaning
 
     def skip(self, block: bytes) -> None:
-        """Decodes a block that is not needed, as it may change the table. Raises ConnectionFault."""
-        self._clear()
-        self._fields(block)
+        """Decodes a block that is not needed, as it may change the table. Raises Http2ConnectionError."""
+        self._clear_cache()
+        self._decode_fields(block)
 
-    def _clear(self) -> None:
+    def _clear_cache(self) -> None:
         self._remembered.clear()
         self._cache_bytes = 0
 
-    def _fields(self, block: bytes) -> Fields:
+    def _decode_fields(self, block: bytes) -> Fields:
         try:
             pairs = self._decoder.decode(block, raw=True)
         except hpack.HPACKError as error:
-            raise ConnectionFault(ErrorCode.COMPRESSION_ERROR, str(error)) from error
+            raise Http2ConnectionError(ErrorCode.COMPRESSION_ERROR, str(error)) from error
         return [(bytes(name).decode("latin-1"), bytes(value).decode("latin-1")) for name, value in pairs]
 
-    def _table(self) -> tuple[object, tuple[int, int]]:
+    def _table_state(self) -> tuple[object, tuple[int, int]]:
         """Returns the newest entry and the sizes of the table, which show every change of it."""
         table = self._decoder.header_table
         return (table.dynamic_entries[0] if table.dynamic_entries else None), (
@@ -73,21 +73,21 @@ class HeaderDecoder(Generic[Meaning]):
         )
 
 
-def literal(name: bytes, value: bytes) -> bytes:
+def encode_literal_field(name: bytes, value: bytes) -> bytes:
     """Encodes a header field without adding it to the table."""
-    return b"\x00" + _string(name) + _string(value)
+    return b"\x00" + _encode_string(name) + _encode_string(value)
 
 
-def indexed(index: int, value: bytes) -> bytes:
+def encode_indexed_name_field(index: int, value: bytes) -> bytes:
     """Encodes a header field whose name has this index in the static table."""
-    return _integer(index, 4) + _string(value)
+    return _encode_integer(index, 4) + _encode_string(value)
 
 
-def _string(value: bytes) -> bytes:
-    return _integer(len(value), 7) + value
+def _encode_string(value: bytes) -> bytes:
+    return _encode_integer(len(value), 7) + value
 
 
-def _integer(value: int, prefix_bits: int) -> bytes:
+def _encode_integer(value: int, prefix_bits: int) -> bytes:
     """Encodes an integer (RFC 7541 §5.1); the bits before the prefix are zero."""
     limit = (1 << prefix_bits) - 1
     if value < limit:

@@ -13,8 +13,8 @@ from urllib.parse import quote, unquote
 
 import msgspec
 
-from minik8s.kit.rpc.frames import ConnectionFault, ErrorCode
-from minik8s.kit.rpc.header_cache import Fields, indexed, literal
+from minik8s.kit.rpc.frames import ErrorCode, Http2ConnectionError
+from minik8s.kit.rpc.header_cache import Fields, encode_indexed_name_field, encode_literal_field
 from minik8s.kit.rpc.status import RpcError, StatusCode
 
 _UNITS_S = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
@@ -24,15 +24,15 @@ _PRINTABLE = "".join(chr(number) for number in range(0x20, 0x7F) if chr(number) 
 # Indices in HPACK's static table.
 _AUTHORITY, _PATH, _STATUS, _CONTENT_TYPE, _USER_AGENT = 1, 4, 8, 31, 58
 _POST, _HTTP, _HTTPS, _STATUS_200 = b"\x83", b"\x86", b"\x87", b"\x88"
-_GRPC = indexed(_CONTENT_TYPE, b"application/grpc")
+_GRPC = encode_indexed_name_field(_CONTENT_TYPE, b"application/grpc")
 
 INITIAL = _STATUS_200 + _GRPC
 """The headers of a response, before its first message."""
-SUCCESS = literal(b"grpc-status", b"0")
+SUCCESS = encode_literal_field(b"grpc-status", b"0")
 """The trailers of a successful response, after its last message."""
 
 
-class RequestHead(msgspec.Struct, frozen=True):
+class GrpcRequestHeaders(msgspec.Struct, frozen=True):
     """The parsed headers of a gRPC request. `http_status` is not 200 if it is not a valid gRPC request."""
 
     path: str
@@ -42,34 +42,36 @@ class RequestHead(msgspec.Struct, frozen=True):
     http_status: int = 200
 
 
-def read_request(fields: Fields) -> RequestHead:
-    """Parses the headers of a request. Raises ConnectionFault."""
+def parse_request_headers(fields: Fields) -> GrpcRequestHeaders:
+    """Parses the headers of a request. Raises Http2ConnectionError."""
     values = dict(fields)
     if not values.get(":path", "").startswith("/"):
-        raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "a request without a path")
+        raise Http2ConnectionError(ErrorCode.PROTOCOL_ERROR, "a request without a path")
     status = 200
     if values.get(":method") != "POST":
         status = 405
     elif not values.get("content-type", "").startswith("application/grpc"):
         status = 415
-    return RequestHead(
+    return GrpcRequestHeaders(
         path=values[":path"],
         metadata=tuple((name, value) for name, value in fields if not name.startswith(":")),
-        timeout_s=_timeout_s(values.get("grpc-timeout", "")),
+        timeout_s=_parse_timeout_s(values.get("grpc-timeout", "")),
         encoding=values.get("grpc-encoding", "identity"),
         http_status=status,
     )
 
 
-def request(path: str, authority: str, metadata: Sequence[tuple[str, str]], *, is_secure: bool) -> bytes:
-    """Encodes the headers of a request, except for its `timeout`."""
-    block = _POST + (_HTTPS if is_secure else _HTTP) + indexed(_PATH, path.encode())
-    block += indexed(_AUTHORITY, authority.encode()) + _GRPC + literal(b"te", b"trailers")
-    block += indexed(_USER_AGENT, b"minik8s")
-    return block + b"".join(literal(name.encode(), value.encode()) for name, value in metadata)
+def encode_request_headers(path: str, authority: str, metadata: Sequence[tuple[str, str]], *, is_secure: bool) -> bytes:
+    """Encodes the headers of a request, except for its timeout."""
+    block = _POST + (_HTTPS if is_secure else _HTTP) + encode_indexed_name_field(_PATH, path.encode())
+    block += (
+        encode_indexed_name_field(_AUTHORITY, authority.encode()) + _GRPC + encode_literal_field(b"te", b"trailers")
+    )
+    block += encode_indexed_name_field(_USER_AGENT, b"minik8s")
+    return block + b"".join(encode_literal_field(name.encode(), value.encode()) for name, value in metadata)
 
 
-def timeout(timeout_s: float) -> bytes:
+def encode_timeout(timeout_s: float) -> bytes:
     """Encodes the deadline of a request.
 
     It is rounded up to tenths of a second; the client itself uses the exact time.
@@ -79,10 +81,10 @@ def timeout(timeout_s: float) -> bytes:
 
 @lru_cache(maxsize=256)
 def _timeout_field(tenths: int) -> bytes:
-    return literal(b"grpc-timeout", b"%dm" % min(tenths * 100, 10**_TIMEOUT_DIGITS_MAX - 1))
+    return encode_literal_field(b"grpc-timeout", b"%dm" % min(tenths * 100, 10**_TIMEOUT_DIGITS_MAX - 1))
 
 
-class ResponseHead(msgspec.Struct, frozen=True):
+class GrpcResponseHeaders(msgspec.Struct, frozen=True):
     """The parsed headers or trailers of a gRPC response, with the status if the call has ended."""
 
     code: StatusCode | None
@@ -92,39 +94,41 @@ class ResponseHead(msgspec.Struct, frozen=True):
     encoding: str = "identity"
 
 
-def read_answer(fields: Fields) -> ResponseHead:
+def parse_response_headers(fields: Fields) -> GrpcResponseHeaders:
     """Parses the headers or trailers of a response.
 
     Never fails: a response that is not gRPC ends the call with an error.
     """
     values = dict(fields)
     if (number := values.get("grpc-status")) is not None:
-        details = {name: _binary(value) for name, value in fields if name.endswith("-bin")}
-        return ResponseHead(_CODES.get(number, StatusCode.UNKNOWN), unquote(values.get("grpc-message", "")), details)
+        details = {name: _decode_binary_metadata(value) for name, value in fields if name.endswith("-bin")}
+        return GrpcResponseHeaders(
+            _CODES.get(number, StatusCode.UNKNOWN), unquote(values.get("grpc-message", "")), details
+        )
     status = values.get(":status", "200")
     if status != "200" and not status.startswith("1"):
         text = f"unexpected HTTP status code received from server: {status}"
-        return ResponseHead(_CODES_OF_HTTP.get(status, StatusCode.UNKNOWN), text)
-    return ResponseHead(None, encoding=values.get("grpc-encoding", "identity"))
+        return GrpcResponseHeaders(_CODES_OF_HTTP.get(status, StatusCode.UNKNOWN), text)
+    return GrpcResponseHeaders(None, encoding=values.get("grpc-encoding", "identity"))
 
 
-def trailers(failure: RpcError) -> bytes:
+def encode_failure_trailers(failure: RpcError) -> bytes:
     """Encodes the trailers of a failed call."""
-    block = literal(b"grpc-status", b"%d" % failure.code)
+    block = encode_literal_field(b"grpc-status", b"%d" % failure.code)
     if failure.code is StatusCode.UNIMPLEMENTED:
-        block += literal(b"grpc-accept-encoding", b"identity")
-    block += literal(b"grpc-message", quote(failure.text, safe=_PRINTABLE).encode())
+        block += encode_literal_field(b"grpc-accept-encoding", b"identity")
+    block += encode_literal_field(b"grpc-message", quote(failure.text, safe=_PRINTABLE).encode())
     for name, value in failure.details.items():
-        block += literal(name.encode(), base64.b64encode(value).rstrip(b"="))
+        block += encode_literal_field(name.encode(), base64.b64encode(value).rstrip(b"="))
     return block
 
 
-def http_error(status: int) -> bytes:
+def encode_http_error(status: int) -> bytes:
     """Encodes the response to a request that is not gRPC."""
-    return indexed(_STATUS, b"%d" % status)
+    return encode_indexed_name_field(_STATUS, b"%d" % status)
 
 
-def _timeout_s(text: str) -> float | None:
+def _parse_timeout_s(text: str) -> float | None:
     """Parses `grpc-timeout`: at most eight digits and a unit (gRPC over HTTP/2). Returns None if it is invalid."""
     digits, unit = text[:-1], text[-1:]
     if not digits.isascii() or not digits.isdigit() or len(digits) > _TIMEOUT_DIGITS_MAX or unit not in _UNITS_S:
@@ -132,7 +136,7 @@ def _timeout_s(text: str) -> float | None:
     return int(digits) * _UNITS_S[unit]
 
 
-def _binary(value: str) -> bytes:
+def _decode_binary_metadata(value: str) -> bytes:
     """Decodes the value of metadata whose name ends in -bin. The padding is optional."""
     try:
         return base64.b64decode(value + "=" * (-len(value) % 4))

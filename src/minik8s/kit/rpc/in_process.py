@@ -19,21 +19,21 @@ class InProcessConnection:
     def __init__(self) -> None:
         self._calls: Mapping[str, Callable[[Any], Any]] = {}
 
-    def serve(self, calls: Mapping[str, Callable[[Any], Any]]) -> None:
+    def set_handlers(self, calls: Mapping[str, Callable[[Any], Any]]) -> None:
         """Sets the functions of the service by the full name of their request type; none when the service stops."""
         self._calls = calls
 
-    async def ask(self, request: Message, *, timeout_s: float | None) -> Any:
+    async def call_unary(self, request: Message, *, timeout_s: float | None) -> Any:
         """Calls the service and returns its response. Raises RpcError.
 
         There is no time limit, as the client ends when its service does.
         """
-        response = self._call(request)
+        response = self._call_handler(request)
         return await response if inspect.isawaitable(response) else response
 
-    async def listen(self, request: Message) -> AsyncGenerator[Any, None]:
+    async def call_streaming(self, request: Message) -> AsyncGenerator[Any, None]:
         """Yields None once the service has accepted the request, then each response message. Raises RpcError."""
-        async with aclosing(self._call(request)) as responses:
+        async with aclosing(self._call_handler(request)) as responses:
             yield None
             async for response in responses:
                 yield response
@@ -41,7 +41,7 @@ class InProcessConnection:
     async def close(self) -> None:
         """Does nothing, as nothing is open."""
 
-    def _call(self, request: Message) -> Any:
+    def _call_handler(self, request: Message) -> Any:
         call = self._calls.get(request.DESCRIPTOR.full_name)
         if call is None:
             raise RpcError(StatusCode.UNAVAILABLE, "the service is not running")

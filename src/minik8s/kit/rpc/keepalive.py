@@ -4,10 +4,10 @@ import asyncio
 from collections.abc import Callable
 
 from minik8s.kit.rpc import frames
-from minik8s.kit.rpc.frames import ConnectionFault, ErrorCode
+from minik8s.kit.rpc.frames import ErrorCode, Http2ConnectionError
 from minik8s.kit.rpc.limits import RpcLimits
 from minik8s.kit.rpc.write_buffer import WriteBuffer
-from minik8s.kit.time.shared_ticks import until_tick_s
+from minik8s.kit.time.aligned_ticks import until_tick_s
 
 _STRIKES_MAX = 2
 _TOGETHER_MAX = 64  # More pings at the same moment would delay other work, as those of a thousand simulated nodes.
@@ -44,51 +44,51 @@ class KeepAlive:
         self._pinged_s = float("-inf")
         self._timer = self._loop.call_later(limits.preface_timeout_s, abort)
 
-    def begin(self) -> None:
+    def start(self) -> None:
         """Starts the keepalive after the peer has sent the HTTP/2 preface or its settings."""
         self._timer.cancel()
         KeepAlive._running += not self._has_begun
         self._has_begun = True
-        self._look_later()
+        self._schedule_idle_check()
 
-    def end(self) -> None:
+    def stop(self) -> None:
         """Stops the timer, as the connection is closed."""
         self._timer.cancel()
         KeepAlive._running -= self._has_begun
         self._has_begun = False
 
     def on_ping(self) -> None:
-        """Handles a client's ping. Raises ConnectionFault if the client sends too many pings without calls."""
+        """Handles a client's ping. Raises Http2ConnectionError if the client sends too many pings without calls."""
         now_s = self._loop.time()
         if now_s - self._pinged_s < self._limits.ping_interval_min_s:
             self._write_buffer.strikes += 1
             if self._write_buffer.strikes > _STRIKES_MAX:
-                raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, "too_many_pings")
+                raise Http2ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, "too_many_pings")
         self._pinged_s = now_s
 
-    def _look_later(self) -> None:
+    def _schedule_idle_check(self) -> None:
         wait_s = self._limits.keepalive_s
         if KeepAlive._running <= _TOGETHER_MAX:
             wait_s = until_tick_s(self._loop.time(), wait_s)
-        self._timer = self._loop.call_later(wait_s, self._look)
+        self._timer = self._loop.call_later(wait_s, self._ping_if_idle)
 
-    def _look(self) -> None:
+    def _ping_if_idle(self) -> None:
         quiet_s = self._loop.time() - self.heard_s
         if quiet_s < self._limits.keepalive_s / 2 or not self._matters():
-            self._look_later()
+            self._schedule_idle_check()
         else:
-            self._write_buffer.send(frames.frame(frames.PING, 0, 0, b"minik8s!"))
+            self._write_buffer.send(frames.encode_frame(frames.PING, 0, 0, b"minik8s!"))
             self._asked_s, self._looks = self.heard_s, 0
-            self._wait()
+            self._schedule_reply_check()
 
-    def _wait(self) -> None:
-        self._timer = self._loop.call_later(self._limits.keepalive_timeout_s / _LOOKS, self._judge)
+    def _schedule_reply_check(self) -> None:
+        self._timer = self._loop.call_later(self._limits.keepalive_timeout_s / _LOOKS, self._check_ping_reply)
 
-    def _judge(self) -> None:
+    def _check_ping_reply(self) -> None:
         self._looks += 1
         if self.heard_s > self._asked_s:
-            self._look_later()
+            self._schedule_idle_check()
         elif self._looks < _LOOKS:
-            self._wait()
+            self._schedule_reply_check()
         else:
             self._abort()

@@ -5,7 +5,7 @@ from minik8s.kit.rpc.status import RpcError, StatusCode
 PREFIX_BYTES = 5  # the compression flag and the length
 
 
-def packed(message: bytes) -> bytes:
+def with_length_prefix(message: bytes) -> bytes:
     """Returns a message with its length prefix."""
     return b"\x00" + len(message).to_bytes(4, "big") + message
 
@@ -23,7 +23,7 @@ class MessageReader:
         """The buffer size at which the next message, or its prefix, is complete."""
 
     @property
-    def held_bytes(self) -> int:
+    def buffered_bytes(self) -> int:
         """The size of the incomplete message."""
         return len(self._buffer)
 
@@ -37,7 +37,7 @@ class MessageReader:
         buffer += data
         messages: list[bytes] = []
         while len(buffer) >= self._wanted_bytes:
-            end = self._end(buffer)
+            end = self._first_message_end(buffer)
             if len(buffer) < end:
                 self._wanted_bytes = end
                 break
@@ -46,7 +46,7 @@ class MessageReader:
             self._wanted_bytes = PREFIX_BYTES
         return messages
 
-    def _end(self, data: bytes | bytearray) -> int:
+    def _first_message_end(self, data: bytes | bytearray) -> int:
         """Returns the end of the first message. Raises RpcError."""
         if data[0]:
             text = f'grpc: Decompressor is not installed for grpc-encoding "{self.encoding}"'

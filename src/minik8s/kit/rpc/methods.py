@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 import msgspec
 
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.rpc.headers import RequestHead
+from minik8s.kit.rpc.headers import GrpcRequestHeaders
 from minik8s.kit.rpc.server_call import ServerCall
 from minik8s.kit.rpc.status import RpcError, StatusCode
 
@@ -28,11 +28,11 @@ class StreamingMethod(msgspec.Struct, frozen=True):
 
 
 Method = UnaryMethod | StreamingMethod
-Resolve = Callable[[RequestHead], Method]
-"""Returns the method for the headers of a request. For unknown methods, use `refusing`."""
+Resolve = Callable[[GrpcRequestHeaders], Method]
+"""Returns the method for the headers of a request. For unknown methods, use `failing_method`."""
 
 
-def refusing(error: RpcError) -> Method:
+def failing_method(error: RpcError) -> Method:
     """Returns a method that fails every call with this error."""
 
     async def refuse(call: ServerCall) -> None:
@@ -48,9 +48,9 @@ async def run_unary(method: UnaryMethod, call: ServerCall, message: bytes) -> No
     except RpcError as error:
         call.end(error)
     except Exception:  # A bug in the method: only this call fails.
-        _report(call)
+        _report_internal_error(call)
     else:
-        call.answer(answer)
+        call.send_unary_response(answer)
 
 
 async def run_streaming(method: StreamingMethod, call: ServerCall) -> None:
@@ -60,11 +60,11 @@ async def run_streaming(method: StreamingMethod, call: ServerCall) -> None:
     except RpcError as error:
         call.end(error)
     except Exception:  # also a bug in the method
-        _report(call)
+        _report_internal_error(call)
     else:
         call.end()
 
 
-def _report(call: ServerCall) -> None:
+def _report_internal_error(call: ServerCall) -> None:
     log.error("gRPC method failed", method=call.head.path, exc_info=True)
     call.end(RpcError(StatusCode.INTERNAL, f"internal error in {call.head.path}"))

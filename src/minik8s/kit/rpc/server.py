@@ -52,14 +52,14 @@ class RpcServer:
         timeout = _HANDSHAKE_TIMEOUT_S if self._context else None
         try:
             listener = await loop.create_server(
-                self._connect, host, port, ssl=self._context, ssl_handshake_timeout=timeout, backlog=1024
+                self._new_connection, host, port, ssl=self._context, ssl_handshake_timeout=timeout, backlog=1024
             )
         except OSError as error:
             raise StartError(f"cannot listen on {host}:{port}: {os.strerror(error.errno or 0)}") from error
         self._listeners.append(listener)
         return int(listener.sockets[0].getsockname()[1])
 
-    async def listen_at(self, path: Path) -> None:
+    async def listen_unix(self, path: Path) -> None:
         """Listens on a unix socket that only this user can access. Replaces an existing socket. Raises StartError."""
         scratch = path.with_name(f".{secrets.token_hex(3)}")
         listening = socket(AF_UNIX)
@@ -67,7 +67,9 @@ class RpcServer:
             listening.bind(str(scratch))
             scratch.chmod(0o600)
             inode = scratch.stat().st_ino
-            server = await asyncio.get_running_loop().create_unix_server(self._connect, sock=listening, backlog=128)
+            server = await asyncio.get_running_loop().create_unix_server(
+                self._new_connection, sock=listening, backlog=128
+            )
             scratch.replace(path)  # replaces the socket of a server that was killed, too
         except OSError as error:
             listening.close()
@@ -93,5 +95,5 @@ class RpcServer:
         for connection in list(self._connections):
             connection.abort()
 
-    def _connect(self) -> asyncio.Protocol:
+    def _new_connection(self) -> asyncio.Protocol:
         return ServerConnection(self._resolve, self._limits, self._connections, self._fallback)

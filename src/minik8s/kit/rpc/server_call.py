@@ -10,14 +10,14 @@ from collections.abc import AsyncIterator, Callable, Coroutine
 from typing import Any, Protocol
 
 from minik8s.kit.rpc import frames, headers
-from minik8s.kit.rpc.headers import RequestHead
+from minik8s.kit.rpc.headers import GrpcRequestHeaders
 from minik8s.kit.rpc.limits import RpcLimits
-from minik8s.kit.rpc.messages import PREFIX_BYTES, MessageReader, packed
+from minik8s.kit.rpc.messages import PREFIX_BYTES, MessageReader, with_length_prefix
 from minik8s.kit.rpc.status import RpcError, StatusCode
 from minik8s.kit.rpc.write_buffer import WriteBuffer
 
 
-class _Connection(Protocol):
+class _ServerConnectionInterface(Protocol):
     """The part of a gRPC server's connection that its calls use."""
 
     write_buffer: WriteBuffer
@@ -25,7 +25,7 @@ class _Connection(Protocol):
     peer_certificate: bytes
     peer_host: str
 
-    def refill(self, call: "ServerCall") -> None:
+    def refill_window(self, call: "ServerCall") -> None:
         """Reopens the client's window, unless the method reads too slowly."""
 
     def remove_call(self, call: "ServerCall") -> None:
@@ -41,7 +41,7 @@ class ServerCall:
         "task", "timer", "unary", "unread_bytes", "window",
     )  # fmt: skip
 
-    def __init__(self, connection: _Connection, stream_id: int, head: RequestHead) -> None:
+    def __init__(self, connection: _ServerConnectionInterface, stream_id: int, head: GrpcRequestHeaders) -> None:
         self.stream_id = stream_id
         self.head = head
         self.unary: Callable[[bytes], Coroutine[Any, Any, None]] | None = None
@@ -90,11 +90,11 @@ class ServerCall:
     @property
     def requests(self) -> AsyncIterator[bytes]:
         """The messages of the request, until the client ends it."""
-        return self._read()
+        return self._read_messages()
 
-    def begin(self) -> None:
+    def send_headers(self) -> None:
         """Sends the response headers, so that the client knows that the call was accepted before the first message."""
-        self.pump()
+        self.send_pending()
 
     async def write(self, message: bytes) -> None:
         """Sends a message. Returns when the client and the network accept more data.
@@ -105,43 +105,43 @@ class ServerCall:
         """
         if self.is_closed:
             raise RpcError(StatusCode.CANCELLED, "the call has ended")
-        self._send(message)
+        self._send_message(message)
         if self._pending or self._write_buffer.is_full:
-            self._write_buffer.hold(self)
+            self._write_buffer.suspend_call(self)
             self._drained = asyncio.get_running_loop().create_future()
             await self._drained
 
     # Methods for the connection.
 
-    def take(self, data: bytes) -> None:
+    def on_data(self, data: bytes) -> None:
         """Handles received data. Raises RpcError."""
         for message in self._inbox.feed(data):
             self._messages.append(message)
             self.unread_bytes += len(message) + PREFIX_BYTES
-            self._wake()
+            self._wake_reader()
 
     @property
-    def waiting_bytes(self) -> int:
+    def buffered_bytes(self) -> int:
         """The size of all received data that the method has not read, including incomplete messages."""
-        return self._inbox.held_bytes + self.unread_bytes
+        return self._inbox.buffered_bytes + self.unread_bytes
 
     def half_close(self) -> None:
         """Handles the end of the request."""
         self.is_half_closed = True
-        self._wake()
+        self._wake_reader()
 
-    def only_message(self) -> bytes:
+    def unary_request(self) -> bytes:
         """Returns the request of a unary call. Raises RpcError if there is not exactly one message."""
-        if len(self._messages) != 1 or self._inbox.held_bytes:
+        if len(self._messages) != 1 or self._inbox.buffered_bytes:
             raise RpcError(StatusCode.INTERNAL, "grpc: a unary call has one request message")
         message = self._messages.popleft()
         self.unread_bytes = 0
         return message
 
-    def answer(self, message: bytes) -> None:
+    def send_unary_response(self, message: bytes) -> None:
         """Sends the response of a unary call, with the status OK."""
         self._ending = headers.SUCCESS
-        self._send(message)
+        self._send_message(message)
 
     def end(self, failure: RpcError | None = None) -> None:
         """Ends the call after the pending messages, or at once with a failure."""
@@ -149,11 +149,11 @@ class ServerCall:
             return
         self._ending = headers.SUCCESS
         if failure:
-            self._ending = headers.trailers(failure)
+            self._ending = headers.encode_failure_trailers(failure)
             self._pending, self._sent = b"", 0
-        self.pump()
+        self.send_pending()
 
-    def pump(self) -> None:
+    def send_pending(self) -> None:
         """Sends as much pending data as the windows and the network allow."""
         if self.is_closed:
             return
@@ -166,7 +166,7 @@ class ServerCall:
             else:
                 parts.append(self._write_buffer.header_frames(0, self.stream_id, headers.INITIAL))
         if self._pending:
-            cut, self._sent = self._write_buffer.cut(self, self._pending, self._sent)
+            cut, self._sent = self._write_buffer.cut_data_frames(self, self._pending, self._sent)
             parts += cut
             if self._sent * 2 >= len(self._pending):  # Only when half of it was sent, as each time the rest is copied.
                 self._pending, self._sent = self._pending[self._sent :], 0
@@ -174,14 +174,14 @@ class ServerCall:
             parts.append(self._write_buffer.header_frames(frames.END_STREAM, self.stream_id, self._ending))
             if not self.is_half_closed:
                 # As in RFC 9113 §8.1: the response is complete, so the rest of the request is not needed.
-                parts.append(frames.rst_stream(self.stream_id, frames.ErrorCode.NO_ERROR))
+                parts.append(frames.encode_rst_stream(self.stream_id, frames.ErrorCode.NO_ERROR))
             self.close()
         if parts:
             self._write_buffer.strikes = 0
             self._write_buffer.send(b"".join(parts))
         if self._drained and not self._drained.done():
             if self._pending or self._write_buffer.is_full:
-                self._write_buffer.hold(self)
+                self._write_buffer.suspend_call(self)
             else:
                 self._drained.set_result(None)
 
@@ -193,7 +193,7 @@ class ServerCall:
             self.timer.cancel()
         self._connection.remove_call(self)
 
-    def abandon(self) -> None:
+    def cancel_handler(self) -> None:
         """Cancels the method, as the client has cancelled the call or its deadline has passed."""
         self.close()
         if self.task:
@@ -201,24 +201,24 @@ class ServerCall:
 
     # Internal methods.
 
-    def _send(self, message: bytes) -> None:
+    def _send_message(self, message: bytes) -> None:
         if self.is_closed:
             return
-        self._pending += packed(message)
-        self.pump()
+        self._pending += with_length_prefix(message)
+        self.send_pending()
 
-    async def _read(self) -> AsyncIterator[bytes]:
+    async def _read_messages(self) -> AsyncIterator[bytes]:
         while True:
             while self._messages:
                 message = self._messages.popleft()
                 self.unread_bytes -= len(message) + PREFIX_BYTES
-                self._connection.refill(self)
+                self._connection.refill_window(self)
                 yield message
             if self.is_half_closed:
                 return
             self._arrived = asyncio.get_running_loop().create_future()
             await self._arrived
 
-    def _wake(self) -> None:
+    def _wake_reader(self) -> None:
         if self._arrived and not self._arrived.done():
             self._arrived.set_result(None)

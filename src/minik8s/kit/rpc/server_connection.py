@@ -12,7 +12,7 @@ from typing import Any, cast
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rpc import frames, headers
 from minik8s.kit.rpc.frame_reader import FrameReader, NotHttp2
-from minik8s.kit.rpc.frames import ConnectionFault, ErrorCode
+from minik8s.kit.rpc.frames import ErrorCode, Http2ConnectionError
 from minik8s.kit.rpc.header_cache import HEADER_LIST_BYTES_MAX, HeaderDecoder
 from minik8s.kit.rpc.keepalive import KeepAlive
 from minik8s.kit.rpc.limits import RpcLimits
@@ -51,7 +51,7 @@ class ServerConnection(BufferedConnection):
         self._transport: asyncio.Transport
         self._keepalive: KeepAlive
         self._loop = asyncio.get_running_loop()
-        self._decoder = HeaderDecoder(headers.read_request)
+        self._decoder = HeaderDecoder(headers.parse_request_headers)
         self._frame_reader = FrameReader()
         self._last_stream_id = 0
         self._credit = 0
@@ -73,10 +73,10 @@ class ServerConnection(BufferedConnection):
 
     def connection_lost(self, error: Exception | None) -> None:
         self._connections.discard(self)
-        self._keepalive.end()
+        self._keepalive.stop()
         self.closed.set()
         for call in list(self.calls.values()):
-            call.abandon()
+            call.cancel_handler()
 
     def data_received(self, data: bytes) -> None:
         self._keepalive.heard_s = self._loop.time()
@@ -86,7 +86,7 @@ class ServerConnection(BufferedConnection):
                 if rest is None:
                     return
                 data = rest
-                self._greet()
+                self._send_initial_settings()
             for kind, flags, stream_id, payload in self._frame_reader.feed(data):
                 if kind == frames.DATA:
                     self._on_data(stream_id, flags, payload)
@@ -96,29 +96,29 @@ class ServerConnection(BufferedConnection):
                     self._on_control(kind, stream_id, flags, payload)
         except NotHttp2 as error:
             if self._fallback:
-                self._hand_on(self._fallback(), error.data)
+                self._hand_over_transport(self._fallback(), error.data)
             else:
-                self._fail(ConnectionFault(ErrorCode.PROTOCOL_ERROR, str(error)))
-        except ConnectionFault as problem:
-            self._fail(problem)
+                self._close_with_error(Http2ConnectionError(ErrorCode.PROTOCOL_ERROR, str(error)))
+        except Http2ConnectionError as problem:
+            self._close_with_error(problem)
 
-    def _greet(self) -> None:
+    def _send_initial_settings(self) -> None:
         limits = self.limits
         self.write_buffer.send(
-            frames.settings(
+            frames.encode_settings(
                 {
                     frames.MAX_CONCURRENT_STREAMS: limits.calls_max,
                     frames.INITIAL_WINDOW_SIZE: limits.window_bytes,
                     frames.MAX_HEADER_LIST_SIZE: HEADER_LIST_BYTES_MAX,
                 }
             )
-            + frames.window_update(0, frames.WINDOW_MAX - frames.WINDOW_DEFAULT)
+            + frames.encode_window_update(0, frames.WINDOW_MAX - frames.WINDOW_DEFAULT)
         )
-        self._keepalive.begin()
+        self._keepalive.start()
 
-    def _hand_on(self, protocol: asyncio.Protocol, data: bytes) -> None:
+    def _hand_over_transport(self, protocol: asyncio.Protocol, data: bytes) -> None:
         self._connections.discard(self)
-        self._keepalive.end()
+        self._keepalive.stop()
         self.closed.set()
         self._transport.set_protocol(protocol)
         protocol.connection_made(self._transport)
@@ -126,117 +126,119 @@ class ServerConnection(BufferedConnection):
 
     def _on_headers(self, stream_id: int, flags: int, block: bytes) -> None:
         if not stream_id % 2:
-            raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, f"a client cannot open stream {stream_id}")
+            raise Http2ConnectionError(ErrorCode.PROTOCOL_ERROR, f"a client cannot open stream {stream_id}")
         call = self.calls.get(stream_id)
         if call or stream_id <= self._last_stream_id:
             self._decoder.skip(block)
             if call and not flags & frames.END_STREAM:
-                raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "a second header block within a call")
+                raise Http2ConnectionError(ErrorCode.PROTOCOL_ERROR, "a second header block within a call")
             if call:
-                self._on_end(call)
+                self._on_request_end(call)
             return
         head = self._decoder.decode(block)
         self._last_stream_id = stream_id
         # Cancelled calls count until their methods have ended, which prevents rapid-reset attacks.
         if self._is_going_away or max(len(self.calls), len(self._running)) >= self.limits.calls_max:
-            self.write_buffer.send(frames.rst_stream(stream_id, ErrorCode.REFUSED_STREAM))
+            self.write_buffer.send(frames.encode_rst_stream(stream_id, ErrorCode.REFUSED_STREAM))
             return
         if head.http_status != 200:
             ends = frames.END_HEADERS | frames.END_STREAM
-            self.write_buffer.send(frames.frame(frames.HEADERS, ends, stream_id, headers.http_error(head.http_status)))
-            self.write_buffer.send(frames.rst_stream(stream_id, ErrorCode.NO_ERROR))
+            self.write_buffer.send(
+                frames.encode_frame(frames.HEADERS, ends, stream_id, headers.encode_http_error(head.http_status))
+            )
+            self.write_buffer.send(frames.encode_rst_stream(stream_id, ErrorCode.NO_ERROR))
             return
         method = self._resolve(head)
         call = self.calls[stream_id] = ServerCall(self, stream_id, head)
         if head.timeout_s is not None:
-            call.timer = self._loop.call_later(head.timeout_s, self._expire, call)
+            call.timer = self._loop.call_later(head.timeout_s, self._on_deadline_exceeded, call)
         if isinstance(method, StreamingMethod):
-            self._start(call, run_streaming(method, call))
+            self._start_call_task(call, run_streaming(method, call))
         else:
             call.unary = partial(run_unary, method, call)
         if flags & frames.END_STREAM:
-            self._on_end(call)
+            self._on_request_end(call)
 
     def _on_data(self, stream_id: int, flags: int, payload: bytes) -> None:
         size = len(payload)
         self._credit += size
         if self._credit >= _CREDIT_BYTES:
-            self.write_buffer.send(frames.window_update(0, self._credit))
+            self.write_buffer.send(frames.encode_window_update(0, self._credit))
             self._credit = 0
         call = self.calls.get(stream_id)
         if call is None:
             if stream_id > self._last_stream_id or not stream_id % 2:
-                raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, f"data for stream {stream_id}, which is not open")
+                raise Http2ConnectionError(ErrorCode.PROTOCOL_ERROR, f"data for stream {stream_id}, which is not open")
             return  # the call has ended meanwhile
         if call.is_half_closed:
-            raise ConnectionFault(ErrorCode.STREAM_CLOSED, "data after the end of a request")
+            raise Http2ConnectionError(ErrorCode.STREAM_CLOSED, "data after the end of a request")
         call.credit += size
         if call.credit > self.limits.window_bytes:
-            raise ConnectionFault(ErrorCode.FLOW_CONTROL_ERROR, "more data than the window allows")
+            raise Http2ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, "more data than the window allows")
         try:
-            call.take(frames.unpadded(payload, flags))
+            call.on_data(frames.strip_padding(payload, flags))
         except RpcError as error:
             call.end(error)
-            call.abandon()
+            call.cancel_handler()
             return
         if flags & frames.END_STREAM:
-            self._on_end(call)
-            self._account(call)
+            self._on_request_end(call)
+            self._update_unread_bytes(call)
         else:
-            self.refill(call)
+            self.refill_window(call)
         if self._held_bytes > self.limits.held_bytes_max:
-            raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, "incomplete requests are too large")
+            raise Http2ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, "incomplete requests are too large")
 
-    def _on_end(self, call: ServerCall) -> None:
+    def _on_request_end(self, call: ServerCall) -> None:
         """Handles the end of a request. Starts the method of a unary call."""
         call.half_close()
         if call.unary:
             try:
-                message = call.only_message()
+                message = call.unary_request()
             except RpcError as error:
                 call.end(error)
                 return
-            self._start(call, call.unary(message))
+            self._start_call_task(call, call.unary(message))
 
     def _on_control(self, kind: int, stream_id: int, flags: int, payload: bytes) -> None:
         match kind:
             case frames.SETTINGS if not flags & frames.ACK:
                 values = frames.parse_settings(payload)
                 # Acknowledge first, as the client applies the new window to the data after this frame.
-                self.write_buffer.reply(frames.frame(frames.SETTINGS, frames.ACK, 0))
+                self.write_buffer.send_control_reply(frames.encode_frame(frames.SETTINGS, frames.ACK, 0))
                 self.write_buffer.on_settings(values, self.calls.values())
             case frames.WINDOW_UPDATE:
                 self.write_buffer.on_window_update(stream_id, payload, self.calls.get(stream_id))
             case frames.RST_STREAM:
                 if stream_id == 0 or stream_id > self._last_stream_id or len(payload) != 4:
-                    raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "RST_STREAM for a stream that is not open")
+                    raise Http2ConnectionError(ErrorCode.PROTOCOL_ERROR, "RST_STREAM for a stream that is not open")
                 if call := self.calls.get(stream_id):
-                    call.abandon()
+                    call.cancel_handler()
             case frames.PING if not flags & frames.ACK:
                 if len(payload) != 8:
-                    raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "a PING of a length other than 8")
+                    raise Http2ConnectionError(ErrorCode.FRAME_SIZE_ERROR, "a PING of a length other than 8")
                 self._keepalive.on_ping()
-                self.write_buffer.pong(payload)
+                self.write_buffer.send_ping_ack(payload)
             case frames.PUSH_PROMISE:
-                raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "a client cannot push")
+                raise Http2ConnectionError(ErrorCode.PROTOCOL_ERROR, "a client cannot push")
             case frames.GOAWAY:
                 self._is_going_away = True  # the client opens no new streams; running calls continue
 
     # Methods for calls.
 
-    def refill(self, call: ServerCall) -> None:
+    def refill_window(self, call: ServerCall) -> None:
         """Reopens the client's window, unless the method reads too slowly."""
-        self._account(call)
+        self._update_unread_bytes(call)
         window_bytes = self.limits.window_bytes
         if call.credit * 2 >= window_bytes > call.unread_bytes and not call.is_half_closed:
             if not call.is_closed:
-                self.write_buffer.send(frames.window_update(call.stream_id, call.credit))
+                self.write_buffer.send(frames.encode_window_update(call.stream_id, call.credit))
             call.credit = 0
 
-    def _account(self, call: ServerCall) -> None:
+    def _update_unread_bytes(self, call: ServerCall) -> None:
         """Updates the total size of the unread data. Calls that have ended do not count."""
         if not call.is_closed:
-            held_bytes = call.waiting_bytes
+            held_bytes = call.buffered_bytes
             self._held_bytes += held_bytes - call.held_bytes
             call.held_bytes = held_bytes
 
@@ -246,7 +248,7 @@ class ServerConnection(BufferedConnection):
             self._held_bytes -= call.held_bytes
             self.write_buffer.remove_stream(call.stream_id)
             if self._is_going_away and not self.calls:
-                self._loop.call_soon(self._leave)
+                self._loop.call_soon(self._flush_and_close)
 
     # Methods for the server.
 
@@ -254,9 +256,9 @@ class ServerConnection(BufferedConnection):
         """Refuses new calls, and closes the connection when the running calls have ended."""
         if not self._is_going_away:
             self._is_going_away = True
-            self.write_buffer.send(frames.goaway(self._last_stream_id, ErrorCode.NO_ERROR))
+            self.write_buffer.send(frames.encode_goaway(self._last_stream_id, ErrorCode.NO_ERROR))
         if not self.calls:
-            self._leave()
+            self._flush_and_close()
 
     def abort(self) -> None:
         """Closes the connection at once."""
@@ -264,28 +266,28 @@ class ServerConnection(BufferedConnection):
 
     # Internal methods.
 
-    def _leave(self) -> None:
+    def _flush_and_close(self) -> None:
         self.write_buffer.flush()
         if not self._transport.is_closing():  # Python 3.11.2 cannot abort a TLS transport that was closed twice.
             self._transport.close()
 
-    def _start(self, call: ServerCall, work: Coroutine[Any, Any, None]) -> None:
+    def _start_call_task(self, call: ServerCall, work: Coroutine[Any, Any, None]) -> None:
         call.task = task = self._loop.create_task(work)
         self._running.add(task)
         task.add_done_callback(self._running.discard)
 
-    def _expire(self, call: ServerCall) -> None:
+    def _on_deadline_exceeded(self, call: ServerCall) -> None:
         call.end(RpcError(StatusCode.DEADLINE_EXCEEDED, "context deadline exceeded"))
         if not call.is_closed:
             # The response is still waiting for the client's window.
-            self.write_buffer.send(frames.rst_stream(call.stream_id, ErrorCode.CANCEL))
-        call.abandon()
+            self.write_buffer.send(frames.encode_rst_stream(call.stream_id, ErrorCode.CANCEL))
+        call.cancel_handler()
 
-    def _fail(self, error: ConnectionFault) -> None:
+    def _close_with_error(self, error: Http2ConnectionError) -> None:
         log.warning(
             "closing the connection of a gRPC client",
             peer=str(self._transport.get_extra_info("peername")),
             why=error.why,
         )
-        self.write_buffer.send(frames.goaway(self._last_stream_id, error.code, error.why))
-        self._leave()
+        self.write_buffer.send(frames.encode_goaway(self._last_stream_id, error.code, error.why))
+        self._flush_and_close()

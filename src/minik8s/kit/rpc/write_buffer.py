@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from typing import Protocol
 
 from minik8s.kit.rpc import frames
-from minik8s.kit.rpc.frames import ConnectionFault, ErrorCode
+from minik8s.kit.rpc.frames import ErrorCode, Http2ConnectionError
 
 _FLUSH_BYTES = 256 * 1024
 _PONG_DELAY_S = 0.005
@@ -13,13 +13,13 @@ _TABLE_BYTES_DEFAULT = 4096
 _EMPTY_TABLE = b"\x20"  # An update of the size of the header table to 0 (RFC 7541 §6.3).
 
 
-class Sender(Protocol):
+class SendingCall(Protocol):
     """The part of a gRPC call that the write buffer uses."""
 
     stream_id: int
     window: int  # how many more bytes the peer accepts
 
-    def pump(self) -> None:
+    def send_pending(self) -> None:
         """Sends as much pending data as possible."""
 
 
@@ -44,7 +44,7 @@ class WriteBuffer:
         self._flush_is_due = False
         self._pong_is_due = False
         self._table_update = b""
-        self._held: dict[int, Sender] = {}
+        self._held: dict[int, SendingCall] = {}
 
     def send(self, data: bytes) -> None:
         """Sends data together with everything else from this pass of the event loop."""
@@ -54,25 +54,26 @@ class WriteBuffer:
             self.flush()
         elif not self._flush_is_due:
             self._flush_is_due = True
-            self._loop.call_soon(self._flush_due)
+            self._loop.call_soon(self._on_flush_due)
 
-    def reply(self, data: bytes) -> None:
-        """Sends the response to a control frame. Raises ConnectionFault if the peer does not read the responses."""
-        self._check_room()
+    def send_control_reply(self, data: bytes) -> None:
+        """Sends the response to a control frame. Raises Http2ConnectionError if the peer reads no responses."""
+        self._check_buffer_limit()
         self.send(data)
 
-    def pong(self, payload: bytes) -> None:
-        """Responds to a PING, if possible together with the next data. Raises ConnectionFault as `reply` does.
+    def send_ping_ack(self, payload: bytes) -> None:
+        """Responds to a PING, if possible together with the next data. Raises Http2ConnectionError as
+        `send_control_reply` does.
 
         gRPC servers and clients measure the bandwidth with a ping for nearly every message. A separate write for each,
         which wakes up the peer, would cost a fifth of a call.
         """
-        self._check_room()
-        self._gathered.append(frames.frame(frames.PING, frames.ACK, 0, payload))
+        self._check_buffer_limit()
+        self._gathered.append(frames.encode_frame(frames.PING, frames.ACK, 0, payload))
         self._gathered_bytes += frames.HEADER_BYTES + len(payload)
         if not self._pong_is_due:
             self._pong_is_due = True
-            self._loop.call_later(_PONG_DELAY_S, self._pong_due)
+            self._loop.call_later(_PONG_DELAY_S, self._on_ping_ack_due)
 
     def flush(self) -> None:
         """Passes all data to the transport."""
@@ -84,9 +85,11 @@ class WriteBuffer:
     def header_frames(self, flags: int, stream_id: int, block: bytes) -> bytes:
         """Returns the frames of the header block that is sent next."""
         update, self._table_update = self._table_update, b""
-        return frames.header_frames(flags, stream_id, update + block)
+        return frames.encode_header_frames(flags, stream_id, update + block)
 
-    def cut(self, call: Sender, data: bytes, start: int, last_flags: int = 0) -> tuple[list[bytes], int]:
+    def cut_data_frames(
+        self, call: SendingCall, data: bytes, start: int, last_flags: int = 0
+    ) -> tuple[list[bytes], int]:
         """Returns the DATA frames that can be sent now for `data` from `start`, and the position of the rest.
 
         If there is a rest, the call is resumed when there is room. `last_flags` are for the frame with the end of the
@@ -97,75 +100,75 @@ class WriteBuffer:
         while start < end:
             size = min(end - start, call.window, self.window, self.frame_bytes_max)
             if size <= 0 or self.is_full:
-                self.hold(call)
+                self.suspend_call(call)
                 break
             flags = last_flags if start + size == end else 0
-            parts.append(frames.frame(frames.DATA, flags, call.stream_id, data[start : start + size]))
+            parts.append(frames.encode_frame(frames.DATA, flags, call.stream_id, data[start : start + size]))
             start += size
             call.window -= size
             self.window -= size
         return parts, start
 
-    def on_settings(self, values: Mapping[int, int], calls: Iterable[Sender]) -> None:
-        """Applies the peer's settings. Raises ConnectionFault."""
+    def on_settings(self, values: Mapping[int, int], calls: Iterable[SendingCall]) -> None:
+        """Applies the peer's settings. Raises Http2ConnectionError."""
         if values.get(frames.HEADER_TABLE_SIZE, _TABLE_BYTES_DEFAULT) < _TABLE_BYTES_DEFAULT:
             self._table_update = _EMPTY_TABLE  # Our blocks use no table, but the peer waits for the update.
         if (window := values.get(frames.INITIAL_WINDOW_SIZE)) is not None:
             if window > frames.WINDOW_MAX:
-                raise ConnectionFault(ErrorCode.FLOW_CONTROL_ERROR, "a window above 2^31-1")
+                raise Http2ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, "a window above 2^31-1")
             for call in calls:
                 call.window += window - self.initial_window
             self.initial_window = window
-            self.release_all()
+            self.resume_all_calls()
         if (size := values.get(frames.MAX_FRAME_SIZE)) is not None:
             if not frames.FRAME_BYTES_MAX <= size < 1 << 24:
-                raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "a frame size out of bounds")
+                raise Http2ConnectionError(ErrorCode.PROTOCOL_ERROR, "a frame size out of bounds")
             self.frame_bytes_max = size
 
-    def on_window_update(self, stream_id: int, payload: bytes, call: Sender | None) -> None:
-        """Handles a WINDOW_UPDATE frame for one call or for the connection. Raises ConnectionFault."""
+    def on_window_update(self, stream_id: int, payload: bytes, call: SendingCall | None) -> None:
+        """Handles a WINDOW_UPDATE frame for one call or for the connection. Raises Http2ConnectionError."""
         increment = int.from_bytes(payload, "big") & frames.WINDOW_MAX
         if len(payload) != 4 or not increment:
-            raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "WINDOW_UPDATE without an increment")
+            raise Http2ConnectionError(ErrorCode.PROTOCOL_ERROR, "WINDOW_UPDATE without an increment")
         if stream_id == 0:
             self.window += increment
             if self.window > frames.WINDOW_MAX:
-                raise ConnectionFault(ErrorCode.FLOW_CONTROL_ERROR, "a window above 2^31-1")
-            self.release_all()
+                raise Http2ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, "a window above 2^31-1")
+            self.resume_all_calls()
         elif call:
             call.window += increment
             if call.window > frames.WINDOW_MAX:
-                raise ConnectionFault(ErrorCode.FLOW_CONTROL_ERROR, "a window above 2^31-1")
-            self.release(stream_id)
+                raise Http2ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, "a window above 2^31-1")
+            self.resume_call(stream_id)
 
-    def hold(self, call: Sender) -> None:
-        """Resumes the call (`pump`) when there is room."""
+    def suspend_call(self, call: SendingCall) -> None:
+        """Resumes the call (`send_pending`) when there is room."""
         self._held[call.stream_id] = call
 
-    def release(self, stream_id: int) -> None:
+    def resume_call(self, stream_id: int) -> None:
         """Resumes a call after its window has grown."""
         if call := self._held.pop(stream_id, None):
-            call.pump()
+            call.send_pending()
 
-    def release_all(self) -> None:
+    def resume_all_calls(self) -> None:
         """Resumes all waiting calls, as the connection has room again."""
         held, self._held = self._held, {}
         for call in held.values():
-            call.pump()
+            call.send_pending()
 
     def remove_stream(self, stream_id: int) -> None:
         """Removes a call that has ended."""
         self._held.pop(stream_id, None)
 
-    def _check_room(self) -> None:
+    def _check_buffer_limit(self) -> None:
         if self._transport.get_write_buffer_size() + self._gathered_bytes > self._unsent_bytes_max:
-            raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, "the peer does not read the responses")
+            raise Http2ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, "the peer does not read the responses")
 
-    def _pong_due(self) -> None:
+    def _on_ping_ack_due(self) -> None:
         self._pong_is_due = False
         self.flush()
 
-    def _flush_due(self) -> None:
+    def _on_flush_due(self) -> None:
         self._flush_is_due = False
         self.flush()
 
@@ -180,4 +183,4 @@ class BufferedConnection(asyncio.Protocol):
 
     def resume_writing(self) -> None:
         self.write_buffer.is_full = False
-        self.write_buffer.release_all()
+        self.write_buffer.resume_all_calls()

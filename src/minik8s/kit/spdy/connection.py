@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from minik8s.kit.net.bytestream import ByteStream
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.spdy import frames, headers
-from minik8s.kit.spdy.frames import Control, Data, GoAwayStatus, ProtocolFault, ResetStatus
+from minik8s.kit.spdy.frames import ControlFrame, DataFrame, GoAwayStatus, ResetStatus, SpdyProtocolError
 from minik8s.kit.spdy.limits import SpdyLimits
 from minik8s.kit.spdy.stream import SpdyStream
 from minik8s.kit.spdy.write_buffer import SpdyWriteBuffer
@@ -20,7 +20,7 @@ from minik8s.kit.spdy.write_buffer import SpdyWriteBuffer
 log = get_logger(__name__)
 
 
-class Connection:
+class SpdyConnection:
     """A SPDY connection with many streams on one `link`.
 
     It transfers nothing until a task of the caller executes `run`.
@@ -31,7 +31,7 @@ class Connection:
         self._link = link
         self._limits = limits or SpdyLimits()
         self._write_buffer = SpdyWriteBuffer(link)
-        self._encoder = headers.Encoder()
+        self._encoder = headers.HeaderBlockEncoder()
         self._decoder = headers.HeaderBlockDecoder()
         self._streams: dict[int, SpdyStream] = {}
         self._crowded: set[int] = set()
@@ -45,7 +45,7 @@ class Connection:
         self._is_peer_leaving = False
         self._is_active = False
         self._over = asyncio.Event()
-        self._write_buffer.put(frames.initial_window(self._limits.window_bytes))
+        self._write_buffer.put(frames.encode_initial_window(self._limits.window_bytes))
 
     async def run(self) -> None:
         """Sends and receives frames until either side closes the connection. Never raises because of the peer.
@@ -56,8 +56,8 @@ class Connection:
             async with asyncio.TaskGroup() as group:
                 sending = group.create_task(self._write_buffer.run())
                 sending.add_done_callback(lambda _: self._over.set())
-                receiving = group.create_task(self._receive())
-                await self._until_over()
+                receiving = group.create_task(self._receive_frames())
+                await self._wait_until_closed()
                 receiving.cancel()
                 self._write_buffer.end()
                 await asyncio.wait([sending], timeout=self._limits.close_timeout_s)
@@ -70,21 +70,21 @@ class Connection:
             self._arrived.put_nowait(None)
             await self._link.close()
 
-    async def open(self, headers: Mapping[str, str]) -> SpdyStream:
+    async def open_stream(self, headers: Mapping[str, str]) -> SpdyStream:
         """Opens a stream, and returns it when the peer has accepted it. Raises ConnectionError."""
         if self._is_closing or self._is_peer_leaving:
             raise ConnectionResetError("the connection is closed")
         stream = self._streams[self._next_id] = SpdyStream(self, self._next_id, headers)
         self._next_id += 2
-        self.send(frames.syn_stream(stream.id, self._encoder.encode(headers)))
+        self.send(frames.encode_syn_stream(stream.id, self._encoder.encode(headers)))
         try:
-            await stream.replied()
+            await stream.wait_for_reply()
         except asyncio.CancelledError:
-            stream.abandon(ResetStatus.CANCEL)
+            stream.reset_unless_finished(ResetStatus.CANCEL)
             raise
         return stream
 
-    async def accept(self) -> SpdyStream | None:
+    async def accept_stream(self) -> SpdyStream | None:
         """Returns the next stream that the peer has opened; None if the connection is closed."""
         stream = await self._arrived.get()
         if stream is None:
@@ -100,10 +100,10 @@ class Connection:
             return
         self._is_closing = True
         for stream in list(self._streams.values()):
-            stream.abandon(ResetStatus.CANCEL)
+            stream.reset_unless_finished(ResetStatus.CANCEL)
         self._crowded.clear()
         self._may_receive.set()
-        self._write_buffer.put(frames.goaway(self._last_peer_id, GoAwayStatus.OK))
+        self._write_buffer.put(frames.encode_goaway(self._last_peer_id, GoAwayStatus.OK))
         if self._is_peer_leaving:
             self._over.set()
         else:
@@ -111,19 +111,19 @@ class Connection:
 
     # Methods for streams.
 
-    async def room(self) -> None:
-        await self._write_buffer.room()
+    async def wait_until_writable(self) -> None:
+        await self._write_buffer.wait_until_writable()
 
     def send(self, frame: bytes) -> None:
         self._is_active = True
         self._write_buffer.put(frame)
 
-    def taken(self, stream: SpdyStream, size_bytes: int) -> None:
+    def on_data_consumed(self, stream: SpdyStream, size_bytes: int) -> None:
         self._crowded.discard(stream.id)
         if not self._crowded:
             self._may_receive.set()
         if size_bytes and self.peer_window_bytes is not None and stream.id in self._streams:
-            self.send(frames.window_update(stream.id, size_bytes))
+            self.send(frames.encode_window_update(stream.id, size_bytes))
 
     def remove_stream(self, stream: SpdyStream) -> None:
         self._streams.pop(stream.id, None)
@@ -132,7 +132,7 @@ class Connection:
 
     # Internal methods.
 
-    async def _until_over(self) -> None:
+    async def _wait_until_closed(self) -> None:
         while not self._over.is_set():
             self._is_active = False
             try:
@@ -143,81 +143,81 @@ class Connection:
                     log.info("closing an idle SPDY connection", idle_s=self._limits.idle_s)
                     return
 
-    async def _receive(self) -> None:
+    async def _receive_frames(self) -> None:
         decoder = frames.FrameDecoder()
         try:
             while data := await self._link.read():
                 self._is_active = True
                 for frame in decoder.feed(data):
-                    if isinstance(frame, Data):
+                    if isinstance(frame, DataFrame):
                         self._on_data(frame)
                     else:
                         self._on_control(frame)
                 if self._write_buffer.unsent_bytes > self._limits.unsent_bytes_max:
-                    raise ProtocolFault("the peer does not read the responses")
+                    raise SpdyProtocolError("the peer does not read the responses")
                 await self._may_receive.wait()
-        except ProtocolFault as problem:
+        except SpdyProtocolError as problem:
             log.warning("closing a SPDY connection", why=str(problem))
-            self._write_buffer.put(frames.goaway(self._last_peer_id, GoAwayStatus.PROTOCOL_ERROR))
+            self._write_buffer.put(frames.encode_goaway(self._last_peer_id, GoAwayStatus.PROTOCOL_ERROR))
         except OSError as error:
             log.debug("SPDY connection lost", error=str(error))
         self._over.set()
 
-    def _on_data(self, frame: Data) -> None:
+    def _on_data(self, frame: DataFrame) -> None:
         stream = self._streams.get(frame.stream_id)
         if stream is None:
             is_ours = frame.stream_id % 2 == self._next_id % 2
             if frame.stream_id >= (self._next_id if is_ours else self._last_peer_id + 1):
-                raise ProtocolFault(f"data for stream {frame.stream_id}, which was never opened")
+                raise SpdyProtocolError(f"data for stream {frame.stream_id}, which was never opened")
             return  # the stream has ended meanwhile
         stream.on_data(frame.payload, is_last=frame.is_last)
         if stream.unread_bytes > self._limits.window_bytes:
             self._crowded.add(stream.id)
             self._may_receive.clear()
 
-    def _on_control(self, frame: Control) -> None:
+    def _on_control(self, frame: ControlFrame) -> None:
         match frame.kind:
             case frames.SYN_STREAM:
-                self._on_open(frame)
+                self._on_syn_stream(frame)
             case frames.SYN_REPLY | frames.HEADERS:
                 # The headers are not needed, but later blocks depend on the state of the decoder.
                 self._decoder.decode(frame.payload[4:])
-                if stream := self._streams.get(frame.number()):
+                if stream := self._streams.get(frame.uint31_at()):
                     stream.on_reply()
                     if frame.flags & frames.FIN:
                         stream.on_data(b"", is_last=True)
             case frames.RST_STREAM:
-                if stream := self._streams.get(frame.number()):
+                if stream := self._streams.get(frame.uint31_at()):
                     stream.on_loss("the stream was reset by the peer")
             case frames.WINDOW_UPDATE:
-                if stream := self._streams.get(frame.number()):
-                    stream.on_credit(frame.number(4))
+                if stream := self._streams.get(frame.uint31_at()):
+                    stream.on_window_update(frame.uint31_at(4))
             case frames.SETTINGS:
                 if (size_bytes := frames.parse_initial_window(frame)) is not None:
                     self.peer_window_bytes = size_bytes
                     for stream in self._streams.values():
-                        stream.on_credit(0)
+                        stream.on_window_update(0)
             case frames.PING:
-                if frame.number() % 2 != self._next_id % 2:
-                    self._write_buffer.put(frames.ping(frame.number()))
+                if frame.uint31_at() % 2 != self._next_id % 2:
+                    self._write_buffer.put(frames.encode_ping(frame.uint31_at()))
             case frames.GOAWAY:
                 self._is_peer_leaving = True
                 if self._is_closing or not self._streams:
                     self._over.set()
 
-    def _on_open(self, frame: Control) -> None:
+    def _on_syn_stream(self, frame: ControlFrame) -> None:
         opened = self._decoder.decode(frame.payload[10:])
-        stream_id = frame.number()
+        stream_id = frame.uint31_at()
         if stream_id % 2 == self._next_id % 2 or stream_id in self._streams or not stream_id:
-            raise ProtocolFault(f"the peer cannot open stream {stream_id}")
+            raise SpdyProtocolError(f"the peer cannot open stream {stream_id}")
         self._last_peer_id = max(stream_id, self._last_peer_id)
         # Streams that were reset before they were accepted count, too.
         crowd = max(len(self._streams), self._arrived.qsize())
         if self._is_closing or crowd >= self._limits.streams_max:
-            self._write_buffer.put(frames.rst_stream(stream_id, ResetStatus.REFUSED_STREAM))
+            self._write_buffer.put(frames.encode_rst_stream(stream_id, ResetStatus.REFUSED_STREAM))
             return
         stream = self._streams[stream_id] = SpdyStream(self, stream_id, opened)
-        self._write_buffer.put(frames.syn_reply(stream_id, self._encoder.encode({})))
+        self._write_buffer.put(frames.encode_syn_reply(stream_id, self._encoder.encode({})))
         if frame.flags & frames.FIN:
             stream.on_data(b"", is_last=True)
         self._arrived.put_nowait(stream)

@@ -36,11 +36,11 @@ class GoAwayStatus(IntEnum):
     PROTOCOL_ERROR = 1
 
 
-class ProtocolFault(Exception):
+class SpdyProtocolError(Exception):
     """The peer violated the SPDY protocol or a limit. The connection is closed with this reason."""
 
 
-class Data(msgspec.Struct, frozen=True):
+class DataFrame(msgspec.Struct, frozen=True):
     """Data of a SPDY stream: a DATA frame, or the part of it that has arrived."""
 
     stream_id: int
@@ -48,17 +48,17 @@ class Data(msgspec.Struct, frozen=True):
     is_last: bool  # the end of the stream in this direction
 
 
-class Control(msgspec.Struct, frozen=True):
+class ControlFrame(msgspec.Struct, frozen=True):
     """A complete SPDY control frame with its type, flags and payload."""
 
     kind: int
     flags: int
     payload: bytes
 
-    def number(self, place: int = 0) -> int:
-        """Returns the 32-bit number at `place`, without its reserved bit. Raises ProtocolFault."""
+    def uint31_at(self, place: int = 0) -> int:
+        """Returns the 32-bit number at `place`, without its reserved bit. Raises SpdyProtocolError."""
         if len(self.payload) < place + 4:
-            raise ProtocolFault(f"a control frame of type {self.kind} with {len(self.payload)} bytes")
+            raise SpdyProtocolError(f"a control frame of type {self.kind} with {len(self.payload)} bytes")
         return int.from_bytes(self.payload[place : place + 4], "big") & ID_MAX
 
 
@@ -72,10 +72,10 @@ class FrameDecoder:
         """The number of missing bytes of the current data frame."""
         self._is_last = False
 
-    def feed(self, data: bytes) -> Iterator[Data | Control]:
+    def feed(self, data: bytes) -> Iterator[DataFrame | ControlFrame]:
         """Yields complete control frames, and data as soon as it arrives, so that large frames need no memory.
 
-        Raises ProtocolFault.
+        Raises SpdyProtocolError.
         """
         data = self._input + data if self._input else data
         place, end = 0, len(data)
@@ -84,7 +84,7 @@ class FrameDecoder:
                 payload = data[place : place + self._data_bytes]
                 self._data_bytes -= len(payload)
                 place += len(payload)
-                yield Data(self._stream_id, payload, self._is_last and not self._data_bytes)
+                yield DataFrame(self._stream_id, payload, self._is_last and not self._data_bytes)
                 continue
             if end - place < PREFIX_BYTES:
                 break
@@ -97,74 +97,74 @@ class FrameDecoder:
                 place += PREFIX_BYTES
                 self._stream_id, self._data_bytes, self._is_last = word, length, bool(flags & FIN)
                 if not length:
-                    yield Data(word, b"", self._is_last)
+                    yield DataFrame(word, b"", self._is_last)
                 continue
             if word >> 16 != 0x8000 | VERSION:
-                raise ProtocolFault(f"a control frame of version {word >> 16 & 0x7FFF}, not {VERSION}")
+                raise SpdyProtocolError(f"a control frame of version {word >> 16 & 0x7FFF}, not {VERSION}")
             if length > CONTROL_BYTES_MAX:
-                raise ProtocolFault(f"a control frame of {length} bytes")
+                raise SpdyProtocolError(f"a control frame of {length} bytes")
             if end - place < PREFIX_BYTES + length:
                 break
             payload = data[place + PREFIX_BYTES : place + PREFIX_BYTES + length]
             place += PREFIX_BYTES + length
-            yield Control(word & 0xFFFF, flags, payload)
+            yield ControlFrame(word & 0xFFFF, flags, payload)
         self._input = data[place:]
 
 
-def data(stream_id: int, payload: bytes, *, is_last: bool = False) -> bytes:
+def encode_data(stream_id: int, payload: bytes, *, is_last: bool = False) -> bytes:
     """Encodes a DATA frame: bytes of a stream, or its end in this direction."""
-    return _numbers(stream_id, (FIN if is_last else 0) << 24 | len(payload)) + payload
+    return _encode_uint32s(stream_id, (FIN if is_last else 0) << 24 | len(payload)) + payload
 
 
-def syn_stream(stream_id: int, header_block: bytes) -> bytes:
+def encode_syn_stream(stream_id: int, header_block: bytes) -> bytes:
     """Encodes a SYN_STREAM frame, which opens a stream."""
-    return _control(SYN_STREAM, _numbers(stream_id, 0) + b"\0\0" + header_block)
+    return _encode_control_frame(SYN_STREAM, _encode_uint32s(stream_id, 0) + b"\0\0" + header_block)
 
 
-def syn_reply(stream_id: int, header_block: bytes) -> bytes:
+def encode_syn_reply(stream_id: int, header_block: bytes) -> bytes:
     """Encodes a SYN_REPLY frame, which accepts a stream of the peer."""
-    return _control(SYN_REPLY, _numbers(stream_id) + header_block)
+    return _encode_control_frame(SYN_REPLY, _encode_uint32s(stream_id) + header_block)
 
 
-def rst_stream(stream_id: int, status: ResetStatus) -> bytes:
+def encode_rst_stream(stream_id: int, status: ResetStatus) -> bytes:
     """Encodes an RST_STREAM frame, which ends a stream in both directions."""
-    return _control(RST_STREAM, _numbers(stream_id, status))
+    return _encode_control_frame(RST_STREAM, _encode_uint32s(stream_id, status))
 
 
-def initial_window(size_bytes: int) -> bytes:
+def encode_initial_window(size_bytes: int) -> bytes:
     """Encodes a SETTINGS frame with the number of unread bytes that the peer may send on each stream."""
-    return _control(SETTINGS, _numbers(1, INITIAL_WINDOW_SIZE, size_bytes))
+    return _encode_control_frame(SETTINGS, _encode_uint32s(1, INITIAL_WINDOW_SIZE, size_bytes))
 
 
-def ping(number: int) -> bytes:
+def encode_ping(number: int) -> bytes:
     """Encodes a PING frame. Requests and responses are the same."""
-    return _control(PING, _numbers(number))
+    return _encode_control_frame(PING, _encode_uint32s(number))
 
 
-def goaway(last_stream_id: int, status: GoAwayStatus) -> bytes:
+def encode_goaway(last_stream_id: int, status: GoAwayStatus) -> bytes:
     """Encodes a GOAWAY frame: streams after `last_stream_id` are not processed."""
-    return _control(GOAWAY, _numbers(last_stream_id, status))
+    return _encode_control_frame(GOAWAY, _encode_uint32s(last_stream_id, status))
 
 
-def window_update(stream_id: int, size_bytes: int) -> bytes:
+def encode_window_update(stream_id: int, size_bytes: int) -> bytes:
     """Encodes a WINDOW_UPDATE frame: `size_bytes` were read."""
-    return _control(WINDOW_UPDATE, _numbers(stream_id, size_bytes))
+    return _encode_control_frame(WINDOW_UPDATE, _encode_uint32s(stream_id, size_bytes))
 
 
-def parse_initial_window(settings: Control) -> int | None:
+def parse_initial_window(settings: ControlFrame) -> int | None:
     """Returns the initial window in a SETTINGS frame: how many unread bytes we may send on each stream.
 
-    Raises ProtocolFault.
+    Raises SpdyProtocolError.
     """
-    for place in range(4, 4 + 8 * settings.number(), 8):
-        if settings.number(place) & 0xFFFFFF == INITIAL_WINDOW_SIZE:
-            return settings.number(place + 4)
+    for place in range(4, 4 + 8 * settings.uint31_at(), 8):
+        if settings.uint31_at(place) & 0xFFFFFF == INITIAL_WINDOW_SIZE:
+            return settings.uint31_at(place + 4)
     return None
 
 
-def _control(kind: int, payload: bytes) -> bytes:
-    return _numbers((0x8000 | VERSION) << 16 | kind, len(payload)) + payload
+def _encode_control_frame(kind: int, payload: bytes) -> bytes:
+    return _encode_uint32s((0x8000 | VERSION) << 16 | kind, len(payload)) + payload
 
 
-def _numbers(*numbers: int) -> bytes:
+def _encode_uint32s(*numbers: int) -> bytes:
     return b"".join(number.to_bytes(4, "big") for number in numbers)

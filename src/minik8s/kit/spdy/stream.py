@@ -19,13 +19,13 @@ class StreamConnection(Protocol):
     peer_window_bytes: int | None
     """How many unread bytes the peer accepts on a stream; None if it has no flow control."""
 
-    async def room(self) -> None:
+    async def wait_until_writable(self) -> None:
         """Waits until the link accepts more data. Raises ConnectionError."""
 
     def send(self, frame: bytes) -> None:
         """Sends a frame without waiting."""
 
-    def taken(self, stream: "SpdyStream", size_bytes: int) -> None:
+    def on_data_consumed(self, stream: "SpdyStream", size_bytes: int) -> None:
         """Reports that data of the stream was read."""
 
     def remove_stream(self, stream: "SpdyStream") -> None:
@@ -67,37 +67,37 @@ class SpdyStream:
         data = b"".join(self._chunks)
         self._chunks.clear()
         self.unread_bytes = 0
-        self._carrier.taken(self, len(data))
+        self._carrier.on_data_consumed(self, len(data))
         return data
 
     async def write(self, data: bytes) -> None:
         """Sends data. Waits while the peer reads too slowly. Raises ConnectionError, including StreamReset."""
         place = 0
         while place < len(data):
-            await self._carrier.room()
-            if (size := self._allowance()) <= 0:
+            await self._carrier.wait_until_writable()
+            if (size := self._sendable_bytes()) <= 0:
                 self._may_write.clear()
                 await self._may_write.wait()
                 continue
             piece = data[place : place + size]
             place += len(piece)
             self._ahead_bytes += len(piece)
-            self._carrier.send(frames.data(self.id, piece))
+            self._carrier.send(frames.encode_data(self.id, piece))
 
-    async def finish(self) -> None:
+    async def half_close(self) -> None:
         """Ends the stream in the sending direction; reading continues. Does nothing if the stream has ended."""
         if not self._is_finished and self._error is None:
             self._is_finished = True
-            self._carrier.send(frames.data(self.id, b"", is_last=True))
+            self._carrier.send(frames.encode_data(self.id, b"", is_last=True))
             self._forget_if_over()
 
     async def reset(self) -> None:
         """Ends both directions and drops unread data. Does nothing if the stream has ended."""
-        self.abandon(ResetStatus.CANCEL)
+        self.reset_unless_finished(ResetStatus.CANCEL)
 
     # Methods for the connection.
 
-    async def replied(self) -> None:
+    async def wait_for_reply(self) -> None:
         """Waits until the peer has accepted the stream, which may have ended by then.
 
         Raises StreamReset if it is refused.
@@ -122,7 +122,7 @@ class SpdyStream:
         self._may_read.set()
         self._forget_if_over()
 
-    def on_credit(self, size_bytes: int) -> None:
+    def on_window_update(self, size_bytes: int) -> None:
         """Handles the peer's report that it has read `size_bytes`."""
         self._ahead_bytes = max(0, self._ahead_bytes - size_bytes)
         self._may_write.set()
@@ -135,7 +135,7 @@ class SpdyStream:
         for waiting in (self._has_answer, self._may_read, self._may_write):
             waiting.set()
 
-    def abandon(self, status: ResetStatus) -> None:
+    def reset_unless_finished(self, status: ResetStatus) -> None:
         """Resets the stream, unless this side has finished: moby/spdystream would drop the data that it has not read
         yet.
 
@@ -144,13 +144,13 @@ class SpdyStream:
         """
         is_waited_for = self._carrier.peer_window_bytes is not None and not self._is_ended
         if self._error is None and (not self._is_finished or is_waited_for):
-            self._carrier.send(frames.rst_stream(self.id, status))
+            self._carrier.send(frames.encode_rst_stream(self.id, status))
         self._chunks.clear()
         unread_bytes, self.unread_bytes = self.unread_bytes, 0
         self.on_loss("the stream was reset")
-        self._carrier.taken(self, unread_bytes)
+        self._carrier.on_data_consumed(self, unread_bytes)
 
-    def _allowance(self) -> int:
+    def _sendable_bytes(self) -> int:
         """Returns how many bytes can be sent now. Raises StreamReset."""
         if self._error is not None:
             raise StreamReset(self._error)

@@ -29,7 +29,7 @@ class SpdyWriteBuffer:
         if self.unsent_bytes >= _ROOM_BYTES:
             self._has_room.clear()
 
-    async def room(self) -> None:
+    async def wait_until_writable(self) -> None:
         """Waits until there is room for more data. Raises ConnectionError if the connection is closed.
 
         Call `put` directly afterwards: other tasks that were waiting check again for room.

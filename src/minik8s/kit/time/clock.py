@@ -50,7 +50,7 @@ def thread_cpu_s() -> float:
     return time.thread_time()
 
 
-def moved_s(clock: Clock) -> float:
+def clock_offset_s(clock: Clock) -> float:
     """Returns the offset that a user has set for this clock (`minik8s clock`)."""
     return SystemClock.moved_s if isinstance(clock, SystemClock) else 0.0
 
@@ -77,16 +77,16 @@ class LoopClock:
 
 def timestamp(clock: Clock) -> str:
     """Returns the time in the format of metav1.Time, in whole seconds: `2026-11-20T18:33:03Z`."""
-    return _shown(int(clock.now_s()))
+    return _format_timestamp(int(clock.now_s()))
 
 
 def rfc3339(at_s: float) -> str:
     """Returns a given time in the format of `timestamp`."""
-    return _shown(int(at_s))
+    return _format_timestamp(int(at_s))
 
 
 @lru_cache(maxsize=16)  # hundreds of objects may be written within one second
-def _shown(at_s: int) -> str:
+def _format_timestamp(at_s: int) -> str:
     return datetime.fromtimestamp(at_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 SIGNAL = signal.SIGUSR1
 
 
-def read(folder: Path) -> float:
+def read_offset(folder: Path) -> float:
     """Returns the offset in seconds; 0 if it was never set."""
     try:
         return float((folder / "moved").read_text())
@@ -20,24 +20,24 @@ def read(folder: Path) -> float:
         return 0.0
 
 
-def write(folder: Path, moved_s: float) -> None:
+def write_offset(folder: Path, moved_s: float) -> None:
     """Sets the offset in seconds."""
-    _put(folder, "moved", moved_s)
+    _write_atomically(folder, "moved", moved_s)
 
 
-def follow(folder: Path, move: Callable[[float], None]) -> None:
+def apply_stored_offset(folder: Path, move: Callable[[float], None]) -> None:
     """Applies the stored offset to this process with `move`, and records that."""
-    moved_s = read(folder)
+    moved_s = read_offset(folder)
     move(moved_s)
-    _put(folder, str(os.getpid()), moved_s)
+    _write_atomically(folder, str(os.getpid()), moved_s)
 
 
-def followers(folder: Path) -> Mapping[int, float]:
+def offsets_by_pid(folder: Path) -> Mapping[int, float]:
     """Returns the offset that each process uses, by PID. Includes processes that have ended."""
     return {int(path.name): float(path.read_text()) for path in folder.glob("[1-9]*") if path.name.isdigit()}
 
 
-def _put(folder: Path, name: str, value: float) -> None:
+def _write_atomically(folder: Path, name: str, value: float) -> None:
     folder.mkdir(mode=0o700, exist_ok=True)
     hidden = folder / f".{name}"
     hidden.write_text(repr(value))

@@ -57,7 +57,7 @@ async def sleep(delay_s: float) -> None:
         alarm.cancel()
 
 
-def move(moved_s: float) -> None:
+def set_clock_offset(moved_s: float) -> None:
     """Sets the offset of the cluster time, and moves all timers accordingly."""
     by_s, SystemClock.moved_s = moved_s - SystemClock.moved_s, moved_s
     for alarm in list(_set):

@@ -1,18 +1,18 @@
 """`kubectl api-resources`: prints the resources that the server supports."""
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.output.tabwriter import align
+from minik8s.kubectl.output.tabwriter import align_columns
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if words:
         raise CommandError(f"unexpected arguments: [{' '.join(words)}]")
     if flags.output not in ("", "wide", "name"):
         raise CommandError(f"--output {flags.output} is not available")
-    resources = [resource for resource in kubectl.discovery.preferred() if _is_wanted(resource, flags)]
+    resources = [resource for resource in kubectl.discovery.preferred_resources() if _matches_flags(resource, flags)]
     resources.sort(key=lambda each: (each.kind if flags.sort_by == "kind" else "", each.group, each.plural))
     if flags.sort_by == "name":
         resources.sort(key=lambda each: each.plural)
@@ -27,10 +27,10 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
         cells = [each.plural, ",".join(each.short_names), each.api_version, scope, each.kind]
         cells += [",".join(sorted(each.verbs)), ",".join(each.categories)] if is_wide else []
         lines.append("\t".join(cells))
-    print(align("\n".join([*lines, ""])), end="")
+    print(align_columns("\n".join([*lines, ""])), end="")
 
 
-def _is_wanted(resource: DiscoveredResource, flags: Flags) -> bool:
+def _matches_flags(resource: DiscoveredResource, flags: FlagValues) -> bool:
     return (
         ("namespaced" not in flags.given or resource.is_namespaced is flags.namespaced)
         and ("api-group" not in flags.given or resource.group == flags.api_group)
@@ -45,18 +45,18 @@ COMMAND = CommandSpec(
     "",
     run,
     (
-        Flag("api-group", help="Limit to resources in the specified API group."),
-        Flag("cached", kind="bool", help="Accepted for compatibility. Nothing is cached."),
-        Flag("categories", kind="list", help="Limit to resources that belong to the specified categories."),
-        Flag(
+        FlagDefinition("api-group", help="Limit to resources in the specified API group."),
+        FlagDefinition("cached", kind="bool", help="Accepted for compatibility. Nothing is cached."),
+        FlagDefinition("categories", kind="list", help="Limit to resources that belong to the specified categories."),
+        FlagDefinition(
             "namespaced",
             kind="bool",
             default=True,
             help="Only namespaced resources. With =false: only cluster-scoped resources.",
         ),
-        Flag("no-headers", kind="bool", help="Do not print headers."),
-        Flag("output", "o", help="wide or name."),
-        Flag("sort-by", help="name or kind."),
-        Flag("verbs", kind="list", help="Limit to resources that support the specified verbs."),
+        FlagDefinition("no-headers", kind="bool", help="Do not print headers."),
+        FlagDefinition("output", "o", help="wide or name."),
+        FlagDefinition("sort-by", help="name or kind."),
+        FlagDefinition("verbs", kind="list", help="Limit to resources that support the specified verbs."),
     ),
 )

@@ -5,23 +5,31 @@ import sys
 
 from minik8s.kubectl import last_applied
 from minik8s.kubectl.apply_patch import without_nulls
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, StatusFailure
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError
 from minik8s.kubectl.connection.rest import APPLY_PATCH
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.mutations import (
+from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, dry_run_strategy
+from minik8s.kubectl.resource_arguments import (
+    ALL,
+    FILENAME,
+    SELECTOR,
+    ResourceArgument,
+    list_objects,
+    objects_from_files,
+    resolve_resource_types,
+)
+from minik8s.kubectl.write_requests import (
     LAST_APPLIED,
     VALIDATE,
+    compute_patch,
     create,
-    difference,
-    field_manager,
-    located,
+    error_with_source,
+    field_manager_flag,
     patch,
-    query,
     with_last_applied,
+    write_query_parameters,
 )
-from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, dry_run
-from minik8s.kubectl.resource_arguments import ALL, FILENAME, SELECTOR, ResourceArgument, from_files, kinds, listed
 
 _MANAGER = "kubectl-client-side-apply"
 _PRUNED = (
@@ -36,12 +44,12 @@ Please review the fields above--they currently have other managers. You can
 * share them: give them the values they have now, and apply again"""
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if words:
         raise CommandError(f"Unexpected args: [{' '.join(words)}]\nSee 'kubectl apply -h' for help and examples")
     if not flags.filename:
         raise CommandError("must specify one of -f and -k")
-    if flags.server_side and dry_run(flags) == "client":
+    if flags.server_side and dry_run_strategy(flags) == "client":
         raise CommandError("--dry-run=client doesn't work with --server-side (did you mean --dry-run=server instead?)")
     if flags.force_conflicts and not flags.server_side:
         raise CommandError("--force-conflicts only works with --server-side")
@@ -52,15 +60,17 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
         )
     errors, report, applied = ErrorCollector(), ObjectPrinter(flags), set()
     items = []
-    for item in from_files(kubectl, flags, errors):
-        with errors.of_one():
-            applied.add((item.label, item.namespace))
-            outcome = _apply_on_server(kubectl, item, flags) if flags.server_side else _apply(kubectl, item, flags)
+    for item in objects_from_files(kubectl, flags, errors):
+        with errors.collect_errors():
+            applied.add((item.qualified_name, item.namespace))
+            outcome = (
+                _apply_on_server(kubectl, item, flags) if flags.server_side else _apply_object(kubectl, item, flags)
+            )
             items.append(item)
-            if not report.is_joined:
-                report.tell(item, outcome)
-    if report.is_joined:
-        report.join(items)
+            if not report.prints_whole_objects:
+                report.print_result(item, outcome)
+    if report.prints_whole_objects:
+        report.print_as_list(items)
     if not applied and not errors.found:
         raise CommandError("no objects passed to apply")
     errors.raise_collected()
@@ -68,7 +78,7 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
         _prune(kubectl, flags, report, applied)
 
 
-def _apply(kubectl: CommandContext, item: ResourceArgument, flags: Flags) -> str:
+def _apply_object(kubectl: CommandContext, item: ResourceArgument, flags: FlagValues) -> str:
     if not item.name:
         raise CommandError(
             "resource name may not be empty"
@@ -77,10 +87,10 @@ def _apply(kubectl: CommandContext, item: ResourceArgument, flags: Flags) -> str
         )
     desired = with_last_applied(item.document)
     try:
-        current = kubectl.rest.get(item.path())
-    except StatusFailure as failure:
+        current = kubectl.rest.get(item.url_path())
+    except ServerStatusError as failure:
         if failure.reason != "NotFound":
-            raise located(failure, "retrieving current configuration of", item.source) from failure
+            raise error_with_source(failure, "retrieving current configuration of", item.source) from failure
         item.document = without_nulls(desired)  # As kubectl: a later apply would delete these fields.
         create(kubectl, item, flags)
         return "created"
@@ -92,26 +102,26 @@ def _apply(kubectl: CommandContext, item: ResourceArgument, flags: Flags) -> str
             " kubectl create --save-config or kubectl apply. The missing annotation will be patched automatically.",
             file=sys.stderr,
         )
-    change, content_type = difference(kubectl, item, json.loads(noted or "{}"), desired, current)
+    change, content_type = compute_patch(kubectl, item, json.loads(noted or "{}"), desired, current)
     item.document = current
     if not change:
         return "unchanged"
     try:
         patch(kubectl, item, change, flags, content_type)
-    except StatusFailure as failure:
-        raise located(failure, "applying patch:\nto", item.source) from failure
+    except ServerStatusError as failure:
+        raise error_with_source(failure, "applying patch:\nto", item.source) from failure
     return "configured"
 
 
-def _apply_on_server(kubectl: CommandContext, item: ResourceArgument, flags: Flags) -> str:
-    options = query(flags)
+def _apply_on_server(kubectl: CommandContext, item: ResourceArgument, flags: FlagValues) -> str:
+    options = write_query_parameters(flags)
     if "field-manager" not in flags.given:
         options["fieldManager"] = "kubectl"
     options["force"] = str(flags.force_conflicts).lower()
     try:
-        path = item.path(flags.subresource)
-        item.document = kubectl.rest.call("PATCH", path, item.document, content_type=APPLY_PATCH, **options)
-    except StatusFailure as failure:
+        path = item.url_path(flags.subresource)
+        item.document = kubectl.rest.request_document("PATCH", path, item.document, content_type=APPLY_PATCH, **options)
+    except ServerStatusError as failure:
         causes = (failure.status.get("details") or {}).get("causes") or []
         if any(cause.get("reason") == "FieldManagerConflict" for cause in causes):
             raise CommandError(f"{failure}{_RESOLVE}") from failure
@@ -119,27 +129,29 @@ def _apply_on_server(kubectl: CommandContext, item: ResourceArgument, flags: Fla
     return "serverside-applied"
 
 
-def _prune(kubectl: CommandContext, flags: Flags, report: ObjectPrinter, applied: set[tuple[str, str]]) -> None:
+def _prune(kubectl: CommandContext, flags: FlagValues, report: ObjectPrinter, applied: set[tuple[str, str]]) -> None:
     """Deletes objects that were applied before and are missing in the manifests.
 
     Only objects that match the selector, in the namespaces of the manifests, are deleted.
     """
-    names = [_kind_name(each) for each in flags.prune_allowlist] or _PRUNED.split(",")
+    names = [_parse_kind_name(each) for each in flags.prune_allowlist] or _PRUNED.split(",")
     namespaces = {namespace for _, namespace in applied if namespace}
-    for resource in kinds(kubectl, ",".join(names)):
+    for resource in resolve_resource_types(kubectl, ",".join(names)):
         for namespace in sorted(namespaces) if resource.is_namespaced else [""]:
             if resource.plural == "namespaces" and not flags.prune_allowlist:
                 continue
-            for item in list(listed(kubectl, resource, namespace, flags)):
+            for item in list(list_objects(kubectl, resource, namespace, flags)):
                 annotations = item.document["metadata"].get("annotations") or {}
-                if LAST_APPLIED in annotations and (item.label, item.namespace) not in applied:
+                if LAST_APPLIED in annotations and (item.qualified_name, item.namespace) not in applied:
                     body = {"propagationPolicy": "Background"}
-                    if dry_run(flags) != "client":
-                        kubectl.rest.call("DELETE", item.path(), body, dryRun=query(flags).get("dryRun"))
-                    report.tell(item, "pruned")
+                    if dry_run_strategy(flags) != "client":
+                        kubectl.rest.request_document(
+                            "DELETE", item.url_path(), body, dryRun=write_query_parameters(flags).get("dryRun")
+                        )
+                    report.print_result(item, "pruned")
 
 
-def _kind_name(text: str) -> str:
+def _parse_kind_name(text: str) -> str:
     """Parses `core/v1/ConfigMap` to a name for discovery."""
     group, _, rest = text.partition("/")
     version, _, kind = rest.partition("/")
@@ -153,14 +165,17 @@ COMMAND = CommandSpec(
     "",
     run,
     (
-        *FILENAME, SELECTOR, ALL, *OUTPUT, DRY_RUN, VALIDATE, field_manager(_MANAGER),
-        Flag("force-conflicts", kind="bool", help="With --server-side: take over fields that other managers own."),
-        Flag("openapi-patch", kind="bool", default=True, help="Accepted for compatibility."),
-        Flag("overwrite", kind="bool", default=True, help="Accepted for compatibility."),
-        Flag("prune", kind="bool", help="Delete objects that were applied before and are missing in the manifests."),
-        Flag("prune-allowlist", kind="array", help="With --prune: kinds to delete, as <group/version/kind>."),
-        Flag("server-side", kind="bool", help="Let the server merge the objects and track the owner of each field."),
-        Flag("subresource", help="With --server-side: subresource to apply to, status or scale."),
+        *FILENAME, SELECTOR, ALL, *OUTPUT, DRY_RUN, VALIDATE, field_manager_flag(_MANAGER),
+        FlagDefinition("force-conflicts", kind="bool",
+                       help="With --server-side: take over fields that other managers own."),
+        FlagDefinition("openapi-patch", kind="bool", default=True, help="Accepted for compatibility."),
+        FlagDefinition("overwrite", kind="bool", default=True, help="Accepted for compatibility."),
+        FlagDefinition("prune", kind="bool",
+                       help="Delete objects that were applied before and are missing in the manifests."),
+        FlagDefinition("prune-allowlist", kind="array", help="With --prune: kinds to delete, as <group/version/kind>."),
+        FlagDefinition("server-side", kind="bool",
+                       help="Let the server merge the objects and track the owner of each field."),
+        FlagDefinition("subresource", help="With --server-side: subresource to apply to, status or scale."),
     ),
     commands=last_applied.COMMANDS,
     examples="kubectl apply -f ./web.yaml\ncat web.yaml | kubectl apply -f -",

@@ -1,22 +1,22 @@
 """`kubectl attach`: attaches to a running container."""
 
 from minik8s.kubectl.commands.exec import STREAMING
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flags
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.pods import container_of, one_of
+from minik8s.kubectl.pod_selection import select_container, wait_for_pod
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if len(words) != 1:
         raise CommandError("expected POD or TYPE/NAME for attach")
-    pod = one_of(kubectl, words[0], flags.pod_running_timeout)
+    pod = wait_for_pod(kubectl, words[0], flags.pod_running_timeout)
     phase = (pod.get("status") or {}).get("phase")
     if phase in ("Succeeded", "Failed"):
         raise CommandError(f"cannot attach a container in a completed pod; current phase is {phase}")
-    from minik8s.kubectl.attaching import attach
+    from minik8s.kubectl.container_attach import attach
 
-    attach(kubectl, pod, flags.container or container_of(pod, "", is_quiet=flags.quiet), flags)
+    attach(kubectl, pod, flags.container or select_container(pod, "", is_quiet=flags.quiet), flags)
 
 
 COMMAND = CommandSpec("attach (POD | TYPE/NAME) -c CONTAINER", "", run, STREAMING)

@@ -5,20 +5,20 @@ from itertools import product
 from typing import Any
 
 from minik8s.kubectl import auth_reconcile
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.output.printers import OUTPUT, printer
-from minik8s.kubectl.output.tabwriter import align
+from minik8s.kubectl.output.printers import OUTPUT, printer_for_flags
+from minik8s.kubectl.output.tabwriter import align_columns
 from minik8s.kubectl.resource_arguments import ALL_NAMESPACES
 
 Document = dict[str, Any]
 _REVIEWS = "/apis/authorization.k8s.io/v1"
 
 
-def _can_i(kubectl: CommandContext, words: Arguments, flags: Flags) -> int:
+def _run_can_i(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> int:
     if flags.list:
-        _list(kubectl, flags)
+        _list_permissions(kubectl, flags)
         return 0
     if not 2 <= len(words) <= 3:
         raise CommandError(
@@ -26,23 +26,23 @@ def _can_i(kubectl: CommandContext, words: Arguments, flags: Flags) -> int:
             "See 'kubectl auth can-i -h' for help and examples."
         )
     spec = {"nonResourceAttributes": {"path": words[1], "verb": words[0]}} if words[1].startswith("/") else None
-    spec = spec or {"resourceAttributes": _attributes(kubectl, words, flags)}
+    spec = spec or {"resourceAttributes": _resource_attributes(kubectl, words, flags)}
     review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": spec}
-    status = kubectl.rest.call("POST", f"{_REVIEWS}/selfsubjectaccessreviews", review)["status"]
+    status = kubectl.rest.request_document("POST", f"{_REVIEWS}/selfsubjectaccessreviews", review)["status"]
     reason = f" - {status['reason']}" if status.get("reason") and not status.get("allowed") else ""
     if not flags.quiet:
         print("yes" if status.get("allowed") else f"no{reason}")
     return 0 if status.get("allowed") else 1
 
 
-def _attributes(kubectl: CommandContext, words: Arguments, flags: Flags) -> Document:
+def _resource_attributes(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> Document:
     verb, kind = words[0], words[1]
     kind, _, name = kind.partition("/")
     name = words[2] if len(words) == 3 else name
     attributes: Document = {"verb": verb, "resource": kind, "name": name, "subresource": flags.subresource}
     if kind != "*":
         try:
-            resource = kubectl.discovery.find(kind)
+            resource = kubectl.discovery.find_resource(kind)
         except CommandError:
             print(f"Warning: the server doesn't have a resource type '{kind}'\n", file=sys.stderr)
         else:
@@ -55,16 +55,19 @@ def _attributes(kubectl: CommandContext, words: Arguments, flags: Flags) -> Docu
     return attributes | ({} if flags.all_namespaces else {"namespace": kubectl.namespace})
 
 
-def _list(kubectl: CommandContext, flags: Flags) -> None:
+def _list_permissions(kubectl: CommandContext, flags: FlagValues) -> None:
     spec = {"namespace": kubectl.namespace}
     review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectRulesReview", "spec": spec}
-    status = kubectl.rest.call("POST", f"{_REVIEWS}/selfsubjectrulesreviews", review)["status"]
+    status = kubectl.rest.request_document("POST", f"{_REVIEWS}/selfsubjectrulesreviews", review)["status"]
     lines = [] if flags.no_headers else ["Resources\tNon-Resource URLs\tResource Names\tVerbs"]
-    lines += ["\t".join([place, f"[{url}]", f"[{name}]", f"[{verbs}]"]) for place, url, name, verbs in _rights(status)]
-    print(align("\n".join([*lines, ""])), end="")
+    lines += [
+        "\t".join([place, f"[{url}]", f"[{name}]", f"[{verbs}]"])
+        for place, url, name, verbs in _permission_rows(status)
+    ]
+    print(align_columns("\n".join([*lines, ""])), end="")
 
 
-def _rights(status: Document) -> list[tuple[str, str, str, str]]:
+def _permission_rows(status: Document) -> list[tuple[str, str, str, str]]:
     """Returns the rows of `can-i --list`: resource, non-resource URL, object name and verbs.
 
     Rules are split up, and the verbs for the same resource are combined.
@@ -84,10 +87,10 @@ def _rights(status: Document) -> list[tuple[str, str, str, str]]:
     return [(f"{resource}.{group}" if group else resource, url, name, of) for of, group, resource, name, url in rows]
 
 
-def _whoami(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def _run_whoami(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
-    answer = kubectl.rest.call("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", review)
-    if write := printer(flags):
+    answer = kubectl.rest.request_document("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", review)
+    if write := printer_for_flags(flags):
         print(write(answer), end="")
         return
     user = answer["status"]["userInfo"]
@@ -96,7 +99,7 @@ def _whoami(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
     lines += [f"UID\t{user['uid']}"] if user.get("uid") else []
     lines += [f"Groups\t[{' '.join(user['groups'])}]"] if user.get("groups") else []
     lines += [f"Extra: {key}\t[{' '.join(values)}]" for key, values in sorted((user.get("extra") or {}).items())]
-    print(align("\n".join([*lines, ""])), end="")
+    print(align_columns("\n".join([*lines, ""])), end="")
 
 
 COMMAND = CommandSpec(
@@ -106,16 +109,16 @@ COMMAND = CommandSpec(
         CommandSpec(
             "can-i VERB [TYPE | TYPE/NAME | NONRESOURCEURL]",
             "Check whether an action is allowed",
-            _can_i,
+            _run_can_i,
             (
                 ALL_NAMESPACES,
-                Flag("list", kind="bool", help="Print all allowed actions in the namespace."),
-                Flag("no-headers", kind="bool", help="Do not print headers."),
-                Flag("quiet", "q", kind="bool", help="Print nothing; only set the exit code."),
-                Flag("subresource", help="SubResource such as pod/log or deployment/scale."),
+                FlagDefinition("list", kind="bool", help="Print all allowed actions in the namespace."),
+                FlagDefinition("no-headers", kind="bool", help="Do not print headers."),
+                FlagDefinition("quiet", "q", kind="bool", help="Print nothing; only set the exit code."),
+                FlagDefinition("subresource", help="SubResource such as pod/log or deployment/scale."),
             ),
         ),
         auth_reconcile.COMMAND,
-        CommandSpec("whoami", "Experimental: Check self subject attributes", _whoami, OUTPUT),
+        CommandSpec("whoami", "Experimental: Check self subject attributes", _run_whoami, OUTPUT),
     ),
 )

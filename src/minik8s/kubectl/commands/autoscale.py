@@ -2,16 +2,16 @@
 
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.create.generator import make, metadata
-from minik8s.kubectl.mutations import SAVE_CONFIG, field_manager
+from minik8s.kubectl.create.generator import create_or_print, new_object_metadata
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT
-from minik8s.kubectl.resource_arguments import FILENAME, live
+from minik8s.kubectl.resource_arguments import FILENAME, fetch_live_objects
+from minik8s.kubectl.write_requests import SAVE_CONFIG, field_manager_flag
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if flags.max < 1:
         raise CommandError(f"--max=MAXPODS is required and must be at least 1, max: {flags.max}")
     if flags.max < flags.min:
@@ -19,8 +19,8 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
             f"--max=MAXPODS must be larger or equal to --min=MINPODS, max: {flags.max}, min: {flags.min}"
         )
     errors = ErrorCollector()
-    for item in live(kubectl, words, flags, errors):
-        with errors.of_one():
+    for item in fetch_live_objects(kubectl, words, flags, errors):
+        with errors.collect_errors():
             target = {"apiVersion": item.resource.api_version, "kind": item.resource.kind, "name": item.name}
             spec: dict[str, Any] = {"maxReplicas": flags.max, "scaleTargetRef": target}
             if flags.min > 0:
@@ -31,11 +31,11 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
             document = {
                 "apiVersion": "autoscaling/v2",
                 "kind": "HorizontalPodAutoscaler",
-                "metadata": metadata(flags.name or item.name),
+                "metadata": new_object_metadata(flags.name or item.name),
                 "spec": spec,
                 "status": {"currentMetrics": None, "desiredReplicas": 0},
             }
-            make(kubectl, document, flags, "autoscaled")
+            create_or_print(kubectl, document, flags, "autoscaled")
     errors.raise_collected()
 
 
@@ -48,10 +48,10 @@ COMMAND = CommandSpec(
         *OUTPUT,
         DRY_RUN,
         SAVE_CONFIG,
-        field_manager("kubectl-autoscale"),
-        Flag("max", kind="int", default=-1, help="The upper limit for the number of pods. Required."),
-        Flag("min", kind="int", default=-1, help="The lower limit for the number of pods."),
-        Flag("cpu-percent", kind="int", default=-1, help="The target average CPU utilization."),
-        Flag("name", help="The name for the newly created object."),
+        field_manager_flag("kubectl-autoscale"),
+        FlagDefinition("max", kind="int", default=-1, help="The upper limit for the number of pods. Required."),
+        FlagDefinition("min", kind="int", default=-1, help="The lower limit for the number of pods."),
+        FlagDefinition("cpu-percent", kind="int", default=-1, help="The target average CPU utilization."),
+        FlagDefinition("name", help="The name for the newly created object."),
     ),
 )

@@ -3,10 +3,10 @@
 from pathlib import Path
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, StatusFailure
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, ServerStatusError
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.output.printers import OUTPUT, printer, to_json
+from minik8s.kubectl.output.printers import OUTPUT, printer_for_flags, to_json
 from minik8s.kubectl.resource_arguments import ALL_NAMESPACES
 
 Document = dict[str, Any]
@@ -22,7 +22,7 @@ _LISTS = {
 }
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     labelled = "kubernetes.io/cluster-service=true"
     services = kubectl.rest.get("/api/v1/namespaces/kube-system/services", labelSelector=labelled)["items"]
     server = kubectl.access.server
@@ -35,10 +35,10 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
     print("\nTo further debug and diagnose cluster problems, use 'kubectl cluster-info dump'.")
 
 
-def _dump(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def _run_dump(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if flags.output == "name":  # Items of these lists have no kind.
         raise CommandError("list types are not supported by name printing: *v1.NodeList")
-    write = printer(flags) or to_json
+    write = printer_for_flags(flags) or to_json
     suffix = f".{flags.output}" if flags.output in ("json", "yaml") else ".txt" if flags.output else ".json"
     place = "" if flags.output_directory == "-" else flags.output_directory
 
@@ -51,23 +51,23 @@ def _dump(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
         file.write_text(text)
 
     tell(f"nodes{suffix}", write(kubectl.rest.get("/api/v1/nodes")))
-    for namespace in _namespaces(kubectl, flags):
+    for namespace in _namespaces_to_dump(kubectl, flags):
         for name, path in _LISTS.items():
             result = kubectl.rest.get(path.format(namespace))
             tell(f"{namespace}/{name}{suffix}", write(result))
         for pod in result["items"]:
-            tell(f"{namespace}/{pod['metadata']['name']}/logs.txt", _logs(kubectl, pod))
+            tell(f"{namespace}/{pod['metadata']['name']}/logs.txt", _read_pod_logs(kubectl, pod))
     if place:
         print(f"Cluster info dumped to {place}")
 
 
-def _namespaces(kubectl: CommandContext, flags: Flags) -> list[str]:
+def _namespaces_to_dump(kubectl: CommandContext, flags: FlagValues) -> list[str]:
     if flags.all_namespaces:
         return [each["metadata"]["name"] for each in kubectl.rest.get("/api/v1/namespaces")["items"]]
     return flags.namespaces or ["kube-system", kubectl.namespace]
 
 
-def _logs(kubectl: CommandContext, pod: Document) -> str:
+def _read_pod_logs(kubectl: CommandContext, pod: Document) -> str:
     """Returns the logs of all containers of a pod."""
     namespace, name = pod["metadata"]["namespace"], pod["metadata"]["name"]
     lines = []
@@ -75,8 +75,8 @@ def _logs(kubectl: CommandContext, pod: Document) -> str:
         about = f"logs for container {container['name']} of pod {namespace}/{name} ====\n"
         path = f"/api/v1/namespaces/{namespace}/pods/{name}/log"
         try:
-            text = kubectl.rest.text("GET", path, container=container["name"]).decode(errors="replace")
-        except StatusFailure as failure:
+            text = kubectl.rest.request_bytes("GET", path, container=container["name"]).decode(errors="replace")
+        except ServerStatusError as failure:
             text = f"Request log error: {failure}\n"
         lines += [f"==== START {about}", text, f"==== END {about}"]
     return "".join(lines)
@@ -90,16 +90,16 @@ COMMAND = CommandSpec(
         CommandSpec(
             "dump",
             "Dump relevant information for debugging and diagnosis",
-            _dump,
+            _run_dump,
             (
                 *OUTPUT,
                 ALL_NAMESPACES,
-                Flag(
+                FlagDefinition(
                     "namespaces",
                     kind="list",
                     help="Namespaces to dump.  [default: kube-system and the current namespace]",
                 ),
-                Flag("output-directory", help="Write files to this directory instead of standard output."),
+                FlagDefinition("output-directory", help="Write files to this directory instead of standard output."),
             ),
         ),
     ),

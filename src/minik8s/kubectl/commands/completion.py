@@ -1,7 +1,7 @@
 """`kubectl completion`: prints the completion script for a shell. It also works for the alias `kubectl`."""
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flags
-from minik8s.kubectl.connection.errors import CommandError, quoted
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
 
 _BASH = """_minik8s_kubectl() {
@@ -25,11 +25,11 @@ complete -c kubectl -f -a '(_minik8s_kubectl)'
 _SCRIPTS = {"bash": _BASH, "zsh": _ZSH, "fish": _FISH}
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if len(words) != 1:
         raise CommandError("Shell not specified." if not words else "Too many arguments. Expected only the shell type.")
     if words[0] not in _SCRIPTS:
-        raise CommandError(f"Unsupported shell type {quoted(words[0])}.")
+        raise CommandError(f"Unsupported shell type {go_quote(words[0])}.")
     print(_SCRIPTS[words[0]], end="")
 
 

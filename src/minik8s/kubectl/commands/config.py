@@ -7,12 +7,12 @@ from typing import Any
 
 from minik8s.kubectl.connection import clientconfig
 from minik8s.kubectl.connection.clientconfig import SECTIONS
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, quoted
-from minik8s.kubectl.connection.kubeconfig_edits import place_of, set_current, set_property, write_entry
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, go_quote
+from minik8s.kubectl.connection.kubeconfig_edits import file_for_entry, set_current_context, set_property, write_entry
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.output.printers import OUTPUT, printer, to_name
-from minik8s.kubectl.output.tabwriter import align
+from minik8s.kubectl.output.printers import OUTPUT, printer_for_flags, to_name
+from minik8s.kubectl.output.tabwriter import align_columns
 
 Document = dict[str, Any]
 _SECRETS = {"certificate-authority-data": "DATA+OMITTED", "client-certificate-data": "DATA+OMITTED"}
@@ -20,22 +20,22 @@ _SECRETS |= {"client-key-data": "DATA+OMITTED", "token": "REDACTED", "password":
 _FILES = ("certificate-authority", "client-certificate", "client-key")
 
 
-def _view(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    document = clientconfig.merged(flags.kubeconfig)
+def _run_view(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+    document = clientconfig.load_merged_config(flags.kubeconfig)
     if flags.minify:
-        document = _minified(document, flags.context or document["current-context"])
+        document = _minify_config(document, flags.context or document["current-context"])
     for section, key in SECTIONS.items():
         document[section] = [
-            {"name": each["name"], key: _shown(each[key], flags)} for each in document[section]
+            {"name": each["name"], key: _redact_entry(each[key], flags)} for each in document[section]
         ] or None
-    write = printer(flags)
+    write = printer_for_flags(flags)
     if write is None or write is to_name:
-        raise CommandError(f"unable to match a printer suitable for the output format {quoted(flags.output)}")
+        raise CommandError(f"unable to match a printer suitable for the output format {go_quote(flags.output)}")
     print(write(document), end="")
 
 
-def _minified(document: Document, name: str) -> Document:
-    context = clientconfig.entry(document, "contexts", name)
+def _minify_config(document: Document, name: str) -> Document:
+    context = clientconfig.find_entry(document, "contexts", name)
     if context is None:
         raise CommandError("current-context must exist in order to minify")
     names_by_section = {"contexts": name, "clusters": context.get("cluster"), "users": context.get("user")}
@@ -46,17 +46,17 @@ def _minified(document: Document, name: str) -> Document:
     return document | kept | {"current-context": name}
 
 
-def _shown(entry: Document, flags: Flags) -> Document:
+def _redact_entry(entry: Document, flags: FlagValues) -> Document:
     if flags.flatten:
         for key in _FILES:
             if entry.get(key):
-                data = _file(key, entry[key], embed=True)
-                entry = _without_twins(entry, data) | data
+                data = _file_or_embedded_field(key, entry[key], embed=True)
+                entry = _drop_conflicting_fields(entry, data) | data
     return entry if flags.raw else {key: _SECRETS.get(key, value) for key, value in entry.items()}
 
 
-def _get_contexts(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    document = clientconfig.merged(flags.kubeconfig)
+def _get_contexts(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+    document = clientconfig.load_merged_config(flags.kubeconfig)
     contexts = {each["name"]: each["context"] for each in document["contexts"]}
     for word in words:
         if word not in contexts:
@@ -69,59 +69,61 @@ def _get_contexts(kubectl: CommandContext, words: Arguments, flags: Flags) -> No
     for name in names:
         cells = [contexts[name].get(key) or "" for key in ("cluster", "user", "namespace")]
         lines.append("\t".join(["*" if name == document["current-context"] else "", name, *cells]))
-    print(align("\n".join([*lines, ""])), end="")
+    print(align_columns("\n".join([*lines, ""])), end="")
 
 
-def _current_context(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    name = clientconfig.merged(flags.kubeconfig)["current-context"]
+def _current_context(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+    name = clientconfig.load_merged_config(flags.kubeconfig)["current-context"]
     if not name:
         raise CommandError("current-context is not set")
     print(name)
 
 
-def _names(section: str) -> Callable[[CommandContext, Arguments, Flags], None]:
-    def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-        print("\n".join(["NAME", *(each["name"] for each in clientconfig.merged(flags.kubeconfig)[section])]))
+def _list_names_command(section: str) -> Callable[[CommandContext, PositionalArguments, FlagValues], None]:
+    def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+        print(
+            "\n".join(["NAME", *(each["name"] for each in clientconfig.load_merged_config(flags.kubeconfig)[section])])
+        )
 
     return run
 
 
-def _use_context(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    name = _only_word(words)
-    if clientconfig.entry(clientconfig.merged(flags.kubeconfig), "contexts", name) is None:
-        raise CommandError(f"no context exists with the name: {quoted(name)}")
-    set_current(flags, name)
-    print(f"Switched to context {quoted(name)}.")
+def _use_context(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+    name = _single_argument(words)
+    if clientconfig.find_entry(clientconfig.load_merged_config(flags.kubeconfig), "contexts", name) is None:
+        raise CommandError(f"no context exists with the name: {go_quote(name)}")
+    set_current_context(flags, name)
+    print(f"Switched to context {go_quote(name)}.")
 
 
-def _set_context(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def _set_context(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     is_new_file = flags.kubeconfig and not Path(flags.kubeconfig).exists()
-    document = {"current-context": ""} if is_new_file else clientconfig.merged(flags.kubeconfig)
-    name = document["current-context"] if flags.current else _only_word(words)
+    document = {"current-context": ""} if is_new_file else clientconfig.load_merged_config(flags.kubeconfig)
+    name = document["current-context"] if flags.current else _single_argument(words)
     if not name:
         raise CommandError("no current context is set")
     fields = {key: getattr(flags, key) for key in ("cluster", "user", "namespace") if key in flags.given}
-    is_there = clientconfig.entry(document, "contexts", name) is not None
+    is_there = clientconfig.find_entry(document, "contexts", name) is not None
     write_entry(flags, "contexts", name, lambda entry: entry | fields)
-    print(f"Context {quoted(name)} {'modified' if is_there else 'created'}.")
+    print(f"Context {go_quote(name)} {'modified' if is_there else 'created'}.")
 
 
-def _set_cluster(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    name = _only_word(words)
+def _set_cluster(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+    name = _single_argument(words)
     fields: Document = {key: getattr(flags, key.replace("-", "_")) for key in ("server", "tls-server-name")}
     fields = {key: value for key, value in fields.items() if value}
     if "insecure-skip-tls-verify" in flags.given:
         fields["insecure-skip-tls-verify"] = flags.insecure_skip_tls_verify
-    fields |= _file("certificate-authority", flags.certificate_authority, embed=flags.embed_certs)
-    write_entry(flags, "clusters", name, lambda entry: _without_twins(entry, fields) | fields)
-    print(f"Cluster {quoted(name)} set.")
+    fields |= _file_or_embedded_field("certificate-authority", flags.certificate_authority, embed=flags.embed_certs)
+    write_entry(flags, "clusters", name, lambda entry: _drop_conflicting_fields(entry, fields) | fields)
+    print(f"Cluster {go_quote(name)} set.")
 
 
-def _set_credentials(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    name = _only_word(words)
+def _set_credentials(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+    name = _single_argument(words)
     fields: Document = {key: getattr(flags, key) for key in ("token", "username", "password") if getattr(flags, key)}
     for key in ("client-certificate", "client-key"):
-        fields |= _file(key, getattr(flags, key.replace("-", "_")), embed=flags.embed_certs)
+        fields |= _file_or_embedded_field(key, getattr(flags, key.replace("-", "_")), embed=flags.embed_certs)
     if flags.exec_command:
         fields["exec"] = {
             "apiVersion": flags.exec_api_version,
@@ -131,11 +133,11 @@ def _set_credentials(kubectl: CommandContext, words: Arguments, flags: Flags) ->
             "interactiveMode": "IfAvailable",
             "provideClusterInfo": False,
         }
-    write_entry(flags, "users", name, lambda entry: _without_twins(entry, fields) | fields)
-    print(f"User {quoted(name)} set.")
+    write_entry(flags, "users", name, lambda entry: _drop_conflicting_fields(entry, fields) | fields)
+    print(f"User {go_quote(name)} set.")
 
 
-def _file(key: str, path: str, *, embed: bool) -> Document:
+def _file_or_embedded_field(key: str, path: str, *, embed: bool) -> Document:
     if not path:
         return {}
     if not embed:
@@ -146,34 +148,39 @@ def _file(key: str, path: str, *, embed: bool) -> Document:
         raise CommandError(f"could not read {key} data from {path}: {error.strerror}") from error
 
 
-def _without_twins(entry: Document, fields: Document) -> Document:
+def _drop_conflicting_fields(entry: Document, fields: Document) -> Document:
     """Removes the inline data if a file is set for the same field, and the other way round."""
     twins = {f"{key}-data" for key in fields} | {key.removesuffix("-data") for key in fields}
     return {key: value for key, value in entry.items() if key not in twins}
 
 
-def _rename_context(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def _rename_context(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if len(words) != 2:
         raise CommandError(f"accepts 2 arg(s), received {len(words)}")
     old, new = words
-    document = clientconfig.merged(flags.kubeconfig)
-    entry = clientconfig.entry(document, "contexts", old)
+    document = clientconfig.load_merged_config(flags.kubeconfig)
+    entry = clientconfig.find_entry(document, "contexts", old)
     if entry is None:
-        raise CommandError(f"cannot rename the context {quoted(old)}, it's not in {place_of(flags, 'contexts', old)}")
-    if clientconfig.entry(document, "contexts", new) is not None:
-        raise CommandError(f"cannot rename the context {quoted(old)}, the context {quoted(new)} already exists")
+        raise CommandError(
+            f"cannot rename the context {go_quote(old)}, it's not in {file_for_entry(flags, 'contexts', old)}"
+        )
+    if clientconfig.find_entry(document, "contexts", new) is not None:
+        raise CommandError(f"cannot rename the context {go_quote(old)}, the context {go_quote(new)} already exists")
     write_entry(flags, "contexts", old, None)
     write_entry(flags, "contexts", new, lambda _: entry)
     if document["current-context"] == old:
-        set_current(flags, new)
-    print(f"Context {quoted(old)} renamed to {quoted(new)}.")
+        set_current_context(flags, new)
+    print(f"Context {go_quote(old)} renamed to {go_quote(new)}.")
 
 
-def _delete(section: str) -> Callable[[CommandContext, Arguments, Flags], None]:
-    def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-        name, kind = _only_word(words), SECTIONS[section]
-        document, place = clientconfig.merged(flags.kubeconfig), place_of(flags, section, _only_word(words))
-        if clientconfig.entry(document, section, name) is None:
+def _delete_entry_command(section: str) -> Callable[[CommandContext, PositionalArguments, FlagValues], None]:
+    def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+        name, kind = _single_argument(words), SECTIONS[section]
+        document, place = (
+            clientconfig.load_merged_config(flags.kubeconfig),
+            file_for_entry(flags, section, _single_argument(words)),
+        )
+        if clientconfig.find_entry(document, section, name) is None:
             raise CommandError(f"cannot delete {kind} {name}, not in {place}")
         if section == "contexts" and document["current-context"] == name:
             print(
@@ -185,53 +192,59 @@ def _delete(section: str) -> Callable[[CommandContext, Arguments, Flags], None]:
     return run
 
 
-def _set(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def _run_set(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if len(words) != 2:
         raise CommandError(f"accepts 2 arg(s), received {len(words)}")
     set_property(flags, words[0], words[1])
-    print(f"Property {quoted(words[0])} set.")
+    print(f"Property {go_quote(words[0])} set.")
 
 
-def _unset(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    set_property(flags, _only_word(words), None)
-    print(f"Property {quoted(words[0])} unset.")
+def _run_unset(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+    set_property(flags, _single_argument(words), None)
+    print(f"Property {go_quote(words[0])} unset.")
 
 
-def _only_word(words: Arguments) -> str:
+def _single_argument(words: PositionalArguments) -> str:
     if len(words) != 1:
         raise CommandError(f"accepts 1 arg(s), received {len(words)}")
     return words[0]
 
 
-_EMBED = Flag("embed-certs", kind="bool", help="Put the certificates into the kubeconfig.")
+_EMBED = FlagDefinition("embed-certs", kind="bool", help="Put the certificates into the kubeconfig.")
 
 COMMAND = CommandSpec(
     "config SUBCOMMAND",
     "",
     commands=(
         CommandSpec("current-context", "Display the current-context", _current_context),
-        CommandSpec("delete-cluster NAME", "Delete the specified cluster from the kubeconfig", _delete("clusters")),
-        CommandSpec("delete-context NAME", "Delete the specified context from the kubeconfig", _delete("contexts")),
-        CommandSpec("delete-user NAME", "Delete the specified user from the kubeconfig", _delete("users")),
-        CommandSpec("get-clusters", "Display clusters defined in the kubeconfig", _names("clusters")),
+        CommandSpec(
+            "delete-cluster NAME", "Delete the specified cluster from the kubeconfig", _delete_entry_command("clusters")
+        ),
+        CommandSpec(
+            "delete-context NAME", "Delete the specified context from the kubeconfig", _delete_entry_command("contexts")
+        ),
+        CommandSpec(
+            "delete-user NAME", "Delete the specified user from the kubeconfig", _delete_entry_command("users")
+        ),
+        CommandSpec("get-clusters", "Display clusters defined in the kubeconfig", _list_names_command("clusters")),
         CommandSpec(
             "get-contexts [NAME]",
             "Describe one or many contexts",
             _get_contexts,
             (
-                Flag("output", "o", help='"name" prints only the names.'),
-                Flag("no-headers", kind="bool", help="No headers."),
+                FlagDefinition("output", "o", help='"name" prints only the names.'),
+                FlagDefinition("no-headers", kind="bool", help="No headers."),
             ),
         ),
-        CommandSpec("get-users", "Display users defined in the kubeconfig", _names("users")),
+        CommandSpec("get-users", "Display users defined in the kubeconfig", _list_names_command("users")),
         CommandSpec("rename-context OLD NEW", "Rename a context from the kubeconfig file", _rename_context),
-        CommandSpec("set PROPERTY_NAME PROPERTY_VALUE", "Set an individual value in a kubeconfig file", _set),
+        CommandSpec("set PROPERTY_NAME PROPERTY_VALUE", "Set an individual value in a kubeconfig file", _run_set),
         CommandSpec("set-cluster NAME", "Set a cluster entry in kubeconfig", _set_cluster, (_EMBED,)),
         CommandSpec(
             "set-context [NAME | --current]",
             "Set a context entry in kubeconfig",
             _set_context,
-            (Flag("current", kind="bool", help="Modify the current context."),),
+            (FlagDefinition("current", kind="bool", help="Modify the current context."),),
         ),
         CommandSpec(
             "set-credentials NAME",
@@ -239,31 +252,35 @@ COMMAND = CommandSpec(
             _set_credentials,
             (
                 _EMBED,
-                Flag("exec-command", help="Credential plugin: the command to run."),
-                Flag(
+                FlagDefinition("exec-command", help="Credential plugin: the command to run."),
+                FlagDefinition(
                     "exec-api-version",
                     default="client.authentication.k8s.io/v1",
                     help="API version of the credential plugin.",
                 ),
-                Flag("exec-arg", kind="list", help="Its arguments."),
-                Flag("exec-env", kind="array", help="Environment variables for the credential plugin, as NAME=VALUE."),
+                FlagDefinition("exec-arg", kind="list", help="Its arguments."),
+                FlagDefinition(
+                    "exec-env", kind="array", help="Environment variables for the credential plugin, as NAME=VALUE."
+                ),
             ),
         ),
-        CommandSpec("unset PROPERTY_NAME", "Unset an individual value in a kubeconfig file", _unset),
+        CommandSpec("unset PROPERTY_NAME", "Unset an individual value in a kubeconfig file", _run_unset),
         CommandSpec("use-context CONTEXT_NAME", "Set the current-context in a kubeconfig file", _use_context),
         CommandSpec(
             "view",
             "Display merged kubeconfig settings or a specified kubeconfig file",
-            _view,
+            _run_view,
             (
-                Flag("output", "o", default="yaml", help="json, yaml, name, jsonpath=…, go-template=…"),
+                FlagDefinition("output", "o", default="yaml", help="json, yaml, name, jsonpath=…, go-template=…"),
                 *OUTPUT[1:],
-                Flag("flatten", kind="bool", help="Include the content of certificate and key files in the output."),
-                Flag(
+                FlagDefinition(
+                    "flatten", kind="bool", help="Include the content of certificate and key files in the output."
+                ),
+                FlagDefinition(
                     "merge", kind="bool", default=True, help="Accepted for compatibility. All files are always merged."
                 ),
-                Flag("minify", kind="bool", help="Only print the entries that the current context uses."),
-                Flag("raw", kind="bool", help="Also print secret data."),
+                FlagDefinition("minify", kind="bool", help="Only print the entries that the current context uses."),
+                FlagDefinition("raw", kind="bool", help="Also print secret data."),
             ),
         ),
     ),

@@ -1,6 +1,6 @@
 """`kubectl cordon`: marks nodes as unschedulable."""
 
-from minik8s.kubectl.nodes import command
+from minik8s.kubectl.node_cordoning import build_cordon_command
 
-COMMAND = command("cordon NODE", True)
+COMMAND = build_cordon_command("cordon NODE", True)
 run = COMMAND.run

@@ -8,52 +8,52 @@ import threading
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, quoted
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.pods import container_of, one_of
+from minik8s.kubectl.pod_selection import select_container, wait_for_pod
 
 
 @dataclass(frozen=True)
-class CopyEndpoint:
+class CopyLocation:
     """Source or destination of a copy. `pod` is "" for a local path."""
 
     pod: str
     path: str
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> int:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> int:
     if len(words) != 2:
         raise CommandError("source and destination are required")
-    source, target = (_parsed(word) for word in words)
+    source, target = (_parse_endpoint(word) for word in words)
     if bool(source.pod) == bool(target.pod):
         raise CommandError("one of src or dest must be a remote file specification")
     if not source.path or not target.path:
         raise CommandError("filepath can not be empty")
-    remote = _Remote(kubectl, source.pod or target.pod, flags)
+    remote = _RemoteContainer(kubectl, source.pod or target.pod, flags)
     code = _upload(remote, source.path, target.path) if target.pod else _download(remote, source.path, target.path)
     if code:
         print(f"command terminated with exit code {code}", file=sys.stderr)
     return code
 
 
-def _parsed(word: str) -> CopyEndpoint:
+def _parse_endpoint(word: str) -> CopyLocation:
     pod, colon, path = word.partition(":")
     is_ours = not colon or word.startswith((".", "/"))
-    return CopyEndpoint("", word) if is_ours else CopyEndpoint(pod, path)
+    return CopyLocation("", word) if is_ours else CopyLocation(pod, path)
 
 
-class _Remote:
+class _RemoteContainer:
     """The container that files are copied to or from."""
 
-    def __init__(self, kubectl: CommandContext, word: str, flags: Flags) -> None:
+    def __init__(self, kubectl: CommandContext, word: str, flags: FlagValues) -> None:
         namespace, slash, name = word.partition("/")
         if slash:
-            kubectl = CommandContext(kubectl.flags.replaced(namespace=namespace))
-        pod = one_of(kubectl, name or namespace, 60.0)
+            kubectl = CommandContext(kubectl.flags.with_values(namespace=namespace))
+        pod = wait_for_pod(kubectl, name or namespace, 60.0)
         metadata = pod["metadata"]
         self._rest = kubectl.rest
-        self._container = container_of(pod, flags.container)
+        self._container = select_container(pod, flags.container)
         self._path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}/exec"
 
     def run(self, *command: str, stdin: int | None = None, stdout: int | None = None) -> int:
@@ -65,7 +65,7 @@ class _Remote:
         return remote_command.exit_code(status)
 
 
-def _upload(remote: _Remote, source: str, target: str) -> int:
+def _upload(remote: _RemoteContainer, source: str, target: str) -> int:
     path = Path(source)
     if not path.exists():
         raise CommandError(f"{source} doesn't exist in local filesystem")
@@ -96,7 +96,7 @@ def _upload(remote: _Remote, source: str, target: str) -> int:
     return code
 
 
-def _download(remote: _Remote, source: str, target: str) -> int:
+def _download(remote: _RemoteContainer, source: str, target: str) -> int:
     source_path = PurePosixPath(source)
     reading, writing = os.pipe()
     errors: list[str] = []
@@ -105,7 +105,7 @@ def _download(remote: _Remote, source: str, target: str) -> int:
         with os.fdopen(reading, "rb") as file:
             try:
                 with tarfile.open(fileobj=file, mode="r|") as archive:
-                    extract(archive, source_path.name, Path(target))
+                    extract_archive(archive, source_path.name, Path(target))
             except (tarfile.TarError, OSError) as error:
                 errors.append(str(error))
             while file.read(1 << 16):  # The command in the container must not block on a full pipe.
@@ -123,7 +123,7 @@ def _download(remote: _Remote, source: str, target: str) -> int:
     return code
 
 
-def extract(archive: tarfile.TarFile, name: str, place: Path) -> None:
+def extract_archive(archive: tarfile.TarFile, name: str, place: Path) -> None:
     """Extracts `name` from the archive as `place`, and writes nothing elsewhere: the container may be hostile.
 
     As upstream, the content of a directory is added to an existing directory.
@@ -135,19 +135,19 @@ def extract(archive: tarfile.TarFile, name: str, place: Path) -> None:
         if below.parts[:1] != (name,) or ".." in below.parts:
             continue
         if member.issym() or member.islnk():
-            names = f"{quoted(member.name)} -> {quoted(member.linkname)}"
+            names = f"{go_quote(member.name)} -> {go_quote(member.linkname)}"
             print(f"warning: skipping symlink: {names}", file=sys.stderr)
             continue
         if rest := below.parts[1:]:
-            _write(archive, member, place, str(PurePosixPath(*rest)))
+            _write_archive_member(archive, member, place, str(PurePosixPath(*rest)))
         elif member.isdir():
             place.mkdir(exist_ok=True)
         else:
             place = place / name if place.is_dir() else place
-            _write(archive, member, place.parent, place.name)
+            _write_archive_member(archive, member, place.parent, place.name)
 
 
-def _write(archive: tarfile.TarFile, member: tarfile.TarInfo, place: Path, name: str) -> None:
+def _write_archive_member(archive: tarfile.TarFile, member: tarfile.TarInfo, place: Path, name: str) -> None:
     """Creates the file or directory `name` below `place`. Devices and the like become empty files, as upstream.
 
     Private files stay private; existing files keep their mode. Raises ExtractError for paths outside of `place`.
@@ -155,7 +155,7 @@ def _write(archive: tarfile.TarFile, member: tarfile.TarInfo, place: Path, name:
     """
     path = place / name
     if not path.resolve().is_relative_to(place):
-        raise tarfile.ExtractError(f"{quoted(name)} would be written outside of {place}")
+        raise tarfile.ExtractError(f"{go_quote(name)} would be written outside of {place}")
     if member.isdir():
         path.mkdir(parents=True, exist_ok=True)
         return
@@ -171,9 +171,11 @@ COMMAND = CommandSpec(
     "",
     run,
     (
-        Flag("container", "c", help="Container name.  [default: the pod's default container, or the first one]"),
-        Flag("no-preserve", kind="bool", help="Accepted for compatibility. Owners are never preserved."),
-        Flag("retries", kind="int", help="Accepted for compatibility. An interrupted copy is an error."),
+        FlagDefinition(
+            "container", "c", help="Container name.  [default: the pod's default container, or the first one]"
+        ),
+        FlagDefinition("no-preserve", kind="bool", help="Accepted for compatibility. Owners are never preserved."),
+        FlagDefinition("retries", kind="int", help="Accepted for compatibility. An interrupted copy is an error."),
     ),
     examples="kubectl cp ./site web-0:/var/www\nkubectl cp namespace/web-0:/tmp/log ./log",
 )

@@ -5,40 +5,42 @@ from typing import Any
 
 from minik8s.kubectl import debug_pods
 from minik8s.kubectl.commands.exec import STREAMING
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.rest import STRATEGIC_PATCH
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.create.generator import pairs
+from minik8s.kubectl.create.generator import parse_key_value_pairs
 from minik8s.kubectl.resource_arguments import ResourceArgument, parse_arguments
-from minik8s.kubectl.waiting import Deadline, watch_states
+from minik8s.kubectl.wait_for_object import Deadline, watch_states
 
 Document = dict[str, Any]
 _ALPHABET = "bcdfghjklmnpqrstvwxz2456789"  # as for generateName, so that names contain no words
 _STATUSES = ("ephemeralContainerStatuses", "containerStatuses")
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if not words or (words.dash is None and len(words) > 1):
         raise CommandError("NAME or TYPE/NAME is required for debug")
     word, command = words[0], words[1:]
-    _check(flags, command)
+    _check_flags(flags, command)
     [(resource, name)] = parse_arguments(kubectl, [word if "/" in word else f"pods/{word}"])
     if resource.full_name == "nodes":
-        item, container = _on_node(kubectl, name, flags, command)
+        item, container = _create_node_debug_pod(kubectl, name, flags, command)
     elif resource.full_name != "pods":
         raise CommandError(f"{resource.kind} not supported by debug")
     else:
         item = ResourceArgument(resource, kubectl.namespace, name)
-        item, container = (_copy if flags.copy_to else _join)(kubectl, item, flags, command)
+        item, container = (_create_pod_copy if flags.copy_to else _add_ephemeral_container)(
+            kubectl, item, flags, command
+        )
     if not container or not (flags.attach or flags.stdin):
         return
-    from minik8s.kubectl.attaching import attach
+    from minik8s.kubectl.container_attach import attach
 
-    attach(kubectl, _running(kubectl, item, container, flags.pod_running_timeout), container, flags)
+    attach(kubectl, _wait_for_container(kubectl, item, container, flags.pod_running_timeout), container, flags)
 
 
-def _check(flags: Flags, command: list[str]) -> None:
+def _check_flags(flags: FlagValues, command: list[str]) -> None:
     """Raises CommandError for flags that exclude each other."""
     if not flags.copy_to:
         for name in ("replace", "same-node", "set-image"):
@@ -54,24 +56,26 @@ def _check(flags: Flags, command: list[str]) -> None:
         raise CommandError("--target is incompatible with --copy-to. Use --share-processes instead.")
 
 
-def _join(
-    kubectl: CommandContext, item: ResourceArgument, flags: Flags, command: list[str]
+def _add_ephemeral_container(
+    kubectl: CommandContext, item: ResourceArgument, flags: FlagValues, command: list[str]
 ) -> tuple[ResourceArgument, str]:
     """Adds an ephemeral container to the pod."""
-    container = debug_pods.allowed(_container(_name(flags), flags, command), flags.profile)
+    container = debug_pods.with_security_profile(
+        _debug_container(_debug_container_name(flags), flags, command), flags.profile
+    )
     container |= {"targetContainerName": flags.target} if flags.target else {}
     change = {"spec": {"ephemeralContainers": [container]}}
-    kubectl.rest.call("PATCH", item.path("ephemeralcontainers"), change, content_type=STRATEGIC_PATCH)
+    kubectl.rest.request_document("PATCH", item.url_path("ephemeralcontainers"), change, content_type=STRATEGIC_PATCH)
     return item, container["name"]
 
 
-def _copy(
-    kubectl: CommandContext, item: ResourceArgument, flags: Flags, command: list[str]
+def _create_pod_copy(
+    kubectl: CommandContext, item: ResourceArgument, flags: FlagValues, command: list[str]
 ) -> tuple[ResourceArgument, str]:
     """Creates a copy of the pod, with a debugging container unless only images are changed."""
-    pod = kubectl.rest.get(item.path())
+    pod = kubectl.rest.get(item.url_path())
     is_needed = flags.image or flags.container or command
-    container = _container(_name(flags), flags, command) if is_needed else None
+    container = _debug_container(_debug_container_name(flags), flags, command) if is_needed else None
     keeps = {
         "labels": flags.keep_labels,
         "annotations": flags.keep_annotations,
@@ -80,59 +84,63 @@ def _copy(
         "readinessProbe": flags.keep_readiness,
         "startupProbe": flags.keep_startup,
     }
-    copy = debug_pods.copied(
+    copy = debug_pods.debug_pod_copy(
         pod,
         flags.copy_to,
         container,
-        images=debug_pods.images_of(flags.set_image),
+        images=debug_pods.parse_set_image(flags.set_image),
         keeps=keeps,
         profile=flags.profile,
         stays=flags.same_node,
         shares=flags.share_processes if "share-processes" in flags.given else None,
     )
-    kubectl.rest.call("POST", item.resource.path(item.namespace), copy)
+    kubectl.rest.request_document("POST", item.resource.url_path(item.namespace), copy)
     if flags.replace:
-        kubectl.rest.call("DELETE", item.path(), {"gracePeriodSeconds": 0})
+        kubectl.rest.request_document("DELETE", item.url_path(), {"gracePeriodSeconds": 0})
     return ResourceArgument(item.resource, item.namespace, flags.copy_to), container["name"] if container else ""
 
 
-def _on_node(kubectl: CommandContext, node: str, flags: Flags, command: list[str]) -> tuple[ResourceArgument, str]:
+def _create_node_debug_pod(
+    kubectl: CommandContext, node: str, flags: FlagValues, command: list[str]
+) -> tuple[ResourceArgument, str]:
     """Creates a pod in the node's namespaces, with the node's file system at /host."""
     kubectl.rest.get(f"/api/v1/nodes/{node}")
-    container, name = flags.container or "debugger", f"node-debugger-{node}-{_suffix()}"
+    container, name = flags.container or "debugger", f"node-debugger-{node}-{_random_suffix()}"
     if not flags.quiet:
         print(f"Creating debugging pod {name} with container {container} on node {node}.", flush=True)
-    item = ResourceArgument(kubectl.discovery.find("pods"), kubectl.namespace, name)
-    pod = debug_pods.on_node(node, name, _container(container, flags, command), flags.profile)
-    kubectl.rest.call("POST", item.resource.path(item.namespace), pod)
+    item = ResourceArgument(kubectl.discovery.find_resource("pods"), kubectl.namespace, name)
+    pod = debug_pods.node_debug_pod(node, name, _debug_container(container, flags, command), flags.profile)
+    kubectl.rest.request_document("POST", item.resource.url_path(item.namespace), pod)
     return item, container
 
 
-def _name(flags: Flags) -> str:
+def _debug_container_name(flags: FlagValues) -> str:
     if flags.container:
         return str(flags.container)
-    name = f"debugger-{_suffix()}"
+    name = f"debugger-{_random_suffix()}"
     if not flags.quiet:
         print(f"Defaulting debug container name to {name}.", flush=True)
     return name
 
 
-def _suffix() -> str:
+def _random_suffix() -> str:
     return "".join(secrets.choice(_ALPHABET) for _ in range(5))
 
 
-def _container(name: str, flags: Flags, command: list[str]) -> Document:
+def _debug_container(name: str, flags: FlagValues, command: list[str]) -> Document:
     container: Document = {"name": name, "terminationMessagePolicy": "File"}
     container |= {"image": flags.image} if flags.image else {}
     container |= {"imagePullPolicy": flags.image_pull_policy} if flags.image_pull_policy else {}
     container |= {"stdin": True} if flags.stdin else {}
     container |= {"tty": True} if flags.tty else {}
     if flags.env:
-        container["env"] = [{"name": key, "value": value} for key, value in pairs(flags.env, "env").items()]
+        container["env"] = [
+            {"name": key, "value": value} for key, value in parse_key_value_pairs(flags.env, "env").items()
+        ]
     return container | ({"args" if flags.arguments_only else "command": command} if command else {})
 
 
-def _running(kubectl: CommandContext, item: ResourceArgument, name: str, timeout_s: float) -> Document:
+def _wait_for_container(kubectl: CommandContext, item: ResourceArgument, name: str, timeout_s: float) -> Document:
     """Waits until the container is running or has ended, and returns the pod. Raises CommandError."""
     for state in watch_states(kubectl, item, Deadline(timeout_s)):
         if state is None:
@@ -149,33 +157,39 @@ COMMAND = CommandSpec(
     run,
     (
         *STREAMING,
-        Flag("image", help="Container image to use for debug container."),
-        Flag("image-pull-policy", help="Always, IfNotPresent or Never.  [default: chosen by the cluster]"),
-        Flag(
+        FlagDefinition("image", help="Container image to use for debug container."),
+        FlagDefinition("image-pull-policy", help="Always, IfNotPresent or Never.  [default: chosen by the cluster]"),
+        FlagDefinition(
             "arguments-only",
             kind="bool",
             help="Use the words after -- as arguments of the container's command, not as the command.",
         ),
-        Flag("attach", kind="bool", help="Attach to the container. Implied by -i."),
-        Flag("env", kind="array", help="Environment variables to set in the container."),
-        Flag("profile", default="legacy", help=f"Security profile of the container: {', '.join(debug_pods.PROFILES)}."),
-        Flag("target", help="Share the process namespace of this container, if the runtime supports it."),
-        Flag("copy-to", help="Create a copy of the pod with this name, and debug the copy."),
-        Flag("replace", kind="bool", help="With --copy-to: delete the original pod."),
-        Flag("same-node", kind="bool", help="With --copy-to: schedule the copy to the same node."),
-        Flag("set-image", kind="list", help="With --copy-to: CONTAINER=IMAGE[,…]; * is every container."),
-        Flag(
+        FlagDefinition("attach", kind="bool", help="Attach to the container. Implied by -i."),
+        FlagDefinition("env", kind="array", help="Environment variables to set in the container."),
+        FlagDefinition(
+            "profile", default="legacy", help=f"Security profile of the container: {', '.join(debug_pods.PROFILES)}."
+        ),
+        FlagDefinition("target", help="Share the process namespace of this container, if the runtime supports it."),
+        FlagDefinition("copy-to", help="Create a copy of the pod with this name, and debug the copy."),
+        FlagDefinition("replace", kind="bool", help="With --copy-to: delete the original pod."),
+        FlagDefinition("same-node", kind="bool", help="With --copy-to: schedule the copy to the same node."),
+        FlagDefinition("set-image", kind="list", help="With --copy-to: CONTAINER=IMAGE[,…]; * is every container."),
+        FlagDefinition(
             "share-processes",
             kind="bool",
             default=True,
             help="With --copy-to: containers of the copy share a process namespace.",
         ),
-        Flag("keep-labels", kind="bool", help="With --copy-to: keep the labels, so that Services select the copy."),
-        Flag("keep-annotations", kind="bool", help="With --copy-to: keep the annotations."),
-        Flag("keep-liveness", kind="bool", help="With --copy-to: keep the liveness probes."),
-        Flag("keep-readiness", kind="bool", help="With --copy-to: keep the readiness probes."),
-        Flag("keep-startup", kind="bool", help="With --copy-to: keep the startup probes."),
-        Flag("keep-init-containers", kind="bool", default=True, help="With --copy-to: keep the init containers."),
+        FlagDefinition(
+            "keep-labels", kind="bool", help="With --copy-to: keep the labels, so that Services select the copy."
+        ),
+        FlagDefinition("keep-annotations", kind="bool", help="With --copy-to: keep the annotations."),
+        FlagDefinition("keep-liveness", kind="bool", help="With --copy-to: keep the liveness probes."),
+        FlagDefinition("keep-readiness", kind="bool", help="With --copy-to: keep the readiness probes."),
+        FlagDefinition("keep-startup", kind="bool", help="With --copy-to: keep the startup probes."),
+        FlagDefinition(
+            "keep-init-containers", kind="bool", default=True, help="With --copy-to: keep the init containers."
+        ),
     ),
     examples=(
         "kubectl debug web-0 -it --image=busybox -- sh\n"

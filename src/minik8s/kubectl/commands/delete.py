@@ -2,12 +2,11 @@
 
 import sys
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, StatusFailure
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.deletion import DELETION, delete_options
-from minik8s.kubectl.mutations import located
-from minik8s.kubectl.output.printers import DRY_RUN, dry_run
+from minik8s.kubectl.delete_flags import DELETION, delete_options
+from minik8s.kubectl.output.printers import DRY_RUN, dry_run_strategy
 from minik8s.kubectl.resource_arguments import (
     ALL,
     ALL_NAMESPACES,
@@ -16,11 +15,12 @@ from minik8s.kubectl.resource_arguments import (
     NONE_NAMED,
     SELECTOR,
     ResourceArgument,
-    from_files,
-    listed,
+    list_objects,
+    objects_from_files,
     parse_arguments,
 )
-from minik8s.kubectl.waiting import Deadline, until_gone
+from minik8s.kubectl.wait_for_object import Deadline, wait_until_deleted
+from minik8s.kubectl.write_requests import error_with_source
 
 _FORCED = (
     "Warning: Immediate deletion does not wait for confirmation that the running resource has been terminated."
@@ -28,9 +28,9 @@ _FORCED = (
 )
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if flags.raw:
-        print(kubectl.rest.text("DELETE", flags.raw).decode(errors="replace"), end="")
+        print(kubectl.rest.request_bytes("DELETE", flags.raw).decode(errors="replace"), end="")
         return
     options = delete_options(flags)
     if options.get("gracePeriodSeconds") == 0 and flags.force:
@@ -39,32 +39,38 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
         raise CommandError(NONE_NAMED)
     errors, gone = ErrorCollector(), []
     is_lenient = flags.ignore_not_found or flags.all or bool(flags.selector)
-    items = _items(kubectl, words, flags, errors)
+    items = _objects_to_delete(kubectl, words, flags, errors)
     if not items and not errors.found:
         print("No resources found")
     for item in items:
-        with errors.of_one():
+        with errors.collect_errors():
             try:
-                answer = kubectl.rest.call("DELETE", item.path(), options) if dry_run(flags) != "client" else {}
-            except StatusFailure as failure:
+                answer = (
+                    kubectl.rest.request_document("DELETE", item.url_path(), options)
+                    if dry_run_strategy(flags) != "client"
+                    else {}
+                )
+            except ServerStatusError as failure:
                 if failure.reason == "NotFound" and is_lenient:
                     continue
-                raise located(failure, "deleting", item.source) from failure
+                raise error_with_source(failure, "deleting", item.source) from failure
             _print_deleted(item, flags)
             uid = (answer.get("details") or {}).get("uid") or (answer.get("metadata") or {}).get("uid")
             if uid:
                 gone.append((item, uid))
-    if flags.wait and dry_run(flags) == "none":
+    if flags.wait and dry_run_strategy(flags) == "none":
         deadline = Deadline(flags.timeout)
         for item, uid in gone:
-            with errors.of_one():
-                until_gone(kubectl, item, uid, deadline)
+            with errors.collect_errors():
+                wait_until_deleted(kubectl, item, uid, deadline)
     errors.raise_collected()
 
 
-def _items(kubectl: CommandContext, words: Arguments, flags: Flags, errors: ErrorCollector) -> list[ResourceArgument]:
+def _objects_to_delete(
+    kubectl: CommandContext, words: PositionalArguments, flags: FlagValues, errors: ErrorCollector
+) -> list[ResourceArgument]:
     if flags.filename:
-        return list(from_files(kubectl, flags, errors))
+        return list(objects_from_files(kubectl, flags, errors))
     is_many = flags.all or flags.selector or flags.field_selector
     if flags.all and flags.selector:
         raise CommandError("setting 'all' parameter but found a non empty selector. ")
@@ -75,22 +81,24 @@ def _items(kubectl: CommandContext, words: Arguments, flags: Flags, errors: Erro
         if not name and not is_many:
             raise CommandError("resource(s) were provided, but no name was specified")
         namespace = kubectl.namespace if resource.is_namespaced and not flags.all_namespaces else ""
-        with errors.of_one():
+        with errors.collect_errors():
             items += (
-                [ResourceArgument(resource, namespace, name)] if name else listed(kubectl, resource, namespace, flags)
+                [ResourceArgument(resource, namespace, name)]
+                if name
+                else list_objects(kubectl, resource, namespace, flags)
             )
     if kubectl.is_namespace_asked and any(not item.resource.is_namespaced for item in items):
         print("Warning: deleting cluster-scoped resources, not scoped to the provided namespace", file=sys.stderr)
     return items
 
 
-def _print_deleted(item: ResourceArgument, flags: Flags) -> None:
+def _print_deleted(item: ResourceArgument, flags: FlagValues) -> None:
     if flags.output == "name":
-        print(item.label)
+        print(item.qualified_name)
         return
-    suffix = {"client": " (dry run)", "server": " (server dry run)"}.get(dry_run(flags), "")
+    suffix = {"client": " (dry run)", "server": " (server dry run)"}.get(dry_run_strategy(flags), "")
     how = "force deleted" if flags.force and flags.grace_period in (-1, 0) else "deleted"
-    print(f'{item.resource.label("").rstrip("/")} "{item.name}" {how}{suffix}')
+    print(f'{item.resource.display_name("").rstrip("/")} "{item.name}" {how}{suffix}')
 
 
 COMMAND = CommandSpec(
@@ -105,10 +113,12 @@ COMMAND = CommandSpec(
         ALL_NAMESPACES,
         *DELETION,
         DRY_RUN,
-        Flag("ignore-not-found", kind="bool", help="Do not fail if an object does not exist."),
-        Flag("output", "o", help='"name" prints only TYPE/NAME.'),
-        Flag("raw", help="Send a DELETE request for this URL path to the server."),
-        Flag("wait", kind="bool", default=True, help="Wait until the objects are deleted, including their finalizers."),
+        FlagDefinition("ignore-not-found", kind="bool", help="Do not fail if an object does not exist."),
+        FlagDefinition("output", "o", help='"name" prints only TYPE/NAME.'),
+        FlagDefinition("raw", help="Send a DELETE request for this URL path to the server."),
+        FlagDefinition(
+            "wait", kind="bool", default=True, help="Wait until the objects are deleted, including their finalizers."
+        ),
     ),
     examples="kubectl delete -f web.yaml\nkubectl delete pod,service -l app=web",
 )

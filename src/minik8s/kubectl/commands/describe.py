@@ -5,19 +5,19 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, StatusFailure
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.describers import KINDS
 from minik8s.kubectl.describers.description_writer import DescriptionWriter
-from minik8s.kubectl.describers.generic import anything
+from minik8s.kubectl.describers.generic import describe_any_kind
 from minik8s.kubectl.resource_arguments import (
     ALL_NAMESPACES,
     FILENAME,
     SELECTOR,
     ResourceArgument,
-    from_files,
-    listed,
+    list_objects,
+    objects_from_files,
     parse_arguments,
 )
 
@@ -29,16 +29,16 @@ _WITHOUT_EVENTS = (
 )
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if not words and not flags.filename:
         raise CommandError(
             'You must specify the type of resource to describe. Use "kubectl api-resources" for a complete list of'
             " supported resources."
         )
     errors, count = ErrorCollector(), 0
-    for item in _items(kubectl, words, flags, errors):
-        with errors.of_one():
-            print("\n\n" * bool(count) + text(kubectl, item, with_events=flags.show_events), end="")
+    for item in _objects_to_describe(kubectl, words, flags, errors):
+        with errors.collect_errors():
+            print("\n\n" * bool(count) + describe_object(kubectl, item, with_events=flags.show_events), end="")
             count += 1
     errors.raise_collected()
     if not count:
@@ -46,21 +46,21 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
         print(f"No resources found{place}", file=sys.stderr)
 
 
-def text(kubectl: CommandContext, item: ResourceArgument, *, with_events: bool) -> str:
+def describe_object(kubectl: CommandContext, item: ResourceArgument, *, with_events: bool) -> str:
     """Returns the complete description of one object."""
     page, resource = DescriptionWriter(), item.resource
     describer = next((each for each in KINDS if each[0] == resource.full_name), None)
     if describer is None:
-        anything(kubectl, page, item.document)
+        describe_any_kind(kubectl, page, item.document)
     else:
         module = importlib.import_module(f"minik8s.kubectl.describers.{describer[1]}")
         getattr(module, describer[2])(kubectl, page, item.document)
     if with_events and resource.full_name not in _WITHOUT_EVENTS:
-        page.events(_events(kubectl, item))
+        page.write_events(_object_events(kubectl, item))
     return page.text()
 
 
-def _events(kubectl: CommandContext, item: ResourceArgument) -> list[Document]:
+def _object_events(kubectl: CommandContext, item: ResourceArgument) -> list[Document]:
     # Kubelets do not know the uid of their Node, so events about nodes are selected by name only.
     uid = item.document["metadata"]["uid"]
     about = "involvedObject.kind=Node" if item.resource.full_name == "nodes" else f"involvedObject.uid={uid}"
@@ -69,29 +69,31 @@ def _events(kubectl: CommandContext, item: ResourceArgument) -> list[Document]:
     return events
 
 
-def _items(
-    kubectl: CommandContext, words: Arguments, flags: Flags, errors: ErrorCollector
+def _objects_to_describe(
+    kubectl: CommandContext, words: PositionalArguments, flags: FlagValues, errors: ErrorCollector
 ) -> Iterator[ResourceArgument]:
     if flags.filename:
-        for item in from_files(kubectl, flags, errors):
-            with errors.of_one():
-                item.document = kubectl.rest.get(item.path())
+        for item in objects_from_files(kubectl, flags, errors):
+            with errors.collect_errors():
+                item.document = kubectl.rest.get(item.url_path())
                 yield item
         return
     for resource, name in parse_arguments(kubectl, words):
         namespace = kubectl.namespace if resource.is_namespaced and not flags.all_namespaces else ""
-        with errors.of_one():
+        with errors.collect_errors():
             if not name:
-                yield from listed(kubectl, resource, namespace, flags)
+                yield from list_objects(kubectl, resource, namespace, flags)
                 continue
             item = ResourceArgument(resource, namespace, name)
             try:
-                item.document = kubectl.rest.get(item.path())
+                item.document = kubectl.rest.get(item.url_path())
                 yield item
-            except StatusFailure as failure:
+            except ServerStatusError as failure:
                 if failure.reason != "NotFound":
                     raise
-                alike = [each for each in listed(kubectl, resource, namespace, flags) if each.name.startswith(name)]
+                alike = [
+                    each for each in list_objects(kubectl, resource, namespace, flags) if each.name.startswith(name)
+                ]
                 if not alike:
                     raise
                 yield from alike
@@ -105,12 +107,14 @@ COMMAND = CommandSpec(
         *FILENAME,
         SELECTOR,
         ALL_NAMESPACES,
-        Flag(
+        FlagDefinition(
             "chunk-size",
             kind="int",
             default=500,
             help="Accepted for compatibility. Large lists are read in chunks of 500.",
         ),
-        Flag("show-events", kind="bool", default=True, help="Display events related to the described object."),
+        FlagDefinition(
+            "show-events", kind="bool", default=True, help="Display events related to the described object."
+        ),
     ),
 )

@@ -10,37 +10,39 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, StatusFailure
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError
 from minik8s.kubectl.connection.rest import APPLY_PATCH
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.connection.yaml_text import dump_yaml
-from minik8s.kubectl.mutations import LAST_APPLIED, difference, field_manager, with_last_applied
 from minik8s.kubectl.output.printers import without_managed_fields
-from minik8s.kubectl.resource_arguments import FILENAME, SELECTOR, ResourceArgument, from_files
+from minik8s.kubectl.resource_arguments import FILENAME, SELECTOR, ResourceArgument, objects_from_files
+from minik8s.kubectl.write_requests import LAST_APPLIED, compute_patch, field_manager_flag, with_last_applied
 
 Document = dict[str, Any]
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> int:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> int:
     try:
-        return _compare(kubectl, flags)
+        return _diff_manifests(kubectl, flags)
     except CommandError as failure:
         failure.code = 2
         raise
 
 
-def _compare(kubectl: CommandContext, flags: Flags) -> int:
+def _diff_manifests(kubectl: CommandContext, flags: FlagValues) -> int:
     if not flags.filename:
         raise CommandError("must specify one of -f and -k")
     errors = ErrorCollector()
     with tempfile.TemporaryDirectory(prefix="LIVE-") as live, tempfile.TemporaryDirectory(prefix="MERGED-") as merged:
-        for item in from_files(kubectl, flags, errors):
-            with errors.of_one():
+        for item in objects_from_files(kubectl, flags, errors):
+            with errors.collect_errors():
                 name = (
                     f"{item.resource.api_version.replace('/', '.')}.{item.resource.kind}.{item.namespace}.{item.name}"
                 )
-                for directory, document in zip((live, merged), _masked(*_states(kubectl, item, flags)), strict=True):
+                for directory, document in zip(
+                    (live, merged), _mask_secret_values(*_live_and_merged_objects(kubectl, item, flags)), strict=True
+                ):
                     if document is not None:
                         shown = document if flags.show_managed_fields else without_managed_fields(document)
                         (Path(directory) / name).write_text(dump_yaml(shown))
@@ -53,7 +55,7 @@ def _compare(kubectl: CommandContext, flags: Flags) -> int:
     return code
 
 
-def _masked(live: Document | None, merged: Document) -> tuple[Document | None, Document]:
+def _mask_secret_values(live: Document | None, merged: Document) -> tuple[Document | None, Document]:
     """Returns both objects with masked Secret values, so that logs do not contain them.
 
     Changed values remain recognizable.
@@ -69,30 +71,38 @@ def _masked(live: Document | None, merged: Document) -> tuple[Document | None, D
     return live and live | old, merged | new
 
 
-def _states(kubectl: CommandContext, item: ResourceArgument, flags: Flags) -> tuple[Document | None, Document]:
+def _live_and_merged_objects(
+    kubectl: CommandContext, item: ResourceArgument, flags: FlagValues
+) -> tuple[Document | None, Document]:
     """Returns the live object, and the object that `apply` would create."""
     options = {"dryRun": "All", "fieldManager": flags.field_manager}
     try:
-        live = kubectl.rest.get(item.path())
-    except StatusFailure as failure:
+        live = kubectl.rest.get(item.url_path())
+    except ServerStatusError as failure:
         if failure.reason != "NotFound":
             raise
         live = None
     if flags.server_side:
         force = str(flags.force_conflicts).lower()
-        path = item.path()
-        return live, kubectl.rest.call("PATCH", path, item.document, content_type=APPLY_PATCH, force=force, **options)
+        path = item.url_path()
+        return live, kubectl.rest.request_document(
+            "PATCH", path, item.document, content_type=APPLY_PATCH, force=force, **options
+        )
     if live is None:
-        return None, kubectl.rest.call("POST", item.resource.path(item.namespace), item.document, **options)
+        return None, kubectl.rest.request_document(
+            "POST", item.resource.url_path(item.namespace), item.document, **options
+        )
     import json
 
     noted = (live["metadata"].get("annotations") or {}).get(LAST_APPLIED)
-    change, content_type = difference(kubectl, item, json.loads(noted or "{}"), with_last_applied(item.document), live)
+    change, content_type = compute_patch(
+        kubectl, item, json.loads(noted or "{}"), with_last_applied(item.document), live
+    )
     if not change:
         return live, live
     # The last-applied annotation would show every change twice.
     change.get("metadata", {}).get("annotations", {}).pop(LAST_APPLIED, None)
-    return live, kubectl.rest.call("PATCH", item.path(), change, content_type=content_type, **options)
+    return live, kubectl.rest.request_document("PATCH", item.url_path(), change, content_type=content_type, **options)
 
 
 COMMAND = CommandSpec(
@@ -102,9 +112,11 @@ COMMAND = CommandSpec(
     (
         *FILENAME,
         SELECTOR,
-        field_manager("kubectl-client-side-apply"),
-        Flag("force-conflicts", kind="bool", help="With --server-side: take over fields that other managers own."),
-        Flag("server-side", kind="bool", help="Show the result of a server-side apply."),
-        Flag("show-managed-fields", kind="bool", help="Also compare managedFields."),
+        field_manager_flag("kubectl-client-side-apply"),
+        FlagDefinition(
+            "force-conflicts", kind="bool", help="With --server-side: take over fields that other managers own."
+        ),
+        FlagDefinition("server-side", kind="bool", help="Show the result of a server-side apply."),
+        FlagDefinition("show-managed-fields", kind="bool", help="Also compare managedFields."),
     ),
 )

@@ -3,13 +3,19 @@
 import sys
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ErrorWithoutPrefix, StatusFailure, quoted
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import (
+    CommandError,
+    ErrorCollector,
+    ErrorWithoutPrefix,
+    ServerStatusError,
+    go_quote,
+)
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.nodes import named, set_unschedulable
-from minik8s.kubectl.output.printers import DRY_RUN, dry_run
+from minik8s.kubectl.node_cordoning import select_nodes, set_unschedulable
+from minik8s.kubectl.output.printers import DRY_RUN, dry_run_strategy
 from minik8s.kubectl.resource_arguments import SELECTOR, ResourceArgument
-from minik8s.kubectl.waiting import Deadline, until_gone
+from minik8s.kubectl.wait_for_object import Deadline, wait_until_deleted
 
 Document = dict[str, Any]
 _RETRY_S = 5.0
@@ -19,50 +25,50 @@ _OF_DAEMONSETS = "DaemonSet-managed Pods"
 _IGNORED = f"ignoring {_OF_DAEMONSETS}"
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     errors, nodes = ErrorCollector(), []
-    for item in named(kubectl, words, flags, errors):
+    for item in select_nodes(kubectl, words, flags, errors):
         set_unschedulable(kubectl, item, flags, True)
         nodes.append(item)
     errors.raise_collected()
     deadline, failed = Deadline(flags.timeout), []
     for item in nodes:
         try:
-            _empty(kubectl, item, flags, deadline)
+            _drain_node(kubectl, item, flags, deadline)
         except CommandError as failure:
             why = ", ".join(str(failure).splitlines())
             why = f"[{why}]" if "\n" in str(failure) else why
-            message = f"error: unable to drain node {quoted(item.name)} due to error: {why}, continuing command..."
+            message = f"error: unable to drain node {go_quote(item.name)} due to error: {why}, continuing command..."
             print(message, file=sys.stderr)
             failed.append((item.name, str(failure)))
             continue
-        suffix = {"client": " (dry run)", "server": " (server dry run)"}.get(dry_run(flags), "")
-        print(f"{item.label} drained{suffix}")
+        suffix = {"client": " (dry run)", "server": " (server dry run)"}.get(dry_run_strategy(flags), "")
+        print(f"{item.qualified_name} drained{suffix}")
     if failed:
         names = "\n".join(f" {name}" for name, _ in failed)
         whys = "\n".join(dict.fromkeys(why for _, why in failed))
         raise ErrorWithoutPrefix(f"There are pending nodes to be drained:\n{names}\n{whys}")
 
 
-def _empty(kubectl: CommandContext, node: ResourceArgument, flags: Flags, deadline: Deadline) -> None:
+def _drain_node(kubectl: CommandContext, node: ResourceArgument, flags: FlagValues, deadline: Deadline) -> None:
     query = {"fieldSelector": f"spec.nodeName={node.name}", "labelSelector": flags.pod_selector}
     pods = kubectl.rest.get("/api/v1/pods", **query)["items"]
-    going = _chosen(pods, flags)
-    resource = kubectl.discovery.find("pods")
+    going = _pods_to_evict(pods, flags)
+    resource = kubectl.discovery.find_resource("pods")
     evicted = []
     for pod in going:
         metadata = pod["metadata"]
         print(f"{'deleting' if flags.disable_eviction else 'evicting'} pod {metadata['namespace']}/{metadata['name']}")
         item = ResourceArgument(resource, metadata["namespace"], metadata["name"], pod)
-        if dry_run(flags) == "none":
-            _evict(kubectl, item, flags, deadline)
+        if dry_run_strategy(flags) == "none":
+            _evict_pod(kubectl, item, flags, deadline)
             evicted.append(item)
     for item in evicted:
-        until_gone(kubectl, item, item.document["metadata"]["uid"], deadline)
-        print(f"{item.label} {'deleted' if flags.disable_eviction else 'evicted'}")
+        wait_until_deleted(kubectl, item, item.document["metadata"]["uid"], deadline)
+        print(f"{item.qualified_name} {'deleted' if flags.disable_eviction else 'evicted'}")
 
 
-def _chosen(pods: list[Document], flags: Flags) -> list[Document]:
+def _pods_to_evict(pods: list[Document], flags: FlagValues) -> list[Document]:
     """Returns the pods to evict. Raises CommandError for pods that need another flag."""
     going = []
     refused: dict[str, list[str]] = {}
@@ -71,7 +77,7 @@ def _chosen(pods: list[Document], flags: Flags) -> list[Document]:
         metadata = pod["metadata"]
         if _MIRROR in (metadata.get("annotations") or {}):
             continue
-        refusal, warning = _judged(pod, flags)
+        refusal, warning = _eviction_error_and_warning(pod, flags)
         name = f"{metadata['namespace']}/{metadata['name']}"
         if refusal:
             refused.setdefault(refusal, []).append(name)
@@ -89,11 +95,11 @@ def _chosen(pods: list[Document], flags: Flags) -> list[Document]:
     return going
 
 
-def _judged(pod: Document, flags: Flags) -> tuple[str, str]:
+def _eviction_error_and_warning(pod: Document, flags: FlagValues) -> tuple[str, str]:
     """Returns the reason why a pod cannot be evicted, and a warning about it; "" if there is none."""
-    if _is_over(pod):
+    if _is_pod_finished(pod):
         return "", ""
-    owner = _controller(pod)
+    owner = _controller_reference(pod)
     if owner is not None and owner["kind"] == "DaemonSet":
         return (
             ("", _IGNORED) if flags.ignore_daemonsets else (f"{_OF_DAEMONSETS} (use --ignore-daemonsets to ignore)", "")
@@ -105,31 +111,31 @@ def _judged(pod: Document, flags: Flags) -> tuple[str, str]:
     return "", ""
 
 
-def _is_over(pod: Document) -> bool:
+def _is_pod_finished(pod: Document) -> bool:
     return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
 
 
-def _controller(pod: Document) -> Document | None:
+def _controller_reference(pod: Document) -> Document | None:
     return next((each for each in pod["metadata"].get("ownerReferences") or [] if each.get("controller")), None)
 
 
-def _evict(kubectl: CommandContext, item: ResourceArgument, flags: Flags, deadline: Deadline) -> None:
+def _evict_pod(kubectl: CommandContext, item: ResourceArgument, flags: FlagValues, deadline: Deadline) -> None:
     options = {"gracePeriodSeconds": flags.grace_period} if flags.grace_period >= 0 else {}
     about = {"name": item.name, "namespace": item.namespace}
     eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": about, "deleteOptions": options}
     while True:
         try:
             if flags.disable_eviction:
-                kubectl.rest.call("DELETE", item.path(), options)
+                kubectl.rest.request_document("DELETE", item.url_path(), options)
             else:
-                kubectl.rest.call("POST", item.path("eviction"), eviction)
+                kubectl.rest.request_document("POST", item.url_path("eviction"), eviction)
             return
-        except StatusFailure as failure:
+        except ServerStatusError as failure:
             if failure.reason == "NotFound":
                 return
-            if failure.reason != "TooManyRequests" or deadline.left_s() <= 0:
+            if failure.reason != "TooManyRequests" or deadline.remaining_s() <= 0:
                 raise
-            place = f"pods/{quoted(item.name)} -n {quoted(item.namespace)}"
+            place = f"pods/{go_quote(item.name)} -n {go_quote(item.namespace)}"
             print(f"error when evicting {place} (will retry after 5s): {failure}", file=sys.stderr)
             deadline.pause(_RETRY_S)
 
@@ -141,27 +147,27 @@ COMMAND = CommandSpec(
     (
         SELECTOR,
         DRY_RUN,
-        Flag(
+        FlagDefinition(
             "delete-emptydir-data",
             kind="bool",
             help="Continue even if there are pods that use emptyDir. Their data is deleted.",
         ),
-        Flag(
+        FlagDefinition(
             "disable-eviction",
             kind="bool",
             help="Delete pods instead of evicting them. This ignores PodDisruptionBudgets.",
         ),
-        Flag(
+        FlagDefinition(
             "force", kind="bool", help="Continue even if there are pods without a controller, which are not replaced."
         ),
-        Flag(
+        FlagDefinition(
             "grace-period",
             kind="int",
             default=-1,
             help="Grace period for each pod in seconds. Negative: use the pod's own.",
         ),
-        Flag("ignore-daemonsets", kind="bool", help="Do not evict pods that a DaemonSet manages."),
-        Flag("pod-selector", help="Label selector to filter pods on the node."),
-        Flag("timeout", kind="duration", help="How long to wait before giving up; 0: no limit."),
+        FlagDefinition("ignore-daemonsets", kind="bool", help="Do not evict pods that a DaemonSet manages."),
+        FlagDefinition("pod-selector", help="Label selector to filter pods on the node."),
+        FlagDefinition("timeout", kind="duration", help="How long to wait before giving up; 0: no limit."),
     ),
 )

@@ -2,25 +2,25 @@
 
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.describers.description_writer import interval
-from minik8s.kubectl.output.printers import OUTPUT, printer
-from minik8s.kubectl.output.tabwriter import align
+from minik8s.kubectl.describers.description_writer import format_event_age
+from minik8s.kubectl.output.printers import OUTPUT, printer_for_flags
+from minik8s.kubectl.output.tabwriter import align_columns
 from minik8s.kubectl.resource_arguments import ALL_NAMESPACES, parse_arguments
 
 Document = dict[str, Any]
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if words:
         raise CommandError(f'unknown command "{words[0]}" for "kubectl events"')
     path = "/api/v1/events" if flags.all_namespaces else f"/api/v1/namespaces/{kubectl.namespace}/events"
-    only = {"fieldSelector": _about(kubectl, flags.for_)} if flags.for_ else {}
+    only = {"fieldSelector": _involved_object_selector(kubectl, flags.for_)} if flags.for_ else {}
     answer = kubectl.rest.get(path, **only)
-    events = sorted((event for event in answer["items"] if _is_wanted(event, flags)), key=_time)
-    write, widths = printer(flags), list[int]()
+    events = sorted((event for event in answer["items"] if _matches_types_flag(event, flags)), key=_last_seen_time)
+    write, widths = printer_for_flags(flags), list[int]()
     if write:
         own = {"apiVersion": "v1", "kind": "Event"}
         items = [own | event for event in events]
@@ -29,18 +29,21 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
         titles = ["LAST SEEN", "TYPE", "REASON", "OBJECT", "MESSAGE"]
         header = "\t".join((["NAMESPACE"] if flags.all_namespaces else []) + titles)
         lines = [] if flags.no_headers else [header]
-        print(align("\n".join([*lines, *(_row(event, flags) for event in events), ""]), remembered=widths), end="")
+        print(
+            align_columns("\n".join([*lines, *(_event_row(event, flags) for event in events), ""]), remembered=widths),
+            end="",
+        )
     elif not flags.watch:
         print("No events found." if flags.all_namespaces else f"No events found in {kubectl.namespace} namespace.")
     if flags.watch:
         for change in kubectl.rest.watch(path, resourceVersion=answer["metadata"]["resourceVersion"], **only):
             event = change["object"]
-            if change["type"] in ("ADDED", "MODIFIED") and _is_wanted(event, flags):
-                text = write(event) if write else align(f"{_row(event, flags)}\n", remembered=widths)
+            if change["type"] in ("ADDED", "MODIFIED") and _matches_types_flag(event, flags):
+                text = write(event) if write else align_columns(f"{_event_row(event, flags)}\n", remembered=widths)
                 print(text, end="", flush=True)
 
 
-def _about(kubectl: CommandContext, word: str) -> str:
+def _involved_object_selector(kubectl: CommandContext, word: str) -> str:
     [(resource, name)] = parse_arguments(kubectl, [word])
     return ",".join(
         f"involvedObject.{key}={value}"
@@ -48,18 +51,18 @@ def _about(kubectl: CommandContext, word: str) -> str:
     )
 
 
-def _is_wanted(event: Document, flags: Flags) -> bool:
+def _matches_types_flag(event: Document, flags: FlagValues) -> bool:
     return not flags.types or event.get("type", "").lower() in [each.lower() for each in flags.types]
 
 
-def _time(event: Document) -> str:
+def _last_seen_time(event: Document) -> str:
     series = event.get("series") or {}
     return series.get("lastObservedTime") or event.get("lastTimestamp") or event.get("eventTime") or ""
 
 
-def _row(event: Document, flags: Flags) -> str:
+def _event_row(event: Document, flags: FlagValues) -> str:
     about = event["involvedObject"]
-    cells = [interval(event), event.get("type", ""), event.get("reason", "")]
+    cells = [format_event_age(event), event.get("type", ""), event.get("reason", "")]
     cells += [f"{about.get('kind')}/{about.get('name')}", event.get("message", "").strip()]
     return "\t".join(([event["metadata"]["namespace"]] if flags.all_namespaces else []) + cells)
 
@@ -71,9 +74,9 @@ COMMAND = CommandSpec(
     (
         ALL_NAMESPACES,
         *OUTPUT,
-        Flag("for", help="Only events about this object."),
-        Flag("no-headers", kind="bool", help="Do not print headers."),
-        Flag("types", kind="list", help="Only events of these types: Normal, Warning."),
-        Flag("watch", "w", kind="bool", help="After listing the events, watch for more."),
+        FlagDefinition("for", help="Only events about this object."),
+        FlagDefinition("no-headers", kind="bool", help="Do not print headers."),
+        FlagDefinition("types", kind="list", help="Only events of these types: Normal, Warning."),
+        FlagDefinition("watch", "w", kind="bool", help="After listing the events, watch for more."),
     ),
 )

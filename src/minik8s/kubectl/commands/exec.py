@@ -2,13 +2,13 @@
 
 import sys
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.pods import container_of, one_of
+from minik8s.kubectl.pod_selection import select_container, wait_for_pod
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> int:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> int:
     place = 1 if words.dash is None else words.dash
     if not words or place != 1:
         raise CommandError("pod, type/name or --filename must be specified")
@@ -20,15 +20,15 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> int:
         )
     if not command:
         raise CommandError("you must specify at least one command for the container")
-    pod = one_of(kubectl, name, flags.pod_running_timeout)
+    pod = wait_for_pod(kubectl, name, flags.pod_running_timeout)
     phase = (pod.get("status") or {}).get("phase")
     if phase in ("Succeeded", "Failed"):
         raise CommandError(f"cannot exec into a container in a completed pod; current phase is {phase}")
-    container = flags.container or container_of(pod, "", is_quiet=flags.quiet)
+    container = flags.container or select_container(pod, "", is_quiet=flags.quiet)
     from minik8s.kubectl import remote_command
 
     ends = remote_command.StreamDescriptors(
-        stdin=0 if flags.stdin else None, is_terminal=remote_command.is_terminal(flags)
+        stdin=0 if flags.stdin else None, is_terminal=remote_command.uses_terminal(flags)
     )
     metadata = pod["metadata"]
     path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}/exec"
@@ -39,11 +39,11 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> int:
 
 
 STREAMING = (
-    Flag("container", "c", help="Container name.  [default: the pod's default container, or the first one]"),
-    Flag("pod-running-timeout", kind="duration", default=60.0, help="How long to wait for a pod."),
-    Flag("quiet", "q", kind="bool", help="Only print output from the remote session."),
-    Flag("stdin", "i", kind="bool", help="Pass stdin to the container."),
-    Flag("tty", "t", kind="bool", help="Stdin is a TTY."),
+    FlagDefinition("container", "c", help="Container name.  [default: the pod's default container, or the first one]"),
+    FlagDefinition("pod-running-timeout", kind="duration", default=60.0, help="How long to wait for a pod."),
+    FlagDefinition("quiet", "q", kind="bool", help="Only print output from the remote session."),
+    FlagDefinition("stdin", "i", kind="bool", help="Pass stdin to the container."),
+    FlagDefinition("tty", "t", kind="bool", help="Stdin is a TTY."),
 )
 
 COMMAND = CommandSpec(

@@ -2,35 +2,39 @@
 
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.create.generator import make, metadata, pairs, whole_number
-from minik8s.kubectl.mutations import SAVE_CONFIG, field_manager
+from minik8s.kubectl.create.generator import create_or_print, new_object_metadata, parse_integer, parse_key_value_pairs
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT
-from minik8s.kubectl.resource_arguments import FILENAME, ResourceArgument, live
+from minik8s.kubectl.resource_arguments import FILENAME, ResourceArgument, fetch_live_objects
+from minik8s.kubectl.write_requests import SAVE_CONFIG, field_manager_flag
 
 Document = dict[str, Any]
 _EXPOSABLE = ("Pod", "Service", "Deployment", "ReplicaSet", "ReplicationController")
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     errors = ErrorCollector()
     # Here --selector is the selector of the new Service.
-    for item in live(kubectl, words, flags.replaced(selector=""), errors):
-        with errors.of_one():
-            make(kubectl, _service(item, flags), flags, "exposed")
+    for item in fetch_live_objects(kubectl, words, flags.with_values(selector=""), errors):
+        with errors.collect_errors():
+            create_or_print(kubectl, _service_document(item, flags), flags, "exposed")
     errors.raise_collected()
 
 
-def _service(item: ResourceArgument, flags: Flags) -> Document:
+def _service_document(item: ResourceArgument, flags: FlagValues) -> Document:
     if item.resource.kind not in _EXPOSABLE:
         group = f".{item.resource.group}" if item.resource.group else ""
         raise CommandError(f"cannot expose a {item.resource.kind}{group}")
-    labels = pairs(flags.labels.split(","), "labels") if flags.labels else item.document["metadata"].get("labels")
-    about = metadata(flags.name or item.name, **({"labels": labels} if labels else {}))
-    selector = pairs(flags.selector.split(","), "selector") if flags.selector else _selector(item)
-    spec: Document = {"ports": _ports(item, flags), "selector": selector}
+    labels = (
+        parse_key_value_pairs(flags.labels.split(","), "labels")
+        if flags.labels
+        else item.document["metadata"].get("labels")
+    )
+    about = new_object_metadata(flags.name or item.name, **({"labels": labels} if labels else {}))
+    selector = parse_key_value_pairs(flags.selector.split(","), "selector") if flags.selector else _pod_selector(item)
+    spec: Document = {"ports": _service_ports(item, flags), "selector": selector}
     for key, value in (
         ("type", flags.type),
         ("clusterIP", flags.cluster_ip),
@@ -43,7 +47,7 @@ def _service(item: ResourceArgument, flags: Flags) -> Document:
     return {"apiVersion": "v1", "kind": "Service", "metadata": about, "spec": spec, "status": {"loadBalancer": {}}}
 
 
-def _selector(item: ResourceArgument) -> Document:
+def _pod_selector(item: ResourceArgument) -> Document:
     if item.resource.kind == "Pod":
         labels = item.document["metadata"].get("labels")
         if not labels:
@@ -56,7 +60,7 @@ def _selector(item: ResourceArgument) -> Document:
     return dict(selector.get("matchLabels") or selector)
 
 
-def _ports(item: ResourceArgument, flags: Flags) -> list[Document]:
+def _service_ports(item: ResourceArgument, flags: FlagValues) -> list[Document]:
     spec = item.document["spec"]
     if item.resource.kind == "Service":
         port_list = [(each["port"], each.get("protocol", "TCP")) for each in spec.get("ports") or []]
@@ -69,7 +73,7 @@ def _ports(item: ResourceArgument, flags: Flags) -> list[Document]:
         ]
     protocols = dict(port_list)
     if flags.port:
-        numbers = map(whole_number, flags.port.split(","))
+        numbers = map(parse_integer, flags.port.split(","))
         port_list = [(number, flags.protocol or protocols.get(number, "TCP")) for number in numbers]
     if not port_list:
         raise CommandError("couldn't find port via --port flag or introspection")
@@ -91,17 +95,21 @@ COMMAND = CommandSpec(
         *OUTPUT,
         DRY_RUN,
         SAVE_CONFIG,
-        field_manager("kubectl-expose"),
-        Flag("name", help="The name for the newly created object."),
-        Flag("port", help="The port that the service should serve on. Copied from what is exposed, if unspecified."),
-        Flag("target-port", help="Name or number for the port on the container."),
-        Flag("protocol", help="The network protocol of the Service.  [default: that of the exposed object, or TCP]"),
-        Flag("type", help="ClusterIP, NodePort, LoadBalancer, or ExternalName."),
-        Flag("selector", help="A label selector to use for this service."),
-        Flag("labels", "l", help="Labels to apply to the service created by this call."),
-        Flag("cluster-ip", help='Cluster IP to assign; "None" for a headless service.'),
-        Flag("external-ip", help="Additional external IP address to accept for the service."),
-        Flag("load-balancer-ip", help="IP to assign to the LoadBalancer."),
-        Flag("session-affinity", help="None or ClientIP."),
+        field_manager_flag("kubectl-expose"),
+        FlagDefinition("name", help="The name for the newly created object."),
+        FlagDefinition(
+            "port", help="The port that the service should serve on. Copied from what is exposed, if unspecified."
+        ),
+        FlagDefinition("target-port", help="Name or number for the port on the container."),
+        FlagDefinition(
+            "protocol", help="The network protocol of the Service.  [default: that of the exposed object, or TCP]"
+        ),
+        FlagDefinition("type", help="ClusterIP, NodePort, LoadBalancer, or ExternalName."),
+        FlagDefinition("selector", help="A label selector to use for this service."),
+        FlagDefinition("labels", "l", help="Labels to apply to the service created by this call."),
+        FlagDefinition("cluster-ip", help='Cluster IP to assign; "None" for a headless service.'),
+        FlagDefinition("external-ip", help="Additional external IP address to accept for the service."),
+        FlagDefinition("load-balancer-ip", help="IP to assign to the LoadBalancer."),
+        FlagDefinition("session-affinity", help="None or ClientIP."),
     ),
 )

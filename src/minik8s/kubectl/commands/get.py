@@ -4,9 +4,9 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.discovery import DiscoveredResource
-from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ErrorWithoutPrefix, StatusFailure
+from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ErrorWithoutPrefix, ServerStatusError
 from minik8s.kubectl.connection.rest import JSON, TABLE
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.output import printers
@@ -16,9 +16,9 @@ from minik8s.kubectl.resource_arguments import (
     FIELD_SELECTOR,
     FILENAME,
     SELECTOR,
-    about_selectors,
-    from_files,
-    pages,
+    error_with_selectors,
+    list_pages,
+    objects_from_files,
     parse_arguments,
 )
 
@@ -26,17 +26,17 @@ Document = dict[str, Any]
 Target = tuple[DiscoveredResource, str, str]  # (resource, namespace, name), with "" for all objects
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if flags.raw:
-        print(kubectl.rest.text("GET", flags.raw).decode(errors="replace"), end="")
+        print(kubectl.rest.request_bytes("GET", flags.raw).decode(errors="replace"), end="")
         return
     errors = ErrorCollector()
-    selected = _targets(kubectl, words, flags, errors)
-    write = printers.printer(flags)
+    selected = _resolve_targets(kubectl, words, flags, errors)
+    write = printers.printer_for_flags(flags)
     if write and flags.show_labels:
         raise CommandError(f"--show-labels option cannot be used with {flags.output.partition('=')[0]} printer")
     if flags.watch or flags.watch_only:
-        _watch(kubectl, selected, flags, write)
+        _watch_and_print(kubectl, selected, flags, write)
     elif write is None:
         _print_tables(kubectl, selected, flags, errors)
     else:
@@ -44,9 +44,11 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
     errors.raise_collected()
 
 
-def _targets(kubectl: CommandContext, words: Arguments, flags: Flags, errors: ErrorCollector) -> list[Target]:
+def _resolve_targets(
+    kubectl: CommandContext, words: PositionalArguments, flags: FlagValues, errors: ErrorCollector
+) -> list[Target]:
     if flags.filename:
-        return [(item.resource, item.namespace, item.name) for item in from_files(kubectl, flags, errors)]
+        return [(item.resource, item.namespace, item.name) for item in objects_from_files(kubectl, flags, errors)]
     if not words:
         raise ErrorWithoutPrefix(
             'You must specify the type of resource to get. Use "kubectl api-resources" for a complete list of supported'
@@ -67,30 +69,32 @@ def _targets(kubectl: CommandContext, words: Arguments, flags: Flags, errors: Er
     ]
 
 
-def _query(flags: Flags) -> Document:
+def _list_query(flags: FlagValues) -> Document:
     return {"labelSelector": flags.selector, "fieldSelector": flags.field_selector}
 
 
-def _answers(kubectl: CommandContext, target: Target, flags: Flags, accept: str, **query: Any) -> Iterator[Document]:
+def _fetch_pages(
+    kubectl: CommandContext, target: Target, flags: FlagValues, accept: str, **query: Any
+) -> Iterator[Document]:
     """Yields the responses for the requested object, or for each page of a list."""
     resource, namespace, name = target
-    path = resource.path(namespace, name, flags.subresource)
+    path = resource.url_path(namespace, name, flags.subresource)
     if name:
         yield kubectl.rest.get(path, accept=accept, **query)
         return
-    query |= _query(flags)
+    query |= _list_query(flags)
     limit = flags.chunk_size if not flags.sort_by else 0
     try:
-        yield from pages(kubectl, path, limit, accept=accept, **query)
-    except StatusFailure as failure:
-        raise about_selectors(resource, query, failure) from failure
+        yield from list_pages(kubectl, path, limit, accept=accept, **query)
+    except ServerStatusError as failure:
+        raise error_with_selectors(resource, query, failure) from failure
 
 
-def _print_tables(kubectl: CommandContext, targets: list[Target], flags: Flags, errors: ErrorCollector) -> None:
+def _print_tables(kubectl: CommandContext, targets: list[Target], flags: FlagValues, errors: ErrorCollector) -> None:
     groups: list[tuple[DiscoveredResource, Document]] = []
     query = {"includeObject": "Object"} if flags.sort_by else {}
     for each in targets:
-        for table in _each(kubectl, each, flags, errors, TABLE, **query):
+        for table in _fetch_collecting_errors(kubectl, each, flags, errors, TABLE, **query):
             if groups and groups[-1][0] == each[0]:
                 groups[-1][1]["rows"] += table.get("rows") or []
             else:
@@ -99,10 +103,10 @@ def _print_tables(kubectl: CommandContext, targets: list[Target], flags: Flags, 
     shown = 0
     for resource, table in groups:
         if flags.sort_by:
-            table["rows"] = _sorted(flags.sort_by, table["rows"], [row["object"] for row in table["rows"]])
+            table["rows"] = _sort_rows(flags.sort_by, table["rows"], [row["object"] for row in table["rows"]])
         with_namespace = flags.all_namespaces and resource.is_namespaced
-        kind = resource.label("").rstrip("/") if is_mixed else ""
-        if text := TableWriter(flags, with_namespace=with_namespace, kind=kind).text(table):
+        kind = resource.display_name("").rstrip("/") if is_mixed else ""
+        if text := TableWriter(flags, with_namespace=with_namespace, kind=kind).format_table(table):
             print("\n" * bool(shown and not flags.no_headers) + text, end="")
             shown += 1
     if not shown and not errors.found and not flags.ignore_not_found:
@@ -112,19 +116,19 @@ def _print_tables(kubectl: CommandContext, targets: list[Target], flags: Flags, 
 
 
 def _print_documents(
-    kubectl: CommandContext, targets: list[Target], flags: Flags, write: printers.Printer, errors: ErrorCollector
+    kubectl: CommandContext, targets: list[Target], flags: FlagValues, write: printers.Printer, errors: ErrorCollector
 ) -> None:
     items: list[Document] = []
     for each in targets:
         resource = each[0]
-        for document in _each(kubectl, each, flags, errors, JSON):
+        for document in _fetch_collecting_errors(kubectl, each, flags, errors, JSON):
             if "items" in document and not each[2]:
                 own = {"apiVersion": resource.api_version, "kind": resource.kind}
                 items += [own | item for item in document["items"] or []]
             else:
                 items.append(document)
     if flags.sort_by:
-        items = _sorted(flags.sort_by, items, items)
+        items = _sort_rows(flags.sort_by, items, items)
     is_single = len(targets) == 1 and bool(targets[0][2])
     if is_single and items:
         print(write(items[0]), end="")
@@ -132,24 +136,26 @@ def _print_documents(
         print(write({"apiVersion": "v1", "items": items, "kind": "List", "metadata": {"resourceVersion": ""}}), end="")
 
 
-def _each(
-    kubectl: CommandContext, target: Target, flags: Flags, errors: ErrorCollector, accept: str, **query: Any
+def _fetch_collecting_errors(
+    kubectl: CommandContext, target: Target, flags: FlagValues, errors: ErrorCollector, accept: str, **query: Any
 ) -> Iterator[Document]:
-    with errors.of_one():
+    with errors.collect_errors():
         try:
-            yield from _answers(kubectl, target, flags, accept, **query)
-        except StatusFailure as failure:
+            yield from _fetch_pages(kubectl, target, flags, accept, **query)
+        except ServerStatusError as failure:
             if not (flags.ignore_not_found and failure.reason == "NotFound"):
                 raise
 
 
-def _sorted(path: str, rows: list[Document], documents: list[Document]) -> list[Document]:
+def _sort_rows(path: str, rows: list[Document], documents: list[Document]) -> list[Document]:
     from minik8s.kubectl.output import sorting
 
-    return [rows[place] for place in sorting.by(path, documents)]
+    return [rows[place] for place in sorting.sorted_indices(path, documents)]
 
 
-def _watch(kubectl: CommandContext, targets: list[Target], flags: Flags, write: printers.Printer | None) -> None:
+def _watch_and_print(
+    kubectl: CommandContext, targets: list[Target], flags: FlagValues, write: printers.Printer | None
+) -> None:
     if len(targets) != 1:
         raise CommandError("you may only specify a single resource type")
     resource, namespace, name = targets[0]
@@ -158,23 +164,23 @@ def _watch(kubectl: CommandContext, targets: list[Target], flags: Flags, write: 
 
     def show(document: Document, event: str) -> None:
         if write is None:
-            print(writer.text(document, event), end="", flush=True)
+            print(writer.format_table(document, event), end="", flush=True)
         elif flags.output_watch_events:
             print(write({"type": event, "object": document}), end="", flush=True)
         else:
             print(write(document), end="", flush=True)
 
     revision = ""
-    for document in _answers(kubectl, targets[0], flags, accept):
+    for document in _fetch_pages(kubectl, targets[0], flags, accept):
         revision = document["metadata"]["resourceVersion"]
         if not flags.watch_only:
             own = {"apiVersion": resource.api_version, "kind": resource.kind}
             for each in [document] if write is None or name else [own | item for item in document["items"]]:
                 show(each, "ADDED")
-    query = _query(flags)
+    query = _list_query(flags)
     if name:
         query["fieldSelector"] = f"metadata.name={name}"
-    for event in kubectl.rest.watch(resource.path(namespace), accept=accept, resourceVersion=revision, **query):
+    for event in kubectl.rest.watch(resource.url_path(namespace), accept=accept, resourceVersion=revision, **query):
         if event["type"] != "BOOKMARK":
             show(event["object"], event["type"])
 
@@ -189,29 +195,29 @@ COMMAND = CommandSpec(
         SELECTOR,
         FIELD_SELECTOR,
         *printers.OUTPUT,
-        Flag(
+        FlagDefinition(
             "chunk-size",
             kind="int",
             default=500,
             help="Number of objects in each request for a large list; 0: all at once.",
         ),
-        Flag("ignore-not-found", kind="bool", help="Do not fail if an object does not exist."),
-        Flag("label-columns", "L", kind="list", help="Labels to present as columns, separated by commas."),
-        Flag("no-headers", kind="bool", help="Do not print headers."),
-        Flag("output-watch-events", kind="bool", help="With --watch: print the type of each event."),
-        Flag("raw", help="Request this URL path from the server, and print the unmodified response."),
-        Flag(
+        FlagDefinition("ignore-not-found", kind="bool", help="Do not fail if an object does not exist."),
+        FlagDefinition("label-columns", "L", kind="list", help="Labels to present as columns, separated by commas."),
+        FlagDefinition("no-headers", kind="bool", help="Do not print headers."),
+        FlagDefinition("output-watch-events", kind="bool", help="With --watch: print the type of each event."),
+        FlagDefinition("raw", help="Request this URL path from the server, and print the unmodified response."),
+        FlagDefinition(
             "server-print",
             kind="bool",
             default=True,
             help="Accepted for compatibility. Tables always come from the server.",
         ),
-        Flag("show-kind", kind="bool", help="Print the kind before each name."),
-        Flag("show-labels", kind="bool", help="Show all labels as the last column."),
-        Flag("sort-by", help="Sort by the field that this JSONPath names, such as '{.metadata.name}'."),
-        Flag("subresource", help="Read this subresource: status, scale or resize."),
-        Flag("watch", "w", kind="bool", help="After listing the objects, watch for changes."),
-        Flag("watch-only", kind="bool", help="Watch for changes, without listing first."),
+        FlagDefinition("show-kind", kind="bool", help="Print the kind before each name."),
+        FlagDefinition("show-labels", kind="bool", help="Show all labels as the last column."),
+        FlagDefinition("sort-by", help="Sort by the field that this JSONPath names, such as '{.metadata.name}'."),
+        FlagDefinition("subresource", help="Read this subresource: status, scale or resize."),
+        FlagDefinition("watch", "w", kind="bool", help="After listing the objects, watch for changes."),
+        FlagDefinition("watch-only", kind="bool", help="Watch for changes, without listing first."),
     ),
     examples="""
 kubectl get pods -o wide

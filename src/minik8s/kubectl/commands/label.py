@@ -5,12 +5,12 @@ from typing import Any
 from minik8s.kubectl import metadata_edits
 
 
-def outcome(before: dict[str, Any], after: dict[str, Any], overwrite: bool) -> str:
+def outcome_message(before: dict[str, Any], after: dict[str, Any], overwrite: bool) -> str:
     if before == after:
         return "not labeled"
     return "unlabeled" if len(after) < len(before) and not overwrite else "labeled"
 
 
-COMMAND = metadata_edits.command(
-    "label [--overwrite] (-f FILENAME | TYPE NAME) KEY_1=VAL_1 ... KEY_N=VAL_N", "labels", outcome, ""
+COMMAND = metadata_edits.build_command(
+    "label [--overwrite] (-f FILENAME | TYPE NAME) KEY_1=VAL_1 ... KEY_N=VAL_N", "labels", outcome_message, ""
 )

@@ -5,18 +5,18 @@ import threading
 from collections.abc import Iterator
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, StatusFailure, quoted
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.pods import container_of, pods_of
+from minik8s.kubectl.pod_selection import pods_for_argument, select_container
 from minik8s.kubectl.resource_arguments import SELECTOR
 
 Document = dict[str, Any]
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if len(words) == 2 and not flags.container and "/" not in words[0]:
-        flags = flags.replaced(container=words.pop())
+        flags = flags.with_values(container=words.pop())
     if bool(flags.selector) == bool(words) or len(words) > 1:
         raise CommandError(
             "only a selector (-l) or a POD name is allowed"
@@ -28,8 +28,8 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
         raise CommandError("--all-containers=true should not be specified with container name")
     if flags.since and flags.since_time:
         raise CommandError("at most one of `sinceTime` or `sinceSeconds` may be specified")
-    pods = _pods(kubectl, words, flags)
-    sources = [(pod, container) for pod in pods for container in _containers(pod, flags)]
+    pods = _selected_pods(kubectl, words, flags)
+    sources = [(pod, container) for pod in pods for container in _container_names(pod, flags)]
     if flags.follow and len(sources) > flags.max_log_requests:
         raise CommandError(
             f"you are attempting to follow {len(sources)} log streams, but maximum allowed concurrency is"
@@ -37,16 +37,16 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
         )
     errors = ErrorCollector()
     if flags.follow and len(sources) > 1:
-        _follow_all(kubectl, sources, flags, errors)
+        _follow_all_logs(kubectl, sources, flags, errors)
     else:
         for pod, container in sources:
-            with errors.of_one():
-                _copy(kubectl, pod, container, flags, threading.Lock())
+            with errors.collect_errors():
+                _print_container_log(kubectl, pod, container, flags, threading.Lock())
     if not flags.ignore_errors:
         errors.raise_collected()
 
 
-def _pods(kubectl: CommandContext, words: Arguments, flags: Flags) -> list[Document]:
+def _selected_pods(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> list[Document]:
     if flags.selector:
         path = f"/api/v1/namespaces/{kubectl.namespace}/pods"
         pods: list[Document] = kubectl.rest.get(path, labelSelector=flags.selector).get("items") or []
@@ -54,11 +54,11 @@ def _pods(kubectl: CommandContext, words: Arguments, flags: Flags) -> list[Docum
             print(f"No resources found in {kubectl.namespace} namespace.", file=sys.stderr)
         return pods
     try:
-        pods = pods_of(kubectl, words[0])
-    except StatusFailure as failure:
+        pods = pods_for_argument(kubectl, words[0])
+    except ServerStatusError as failure:
         if failure.reason != "NotFound":
             raise
-        place = f"in namespace {quoted(kubectl.namespace)}"
+        place = f"in namespace {go_quote(kubectl.namespace)}"
         raise CommandError(f"error from server ({failure.reason}): {failure} {place}") from failure
     if not pods:
         raise CommandError("timed out waiting for the condition")
@@ -69,16 +69,16 @@ def _pods(kubectl: CommandContext, words: Arguments, flags: Flags) -> list[Docum
     return pods[:1]
 
 
-def _containers(pod: Document, flags: Flags) -> Iterator[str]:
+def _container_names(pod: Document, flags: FlagValues) -> Iterator[str]:
     if not flags.all_containers:
-        yield container_of(pod, flags.container)
+        yield select_container(pod, flags.container)
         return
     for kind in ("initContainers", "containers", "ephemeralContainers"):
         yield from (each["name"] for each in pod["spec"].get(kind) or [])
 
 
-def _follow_all(
-    kubectl: CommandContext, sources: list[tuple[Document, str]], flags: Flags, errors: ErrorCollector
+def _follow_all_logs(
+    kubectl: CommandContext, sources: list[tuple[Document, str]], flags: FlagValues, errors: ErrorCollector
 ) -> None:
     """Follows each log in a thread, and prints complete lines.
 
@@ -88,8 +88,8 @@ def _follow_all(
 
     def follow(pod: Document, container: str) -> None:
         try:
-            with errors.of_one():
-                _copy(kubectl, pod, container, flags, lock)
+            with errors.collect_errors():
+                _print_container_log(kubectl, pod, container, flags, lock)
         except (CommandError, OSError) as error:  # The server does not respond, or the output is closed.
             ends.append(error)
 
@@ -102,20 +102,22 @@ def _follow_all(
         raise ends[0]
 
 
-def _copy(kubectl: CommandContext, pod: Document, container: str, flags: Flags, lock: threading.Lock) -> None:
+def _print_container_log(
+    kubectl: CommandContext, pod: Document, container: str, flags: FlagValues, lock: threading.Lock
+) -> None:
     metadata = pod["metadata"]
     path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}/log"
     prefix = f"[pod/{metadata['name']}/{container}] ".encode() if flags.prefix or flags.all_pods else b""
     out = sys.stdout.buffer
-    with kubectl.rest.stream(path, accept="*/*", container=container, **_options(flags)) as response:
-        for piece in kubectl.rest.pieces(response, by_line=bool(prefix) or flags.follow):
+    with kubectl.rest.stream(path, accept="*/*", container=container, **_log_options(flags)) as response:
+        for piece in kubectl.rest.read_chunks(response, by_line=bool(prefix) or flags.follow):
             with lock:
                 out.write(prefix + piece)
                 if flags.follow:
                     out.flush()
 
 
-def _options(flags: Flags) -> Document:
+def _log_options(flags: FlagValues) -> Document:
     tail = flags.tail
     if "tail" not in flags.given and flags.selector:
         tail = 10
@@ -136,26 +138,30 @@ COMMAND = CommandSpec(
     run,
     (
         SELECTOR,
-        Flag("all-containers", kind="bool", help="Get all containers' logs in the pod(s)."),
-        Flag(
+        FlagDefinition("all-containers", kind="bool", help="Get all containers' logs in the pod(s)."),
+        FlagDefinition(
             "all-pods",
             kind="bool",
             help="Get logs from all pods of a workload, and prefix each line with the pod's name.",
         ),
-        Flag("container", "c", help="Print the logs of this container."),
-        Flag("follow", "f", kind="bool", help="Follow the log as it grows."),
-        Flag("ignore-errors", kind="bool", help="Continue with other pods if the log of one is not available."),
-        Flag("limit-bytes", kind="int", help="Maximum bytes of logs to return; 0: no limit."),
-        Flag("max-log-requests", kind="int", default=5, help="Maximum number of logs to follow at the same time."),
-        Flag("pod-running-timeout", kind="duration", default=20.0, help="How long to wait for a pod."),
-        Flag("prefix", kind="bool", help="Prefix each line with pod and container."),
-        Flag("previous", "p", kind="bool", help="Print the logs of the container's previous instance."),
-        Flag("since", kind="duration", help="Only logs newer than 5s, 2m or 3h."),
-        Flag("since-time", help="Only logs after this date (RFC 3339)."),
-        Flag(
+        FlagDefinition("container", "c", help="Print the logs of this container."),
+        FlagDefinition("follow", "f", kind="bool", help="Follow the log as it grows."),
+        FlagDefinition(
+            "ignore-errors", kind="bool", help="Continue with other pods if the log of one is not available."
+        ),
+        FlagDefinition("limit-bytes", kind="int", help="Maximum bytes of logs to return; 0: no limit."),
+        FlagDefinition(
+            "max-log-requests", kind="int", default=5, help="Maximum number of logs to follow at the same time."
+        ),
+        FlagDefinition("pod-running-timeout", kind="duration", default=20.0, help="How long to wait for a pod."),
+        FlagDefinition("prefix", kind="bool", help="Prefix each line with pod and container."),
+        FlagDefinition("previous", "p", kind="bool", help="Print the logs of the container's previous instance."),
+        FlagDefinition("since", kind="duration", help="Only logs newer than 5s, 2m or 3h."),
+        FlagDefinition("since-time", help="Only logs after this date (RFC 3339)."),
+        FlagDefinition(
             "tail", kind="int", default=-1, help="Number of lines from the end. -1: all lines, or 10 with a selector."
         ),
-        Flag("timestamps", kind="bool", help="Prefix each line with its timestamp."),
+        FlagDefinition("timestamps", kind="bool", help="Prefix each line with its timestamp."),
     ),
     examples="kubectl logs -f deployment/web\nkubectl logs web-0 --previous --tail=20",
 )

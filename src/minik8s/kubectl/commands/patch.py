@@ -2,34 +2,34 @@
 
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector
 from minik8s.kubectl.connection.rest import JSON_PATCH, MERGE_PATCH, STRATEGIC_PATCH
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.connection.yaml_text import load_yaml
 from minik8s.kubectl.manifests import read_text
-from minik8s.kubectl.mutations import field_manager, patch
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter
-from minik8s.kubectl.resource_arguments import FILENAME, live
+from minik8s.kubectl.resource_arguments import FILENAME, fetch_live_objects
+from minik8s.kubectl.write_requests import field_manager_flag, patch
 
 _TYPES = {"strategic": STRATEGIC_PATCH, "merge": MERGE_PATCH, "json": JSON_PATCH}
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if flags.type.lower() not in _TYPES:
         raise CommandError(f"--type must be one of [json merge strategic], not {flags.type!r}".replace("'", '"'))
-    change = _change(flags)
+    change = _read_patch(flags)
     errors, report = ErrorCollector(), ObjectPrinter(flags)
-    for item in live(kubectl, words, flags, errors):
-        with errors.of_one():
+    for item in fetch_live_objects(kubectl, words, flags, errors):
+        with errors.collect_errors():
             before = item.document["metadata"].get("resourceVersion")
             patch(kubectl, item, change, flags, _TYPES[flags.type.lower()], flags.subresource)
             is_same = item.document["metadata"].get("resourceVersion") == before and flags.dry_run == "none"
-            report.tell(item, "patched (no change)" if is_same else "patched")
+            report.print_result(item, "patched (no change)" if is_same else "patched")
     errors.raise_collected()
 
 
-def _change(flags: Flags) -> Any:
+def _read_patch(flags: FlagValues) -> Any:
     if bool(flags.patch) == bool(flags.patch_file):
         raise CommandError(
             "cannot specify --patch and --patch-file together"
@@ -51,11 +51,11 @@ COMMAND = CommandSpec(
         *FILENAME,
         *OUTPUT,
         DRY_RUN,
-        field_manager("kubectl-patch"),
-        Flag("patch", "p", help="The patch to be applied to the resource JSON file."),
-        Flag("patch-file", help="A file containing a patch to be applied to the resource."),
-        Flag("type", default="strategic", help="The type of patch being provided: json, merge or strategic."),
-        Flag("subresource", help="Patch this subresource: status, scale or resize."),
+        field_manager_flag("kubectl-patch"),
+        FlagDefinition("patch", "p", help="The patch to be applied to the resource JSON file."),
+        FlagDefinition("patch-file", help="A file containing a patch to be applied to the resource."),
+        FlagDefinition("type", default="strategic", help="The type of patch being provided: json, merge or strategic."),
+        FlagDefinition("subresource", help="Patch this subresource: status, scale or resize."),
     ),
     examples="""kubectl patch deployment web -p '{"spec":{"replicas":2}}'""",
 )

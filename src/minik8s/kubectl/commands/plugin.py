@@ -5,14 +5,14 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import CommandContext
 
 _PREFIX = "kubectl-"
 
 
-def find(words: list[str]) -> list[str] | None:
+def find_plugin_command(words: list[str]) -> list[str] | None:
     """Returns the command line of the plugin with the longest matching name; None if there is none.
 
     As in kubectl: `foo bar x` is kubectl-foo-bar with the argument x, or kubectl-foo with both. Dashes in words
@@ -24,21 +24,21 @@ def find(words: list[str]) -> list[str] | None:
             break
         leading.append(word.replace("-", "_"))
     for count in range(len(leading), 0, -1):
-        for path in _programs():
+        for path in _plugin_executables():
             if path.name == _PREFIX + "-".join(leading[:count]):
                 return [str(path), *words[count:]]
     return None
 
 
-def _programs() -> Iterator[Path]:
+def _plugin_executables() -> Iterator[Path]:
     for place in dict.fromkeys(os.environ.get("PATH", "").split(os.pathsep)):
         if place:
             paths = sorted(Path(place).glob(f"{_PREFIX}*"))
             yield from (path for path in paths if path.is_file() and os.access(path, os.X_OK))
 
 
-def _list(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    paths, seen = list(_programs()), dict[str, Path]()
+def _list_plugins(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+    paths, seen = list(_plugin_executables()), dict[str, Path]()
     if not paths:
         raise CommandError("unable to find any kubectl plugins in your PATH")
     print("The following compatible plugins are available:\n")
@@ -57,8 +57,8 @@ COMMAND = CommandSpec(
         CommandSpec(
             "list",
             "List all visible plugin executables on a user's PATH",
-            _list,
-            (Flag("name-only", kind="bool", help="Print names without their directories."),),
+            _list_plugins,
+            (FlagDefinition("name-only", kind="bool", help="Print names without their directories."),),
         ),
     ),
 )

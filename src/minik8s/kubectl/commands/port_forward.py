@@ -9,10 +9,10 @@ from ipaddress import ip_address
 from itertools import count
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, quoted
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.pods import one_of
+from minik8s.kubectl.pod_selection import wait_for_pod
 from minik8s.kubectl.resource_arguments import parse_arguments
 
 Document = dict[str, Any]
@@ -20,18 +20,18 @@ _CHUNK_BYTES = 64 * 1024
 _VERSION = ("portforward.k8s.io",)
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if len(words) < 2:
         usage = "See 'kubectl port-forward -h' for help and examples"
         raise CommandError(f"TYPE/NAME and list of ports are required for port-forward\n{usage}")
-    pod = one_of(kubectl, words[0], flags.pod_running_timeout)
+    pod = wait_for_pod(kubectl, words[0], flags.pod_running_timeout)
     if (phase := (pod.get("status") or {}).get("phase")) != "Running":
         raise CommandError(f"unable to forward port because pod is not running. Current status={phase}")
-    pairs = [_pair(kubectl, words[0], pod, text) for text in words[1:]]
-    asyncio.run(_forward(kubectl, pod, pairs, _hosts(flags.address)))
+    pairs = [_parse_port_pair(kubectl, words[0], pod, text) for text in words[1:]]
+    asyncio.run(_forward_ports(kubectl, pod, pairs, _listen_addresses(flags.address)))
 
 
-def _hosts(texts: list[str]) -> dict[str, bool]:
+def _listen_addresses(texts: list[str]) -> dict[str, bool]:
     """Returns the addresses to listen on, and whether they are those of localhost, of which one is sufficient.
 
     Raises CommandError.
@@ -49,7 +49,7 @@ def _hosts(texts: list[str]) -> dict[str, bool]:
     return hosts
 
 
-def _pair(kubectl: CommandContext, word: str, pod: Document, text: str) -> tuple[int, int]:
+def _parse_port_pair(kubectl: CommandContext, word: str, pod: Document, text: str) -> tuple[int, int]:
     """Parses `8080:80`, `80`, `:80` or `web:http` to (local port, remote port).
 
     A Service's port is translated to the port of its pods.
@@ -60,30 +60,30 @@ def _pair(kubectl: CommandContext, word: str, pod: Document, text: str) -> tuple
     if "/" in word:
         [(resource, name)] = parse_arguments(kubectl, [word])
         if resource.full_name == "services":
-            service = kubectl.rest.get(resource.path(kubectl.namespace, name))
-    number, target = _resolved(service, pod, remote)
+            service = kubectl.rest.get(resource.url_path(kubectl.namespace, name))
+    number, target = _resolve_port(service, pod, remote)
     local = local if colon else str(number)
     if local and not (local.isdecimal() and int(local) < 65536):
         why = "value out of range" if local.isdecimal() else "invalid syntax"
-        raise CommandError(f"error parsing local port '{local}': strconv.ParseUint: parsing {quoted(local)}: {why}")
+        raise CommandError(f"error parsing local port '{local}': strconv.ParseUint: parsing {go_quote(local)}: {why}")
     return int(local or 0), target
 
 
-def _resolved(service: Document | None, pod: Document, text: str) -> tuple[int, int]:
+def _resolve_port(service: Document | None, pod: Document, text: str) -> tuple[int, int]:
     """Returns the requested port of the Service or pod, and the container's port."""
     if service is not None:
         for port in service["spec"].get("ports") or []:
             if text in (str(port["port"]), port.get("name")):
                 target = port.get("targetPort", port["port"])
-                return port["port"], target if isinstance(target, int) else _named(pod, target)
+                return port["port"], target if isinstance(target, int) else _container_port_by_name(pod, target)
         raise CommandError(f"Service {service['metadata']['name']} does not have a service port {text}")
-    number = int(text) if text.isdigit() else _named(pod, text)
+    number = int(text) if text.isdigit() else _container_port_by_name(pod, text)
     if not 0 < number < 65536:
         raise CommandError("remote port must be > 0" if not number else f"invalid port {text}")
     return number, number
 
 
-def _named(pod: Document, name: str) -> int:
+def _container_port_by_name(pod: Document, name: str) -> int:
     for container in pod["spec"]["containers"]:
         for port in container.get("ports") or []:
             if port.get("name") == name:
@@ -91,7 +91,7 @@ def _named(pod: Document, name: str) -> int:
     raise CommandError(f"Pod '{pod['metadata']['name']}' does not have a named port '{name}'")
 
 
-async def _forward(
+async def _forward_ports(
     kubectl: CommandContext, pod: Document, pairs: list[tuple[int, int]], hosts: dict[str, bool]
 ) -> None:
     from minik8s.kubectl.remote_command import dial
@@ -103,7 +103,7 @@ async def _forward(
         if not any([await carrier.listen(stack, hosts, local, remote) for local, remote in pairs]):
             ports = " ".join(f"{{{local} {remote}}}" for local, remote in pairs)
             raise CommandError(f"unable to listen on any of the requested ports: [{ports}]")
-        await connection.accept()  # The node never opens streams, so this returns only when the connection ends.
+        await connection.accept_stream()  # The node never opens streams, so this returns only when the connection ends.
     raise CommandError("lost connection to pod")
 
 
@@ -121,7 +121,7 @@ class PortForwarder:
         errors, are_all_local = [], True
         for host, is_local in hosts.items():
             try:
-                server = await asyncio.start_server(partial(self._carry, remote), host, local)
+                server = await asyncio.start_server(partial(self._forward_connection, remote), host, local)
             except OSError as error:
                 place = f"[{host}]" if ":" in host else host
                 why = os.strerror(error.errno).lower() if error.errno else str(error)
@@ -138,15 +138,17 @@ class PortForwarder:
         print(f"Unable to listen on port {local}: {why}", file=sys.stderr)
         return False
 
-    async def _carry(self, remote: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _forward_connection(
+        self, remote: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         """Forwards one connection with two streams: one for data, one for errors."""
         headers = {"port": str(remote), "requestid": str(next(self._numbers))}
         with contextlib.closing(writer), contextlib.suppress(ConnectionError):
             print(f"Handling connection for {writer.get_extra_info('sockname')[1]}", flush=True)
-            error = await self._connection.open({"streamtype": "error", **headers})
-            await error.finish()
-            data = await self._connection.open({"streamtype": "data", **headers})
-            sending = asyncio.create_task(_send(reader, data))
+            error = await self._connection.open_stream({"streamtype": "error", **headers})
+            await error.half_close()
+            data = await self._connection.open_stream({"streamtype": "data", **headers})
+            sending = asyncio.create_task(_copy_to_stream(reader, data))
             with contextlib.suppress(OSError):
                 while chunk := await data.read():
                     writer.write(chunk)
@@ -158,11 +160,11 @@ class PortForwarder:
                 print(f"error: {message}", file=sys.stderr)
 
 
-async def _send(reader: asyncio.StreamReader, data: Any) -> None:
+async def _copy_to_stream(reader: asyncio.StreamReader, data: Any) -> None:
     with contextlib.suppress(OSError):
         while chunk := await reader.read(_CHUNK_BYTES):
             await data.write(chunk)
-        await data.finish()
+        await data.half_close()
 
 
 COMMAND = CommandSpec(
@@ -170,8 +172,10 @@ COMMAND = CommandSpec(
     "",
     run,
     (
-        Flag("address", kind="list", default=["localhost"], help="Addresses to listen on, separated by commas."),
-        Flag("pod-running-timeout", kind="duration", default=60.0, help="How long to wait for a pod."),
+        FlagDefinition(
+            "address", kind="list", default=["localhost"], help="Addresses to listen on, separated by commas."
+        ),
+        FlagDefinition("pod-running-timeout", kind="duration", default=60.0, help="How long to wait for a pod."),
     ),
     examples="kubectl port-forward service/web 8080:80\nkubectl port-forward pod/web-0 :5000",
 )

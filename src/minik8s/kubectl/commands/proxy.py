@@ -7,7 +7,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.rest import RestClient
 from minik8s.kubectl.connection.session import CommandContext
@@ -19,10 +19,10 @@ _PASSED_ON = ("Accept", "Content-Type", "If-None-Match")
 _KEPT_BACK = ("connection", "transfer-encoding", "keep-alive")
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if not 0 <= flags.port < 65536:
         raise CommandError(f"listen tcp: address {flags.port}: invalid port")
-    handler = type("Handler", (_Handler,), {"rest": kubectl.rest, "flags": flags})
+    handler = type("Handler", (_ProxyHandler,), {"rest": kubectl.rest, "flags": flags})
     try:
         server = ThreadingHTTPServer((flags.address, flags.port), handler)
     except OSError as error:
@@ -32,25 +32,25 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
     server.serve_forever()
 
 
-class _TooLarge(Exception):
+class _BodyTooLarge(Exception):
     """The request body exceeds the size limit."""
 
 
-def _size(digits: str, base: int) -> int:
+def _parse_size(digits: str, base: int) -> int:
     """Parses an unsigned number. Raises ValueError."""
     if not digits.isalnum():
         raise ValueError(f"{digits!r} is not a length")
     return int(digits, base)
 
 
-class _Handler(BaseHTTPRequestHandler):
+class _ProxyHandler(BaseHTTPRequestHandler):
     """Forwards a request to the API server, and streams the response back."""
 
     rest: RestClient
-    flags: Flags
+    flags: FlagValues
     protocol_version = "HTTP/1.1"
 
-    def handle_one(self) -> None:
+    def proxy_request(self) -> None:
         path, flags = self.path, self.flags
         host = re.sub(r":\d+$", "", self.headers.get("Host", ""))
         # Against DNS rebinding: websites must not use the credentials through a browser that sends another host name.
@@ -63,13 +63,13 @@ class _Handler(BaseHTTPRequestHandler):
             self.send_error(403, "Forbidden")
             return
         if flags.www and path.startswith(flags.www_prefix):
-            self._file(path.removeprefix(flags.www_prefix))
+            self._serve_static_file(path.removeprefix(flags.www_prefix))
             return
         if flags.api_prefix != "/":
             path = "/" + path.removeprefix(flags.api_prefix).lstrip("/")
         try:
-            body = self._body()
-        except _TooLarge:
+            body = self._read_body()
+        except _BodyTooLarge:
             self.send_error(413)
             return
         except ValueError:
@@ -77,49 +77,49 @@ class _Handler(BaseHTTPRequestHandler):
             return
         headers = {name: self.headers[name] for name in _PASSED_ON if name in self.headers}
         try:
-            self._answer(path, body, headers)
+            self._forward_request(path, body, headers)
         except (OSError, HTTPException, CommandError) as error:
             self.close_connection = True
             print(f"error: {error}", file=sys.stderr)
 
-    def _body(self) -> bytes | None:
-        """Returns the request body. Raises ValueError for malformed HTTP, and _TooLarge."""
+    def _read_body(self) -> bytes | None:
+        """Returns the request body. Raises ValueError for malformed HTTP, and _BodyTooLarge."""
         if coding := self.headers.get("Transfer-Encoding"):
             if coding.strip().lower() != "chunked":
                 raise ValueError(f"unknown transfer encoding {coding}")
-            return self._chunks()
-        size = _size(self.headers.get("Content-Length") or "0", 10)
-        return self._exactly(size) if size else None
+            return self._read_chunked_body()
+        size = _parse_size(self.headers.get("Content-Length") or "0", 10)
+        return self._read_exactly(size) if size else None
 
-    def _chunks(self) -> bytes:
+    def _read_chunked_body(self) -> bytes:
         """Returns a body with chunked transfer encoding (RFC 9112 §7.1)."""
         body = bytearray()
-        while size := _size(self._line().partition(";")[0].strip(), 16):
-            body += self._exactly(size)
+        while size := _parse_size(self._read_line().partition(";")[0].strip(), 16):
+            body += self._read_exactly(size)
             if len(body) > _BODY_BYTES_MAX:
-                raise _TooLarge
-            if self._line():
+                raise _BodyTooLarge
+            if self._read_line():
                 raise ValueError("a chunk is longer than its declared size")
-        while self._line():
+        while self._read_line():
             pass  # Trailer fields are ignored.
         return bytes(body)
 
-    def _line(self) -> str:
+    def _read_line(self) -> str:
         line = self.rfile.readline(_LINE_BYTES_MAX)
         if not line.endswith(b"\n"):
             raise ValueError("a line is too long or incomplete")
         return line.decode("latin-1").rstrip("\r\n")
 
-    def _exactly(self, size: int) -> bytes:
+    def _read_exactly(self, size: int) -> bytes:
         if size > _BODY_BYTES_MAX:
-            raise _TooLarge
+            raise _BodyTooLarge
         data = self.rfile.read(size)
         if len(data) < size:
             raise ValueError("the body is incomplete")
         return data
 
-    def _answer(self, path: str, body: bytes | None, headers: dict[str, str]) -> None:
-        with self.rest.exchange(self.command, path, body, headers) as answer:
+    def _forward_request(self, path: str, body: bytes | None, headers: dict[str, str]) -> None:
+        with self.rest.request_unchecked(self.command, path, body, headers) as answer:
             self.send_response(answer.status)
             for name, value in answer.getheaders():
                 if name.lower() not in _KEPT_BACK:
@@ -133,7 +133,7 @@ class _Handler(BaseHTTPRequestHandler):
                 self.wfile.write(chunk)
                 self.wfile.flush()
 
-    def _file(self, name: str) -> None:
+    def _serve_static_file(self, name: str) -> None:
         root = Path(self.flags.www).resolve()
         path = (root / name.partition("?")[0].lstrip("/")).resolve()
         if not path.is_relative_to(root) or not path.is_file():
@@ -148,7 +148,7 @@ class _Handler(BaseHTTPRequestHandler):
     def log_message(self, format: str, *args: Any) -> None:
         """Logs nothing, as upstream."""
 
-    do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = do_HEAD = do_OPTIONS = handle_one
+    do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = do_HEAD = do_OPTIONS = proxy_request
 
 
 COMMAND = CommandSpec(
@@ -156,21 +156,21 @@ COMMAND = CommandSpec(
     "",
     run,
     (
-        Flag("port", "p", kind="int", default=8001, help="The port to serve on; 0: any free port."),
-        Flag("address", default="127.0.0.1", help="The IP address on which to serve on."),
-        Flag(
+        FlagDefinition("port", "p", kind="int", default=8001, help="The port to serve on; 0: any free port."),
+        FlagDefinition("address", default="127.0.0.1", help="The IP address on which to serve on."),
+        FlagDefinition(
             "accept-hosts",
             default=r"^localhost$,^127\.0\.0\.1$,^\[::1\]$",
             help="Regular expressions for the host names that are accepted.",
         ),
-        Flag("accept-paths", default="^.*", help="Regular expression for the paths that are accepted."),
-        Flag(
+        FlagDefinition("accept-paths", default="^.*", help="Regular expression for the paths that are accepted."),
+        FlagDefinition(
             "reject-paths",
             default="^/api/.*/pods/.*/exec,^/api/.*/pods/.*/attach",
             help="Regular expressions for the paths that are rejected.",
         ),
-        Flag("api-prefix", default="/", help="Prefix to serve the proxied API under."),
-        Flag("www", "w", help="Also serve static files from the given directory under the specified prefix."),
-        Flag("www-prefix", "P", default="/static/", help="Prefix to serve static files under."),
+        FlagDefinition("api-prefix", default="/", help="Prefix to serve the proxied API under."),
+        FlagDefinition("www", "w", help="Also serve static files from the given directory under the specified prefix."),
+        FlagDefinition("www-prefix", "P", default="/static/", help="Prefix to serve static files under."),
     ),
 )

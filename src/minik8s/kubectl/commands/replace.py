@@ -1,33 +1,41 @@
 """`kubectl replace`: replaces objects by those in files; with --force it deletes and creates them."""
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, StatusFailure
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.deletion import DELETION, delete_options
-from minik8s.kubectl.mutations import SAVE_CONFIG, VALIDATE, create, field_manager, located, query, with_last_applied
-from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, dry_run
-from minik8s.kubectl.resource_arguments import FILENAME, ResourceArgument, from_files
-from minik8s.kubectl.waiting import Deadline, until_gone
+from minik8s.kubectl.delete_flags import DELETION, delete_options
+from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, dry_run_strategy
+from minik8s.kubectl.resource_arguments import FILENAME, ResourceArgument, objects_from_files
+from minik8s.kubectl.wait_for_object import Deadline, wait_until_deleted
+from minik8s.kubectl.write_requests import (
+    SAVE_CONFIG,
+    VALIDATE,
+    create,
+    error_with_source,
+    field_manager_flag,
+    with_last_applied,
+    write_query_parameters,
+)
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if not flags.filename:
         raise CommandError("must specify one of -f and -k")
     errors, report = ErrorCollector(), ObjectPrinter(flags)
-    for item in from_files(kubectl, flags, errors):
-        with errors.of_one():
+    for item in objects_from_files(kubectl, flags, errors):
+        with errors.collect_errors():
             if flags.save_config:
                 item.document = with_last_applied(item.document)
             if flags.force:
-                _delete(kubectl, item, flags)
+                _delete_and_wait(kubectl, item, flags)
                 create(kubectl, item, flags)
-            elif dry_run(flags) != "client":
-                replace(kubectl, item, flags)
-            report.tell(item, "replaced")
+            elif dry_run_strategy(flags) != "client":
+                replace_object(kubectl, item, flags)
+            report.print_result(item, "replaced")
     errors.raise_collected()
 
 
-def replace(kubectl: CommandContext, item: ResourceArgument, flags: Flags) -> None:
+def replace_object(kubectl: CommandContext, item: ResourceArgument, flags: FlagValues) -> None:
     """Sends the item's document as a PUT request.
 
     Without a resourceVersion in the document, it replaces any version of the live object.
@@ -35,23 +43,23 @@ def replace(kubectl: CommandContext, item: ResourceArgument, flags: Flags) -> No
     metadata = item.document["metadata"]
     try:
         if not metadata.get("resourceVersion"):
-            metadata["resourceVersion"] = kubectl.rest.get(item.path())["metadata"]["resourceVersion"]
-        path = item.path(vars(flags).get("subresource") or "")
-        item.document = kubectl.rest.call("PUT", path, item.document, **query(flags))
-    except StatusFailure as failure:
-        raise located(failure, "replacing", item.source) from failure
+            metadata["resourceVersion"] = kubectl.rest.get(item.url_path())["metadata"]["resourceVersion"]
+        path = item.url_path(vars(flags).get("subresource") or "")
+        item.document = kubectl.rest.request_document("PUT", path, item.document, **write_query_parameters(flags))
+    except ServerStatusError as failure:
+        raise error_with_source(failure, "replacing", item.source) from failure
 
 
-def _delete(kubectl: CommandContext, item: ResourceArgument, flags: Flags) -> None:
+def _delete_and_wait(kubectl: CommandContext, item: ResourceArgument, flags: FlagValues) -> None:
     try:
-        uid = kubectl.rest.get(item.path())["metadata"]["uid"]
-        kubectl.rest.call("DELETE", item.path(), delete_options(flags))
-    except StatusFailure as failure:
+        uid = kubectl.rest.get(item.url_path())["metadata"]["uid"]
+        kubectl.rest.request_document("DELETE", item.url_path(), delete_options(flags))
+    except ServerStatusError as failure:
         if failure.reason != "NotFound":
             raise
         return
-    print(f'{item.resource.label("").rstrip("/")} "{item.name}" deleted')
-    until_gone(kubectl, item, uid, Deadline(flags.timeout))
+    print(f'{item.resource.display_name("").rstrip("/")} "{item.name}" deleted')
+    wait_until_deleted(kubectl, item, uid, Deadline(flags.timeout))
 
 
 COMMAND = CommandSpec(
@@ -65,7 +73,7 @@ COMMAND = CommandSpec(
         VALIDATE,
         SAVE_CONFIG,
         *DELETION,
-        field_manager("kubectl-replace"),
-        Flag("subresource", help="Replace this subresource: status, scale or resize."),
+        field_manager_flag("kubectl-replace"),
+        FlagDefinition("subresource", help="Replace this subresource: status, scale or resize."),
     ),
 )

@@ -4,41 +4,43 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, quoted
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, go_quote
 from minik8s.kubectl.connection.rest import JSON_PATCH, MERGE_PATCH, STRATEGIC_PATCH
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.mutations import field_manager, patch
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter
-from minik8s.kubectl.output.tabwriter import align
-from minik8s.kubectl.resource_arguments import FILENAME, SELECTOR, ResourceArgument, live
+from minik8s.kubectl.output.tabwriter import align_columns
+from minik8s.kubectl.resource_arguments import FILENAME, SELECTOR, ResourceArgument, fetch_live_objects
 from minik8s.kubectl.rollouts import (
     CHANGE_CAUSE,
     controller_revisions_of,
-    progress,
     replicasets_of,
     revision_of,
+    rollout_status,
 )
-from minik8s.kubectl.waiting import Deadline, WaitTimeout, watch_states
+from minik8s.kubectl.wait_for_object import Deadline, WaitTimeout, watch_states
+from minik8s.kubectl.write_requests import field_manager_flag, patch
 
 Document = dict[str, Any]
 _KINDS = ("Deployment", "DaemonSet", "StatefulSet")
 _HASH = "pod-template-hash"
 
 
-def _status(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def _run_status(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     errors, deadline = ErrorCollector(), Deadline(flags.timeout)
-    for item in live(kubectl, words, flags, errors):
-        with errors.of_one():
-            _check(item, "status viewer")
+    for item in fetch_live_objects(kubectl, words, flags, errors):
+        with errors.collect_errors():
+            _check_kind_supported(item, "status viewer")
             try:
-                _follow(kubectl, item, flags, deadline)
+                _watch_rollout_status(kubectl, item, flags, deadline)
             except WaitTimeout as failure:
                 raise CommandError("timed out waiting for the condition") from failure
     errors.raise_collected()
 
 
-def _follow(kubectl: CommandContext, item: ResourceArgument, flags: Flags, deadline: Deadline) -> None:
+def _watch_rollout_status(
+    kubectl: CommandContext, item: ResourceArgument, flags: FlagValues, deadline: Deadline
+) -> None:
     printed = ""
     for state in watch_states(kubectl, item, deadline):
         if state is None:
@@ -47,7 +49,7 @@ def _follow(kubectl: CommandContext, item: ResourceArgument, flags: Flags, deadl
             raise CommandError(
                 f"desired revision ({flags.revision}) is different from the running revision ({revision_of(state)})"
             )
-        text, is_done = progress(state)
+        text, is_done = rollout_status(state)
         if text != printed:
             print(text, flush=True)
             printed = text
@@ -55,80 +57,82 @@ def _follow(kubectl: CommandContext, item: ResourceArgument, flags: Flags, deadl
             return
 
 
-def _history(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def _run_history(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     errors = ErrorCollector()
-    for item in live(kubectl, words, flags, errors):
-        with errors.of_one():
-            revisions = _revisions(kubectl, item)
+    for item in fetch_live_objects(kubectl, words, flags, errors):
+        with errors.collect_errors():
+            revisions = _revisions_by_number(kubectl, item)
             if flags.revision:
                 if flags.revision not in revisions:
                     raise CommandError(f"unable to find the specified revision {flags.revision}")
-                print(f"{item.label} with revision #{flags.revision}")
+                print(f"{item.qualified_name} with revision #{flags.revision}")
                 print(_template_text(revisions[flags.revision]))
                 continue
-            print(f"{item.label} ")
+            print(f"{item.qualified_name} ")
             if not revisions:
                 print("No rollout history found.")
                 continue
             lines = ["REVISION\tCHANGE-CAUSE"]
             for number in sorted(revisions):
-                lines.append(f"{number}\t{_cause(revisions[number]) or '<none>'}")
-            print(align("\n".join([*lines, ""]), width_min=0, padding=2))
+                lines.append(f"{number}\t{_change_cause(revisions[number]) or '<none>'}")
+            print(align_columns("\n".join([*lines, ""]), width_min=0, padding=2))
     errors.raise_collected()
 
 
 def _template_text(revision: Document) -> str:
-    from minik8s.kubectl.describers.containers import template
+    from minik8s.kubectl.describers.containers import write_pod_template
     from minik8s.kubectl.describers.description_writer import DescriptionWriter
 
-    shown = _template(revision)
-    if "data" not in revision and (cause := _cause(revision)):
+    shown = _revision_template(revision)
+    if "data" not in revision and (cause := _change_cause(revision)):
         metadata = shown.get("metadata") or {}
         notes = (metadata.get("annotations") or {}) | {CHANGE_CAUSE: cause}
         shown = shown | {"metadata": metadata | {"annotations": notes}}
     page = DescriptionWriter()
-    template(page, shown)
-    return page.raw()  # As in kubectl, this is not aligned.
+    write_pod_template(page, shown)
+    return page.unaligned_text()  # As in kubectl, this is not aligned.
 
 
-def _cause(revision: Document) -> str:
+def _change_cause(revision: Document) -> str:
     """Returns the change-cause annotation of a revision, or of the pod template of a ReplicaSet."""
     places = [revision["metadata"]]
     if "data" not in revision:
-        places.append(_template(revision).get("metadata") or {})
+        places.append(_revision_template(revision).get("metadata") or {})
     return next((cause for place in places if (cause := (place.get("annotations") or {}).get(CHANGE_CAUSE))), "")
 
 
-def _template(revision: Document) -> Document:
+def _revision_template(revision: Document) -> Document:
     """Returns the pod template of a ReplicaSet or ControllerRevision."""
     template: Document = (revision.get("data") or revision)["spec"]["template"]
     return template
 
 
-def _undo(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def _run_undo(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     errors, report = ErrorCollector(), ObjectPrinter(flags)
-    for item in live(kubectl, words, flags, errors):
-        with errors.of_one():
-            revisions = _revisions(kubectl, item)
+    for item in fetch_live_objects(kubectl, words, flags, errors):
+        with errors.collect_errors():
+            revisions = _revisions_by_number(kubectl, item)
             if (item.document.get("spec") or {}).get("paused"):
                 raise CommandError(
                     f"you cannot rollback a paused deployment; resume it first with 'kubectl rollout resume"
-                    f" {item.resource.label(item.name)}' and try again"
+                    f" {item.resource.display_name(item.name)}' and try again"
                 )
             if not flags.to_revision and len(revisions) < 2:
-                raise CommandError(f"no rollout history found for {item.resource.singular} {quoted(item.name)}")
+                raise CommandError(f"no rollout history found for {item.resource.singular} {go_quote(item.name)}")
             number = flags.to_revision or sorted(revisions)[-2]
             if number not in revisions:
                 raise CommandError(f"unable to find specified revision {number} in history")
-            report.tell(item, _return(kubectl, item, revisions[number], number, flags))
+            report.print_result(item, _roll_back(kubectl, item, revisions[number], number, flags))
     errors.raise_collected()
 
 
-def _return(kubectl: CommandContext, item: ResourceArgument, revision: Document, number: int, flags: Flags) -> str:
+def _roll_back(
+    kubectl: CommandContext, item: ResourceArgument, revision: Document, number: int, flags: FlagValues
+) -> str:
     if "data" in revision:  # The data of a ControllerRevision is a strategic merge patch.
         patch(kubectl, item, revision["data"], flags, STRATEGIC_PATCH)
         return "rolled back"
-    template = _template(revision)
+    template = _revision_template(revision)
     metadata = template.get("metadata") or {}
     labels = {key: value for key, value in (metadata.get("labels") or {}).items() if key != _HASH}
     template = template | {"metadata": metadata | {"labels": labels}}
@@ -145,34 +149,34 @@ def _return(kubectl: CommandContext, item: ResourceArgument, revision: Document,
     return "rolled back"
 
 
-def _revisions(kubectl: CommandContext, item: ResourceArgument) -> dict[int, Document]:
-    _check(item, "history viewer")
+def _revisions_by_number(kubectl: CommandContext, item: ResourceArgument) -> dict[int, Document]:
+    _check_kind_supported(item, "history viewer")
     if item.resource.kind == "Deployment":
         return {revision_of(each): each for each in replicasets_of(kubectl, item.document) if revision_of(each)}
     return {int(each["revision"]): each for each in controller_revisions_of(kubectl, item.document)}
 
 
-def _check(item: ResourceArgument, part: str) -> None:
+def _check_kind_supported(item: ResourceArgument, part: str) -> None:
     if item.resource.kind not in _KINDS:
         raise CommandError(f"no {part} has been implemented for {item.resource.kind}")
 
 
-def _edit(
+def _patching_command(
     outcome: str, change: Callable[[ResourceArgument], Document]
-) -> Callable[[CommandContext, Arguments, Flags], None]:
-    def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+) -> Callable[[CommandContext, PositionalArguments, FlagValues], None]:
+    def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
         errors, report = ErrorCollector(), ObjectPrinter(flags)
-        for item in live(kubectl, words, flags, errors):
-            with errors.of_one():
+        for item in fetch_live_objects(kubectl, words, flags, errors):
+            with errors.collect_errors():
                 patch(kubectl, item, change(item), flags, MERGE_PATCH)
-                report.tell(item, outcome)
+                report.print_result(item, outcome)
         errors.raise_collected()
 
     return run
 
 
-def _restart(item: ResourceArgument) -> Document:
-    _check(item, "restarter")
+def _restart_patch(item: ResourceArgument) -> Document:
+    _check_kind_supported(item, "restarter")
     if item.document["spec"].get("paused"):
         raise CommandError("can't restart paused deployment (run rollout resume first)")
     now = datetime.now().astimezone().isoformat(timespec="seconds").replace("+00:00", "Z")
@@ -180,21 +184,21 @@ def _restart(item: ResourceArgument) -> Document:
     return {"spec": {"template": {"metadata": {"annotations": notes}}}}
 
 
-def _pause(is_paused: bool) -> Callable[[ResourceArgument], Document]:
+def _pause_patch_builder(is_paused: bool) -> Callable[[ResourceArgument], Document]:
     def change(item: ResourceArgument) -> Document:
         if item.resource.kind != "Deployment":
             doing = "pausing" if is_paused else "resuming"
-            raise CommandError(f"{item.resource.full_name} {quoted(item.name)} {doing} is not supported")
+            raise CommandError(f"{item.resource.full_name} {go_quote(item.name)} {doing} is not supported")
         if bool(item.document["spec"].get("paused")) is is_paused:
             state = "already" if is_paused else "not"
-            raise CommandError(f"{item.resource.full_name} {quoted(item.name)} is {state} paused")
+            raise CommandError(f"{item.resource.full_name} {go_quote(item.name)} is {state} paused")
         return {"spec": {"paused": is_paused or None}}
 
     return change
 
 
 _COMMON = (*FILENAME, SELECTOR)
-_WRITE = (*_COMMON, *OUTPUT, field_manager("kubectl-rollout"))
+_WRITE = (*_COMMON, *OUTPUT, field_manager_flag("kubectl-rollout"))
 
 COMMAND = CommandSpec(
     "rollout SUBCOMMAND",
@@ -203,28 +207,46 @@ COMMAND = CommandSpec(
         CommandSpec(
             "history (TYPE NAME | TYPE/NAME)",
             "View rollout history",
-            _history,
-            (*_COMMON, Flag("revision", kind="int", help="Show the details of this revision.")),
+            _run_history,
+            (*_COMMON, FlagDefinition("revision", kind="int", help="Show the details of this revision.")),
         ),
-        CommandSpec("pause RESOURCE", "Mark the provided resource as paused", _edit("paused", _pause(True)), _WRITE),
-        CommandSpec("restart RESOURCE", "Restart a resource", _edit("restarted", _restart), _WRITE),
-        CommandSpec("resume RESOURCE", "Resume a paused resource", _edit("resumed", _pause(False)), _WRITE),
+        CommandSpec(
+            "pause RESOURCE",
+            "Mark the provided resource as paused",
+            _patching_command("paused", _pause_patch_builder(True)),
+            _WRITE,
+        ),
+        CommandSpec("restart RESOURCE", "Restart a resource", _patching_command("restarted", _restart_patch), _WRITE),
+        CommandSpec(
+            "resume RESOURCE",
+            "Resume a paused resource",
+            _patching_command("resumed", _pause_patch_builder(False)),
+            _WRITE,
+        ),
         CommandSpec(
             "status (TYPE NAME | TYPE/NAME)",
             "Show the status of the rollout",
-            _status,
+            _run_status,
             (
                 *_COMMON,
-                Flag("revision", kind="int", help="Fail if another revision than this is rolled out."),
-                Flag("timeout", kind="duration", help="How long to wait for the end of the rollout; 0: no limit."),
-                Flag("watch", "w", kind="bool", default=True, help="Watch the status until the rollout is complete."),
+                FlagDefinition("revision", kind="int", help="Fail if another revision than this is rolled out."),
+                FlagDefinition(
+                    "timeout", kind="duration", help="How long to wait for the end of the rollout; 0: no limit."
+                ),
+                FlagDefinition(
+                    "watch", "w", kind="bool", default=True, help="Watch the status until the rollout is complete."
+                ),
             ),
         ),
         CommandSpec(
             "undo (TYPE NAME | TYPE/NAME)",
             "Undo a previous rollout",
-            _undo,
-            (*_WRITE, DRY_RUN, Flag("to-revision", kind="int", help="The revision to return to; 0: the previous one.")),
+            _run_undo,
+            (
+                *_WRITE,
+                DRY_RUN,
+                FlagDefinition("to-revision", kind="int", help="The revision to return to; 0: the previous one."),
+            ),
         ),
     ),
 )

@@ -4,19 +4,19 @@ import json
 from typing import Any
 
 from minik8s.api.syntax import image_names
-from minik8s.kubectl.apply_patch import merged
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, quoted
+from minik8s.kubectl.apply_patch import apply_merge_patch
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.create.generator import make, metadata, pairs, whole_number
-from minik8s.kubectl.deletion import DELETION
-from minik8s.kubectl.mutations import SAVE_CONFIG, field_manager
-from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, dry_run
+from minik8s.kubectl.create.generator import create_or_print, new_object_metadata, parse_integer, parse_key_value_pairs
+from minik8s.kubectl.delete_flags import DELETION
+from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, dry_run_strategy
+from minik8s.kubectl.write_requests import SAVE_CONFIG, field_manager_flag
 
 Document = dict[str, Any]
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> int:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> int:
     if not flags.image:
         raise CommandError('required flag(s) "image" not set')
     if not words or words.dash == 0:
@@ -24,7 +24,7 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> int:
     try:
         image_names.parse(flags.image)
     except ValueError as error:
-        raise CommandError(f"Invalid image name {quoted(flags.image)}: invalid reference format") from error
+        raise CommandError(f"Invalid image name {go_quote(flags.image)}: invalid reference format") from error
     is_attached = flags.attach or flags.stdin
     if flags.tty and not flags.stdin:
         raise CommandError("-i/--stdin is required for containers with -t/--tty=true")
@@ -34,26 +34,28 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> int:
         raise CommandError("--port must be set when exposing a service")
     name, arguments = words[0], words[1:]
     if flags.expose:
-        make(kubectl, _service(name, flags), flags)
+        create_or_print(kubectl, _service_document(name, flags), flags)
         if flags.output == "yaml":
             print("---")
-    document = _pod(name, arguments, flags)
-    if not is_attached or dry_run(flags) != "none":
-        make(kubectl, document, flags)
+    document = _pod_document(name, arguments, flags)
+    if not is_attached or dry_run_strategy(flags) != "none":
+        create_or_print(kubectl, document, flags)
         return 0
-    from minik8s.kubectl.attaching import run_attached
+    from minik8s.kubectl.container_attach import run_attached
 
     return run_attached(kubectl, document, flags)
 
 
-def _pod(name: str, arguments: list[str], flags: Flags) -> Document:
+def _pod_document(name: str, arguments: list[str], flags: FlagValues) -> Document:
     container: Document = {"name": name, "image": flags.image, "resources": {}}
     if arguments:
         container["command" if flags.command else "args"] = list(arguments)
     if flags.env:
-        container["env"] = [{"name": key, "value": value} for key, value in pairs(flags.env, "env").items()]
+        container["env"] = [
+            {"name": key, "value": value} for key, value in parse_key_value_pairs(flags.env, "env").items()
+        ]
     if flags.port:
-        container["ports"] = [{"containerPort": whole_number(flags.port)}]
+        container["ports"] = [{"containerPort": parse_integer(flags.port)}]
     if flags.image_pull_policy:
         container["imagePullPolicy"] = flags.image_pull_policy
     if flags.privileged:
@@ -62,29 +64,38 @@ def _pod(name: str, arguments: list[str], flags: Flags) -> Document:
         container |= {"stdin": True, "stdinOnce": not flags.leave_stdin_open}
     if flags.tty:
         container["tty"] = True
-    labels = pairs(flags.labels.split(","), "labels") if flags.labels else {"run": name}
-    notes = {"annotations": pairs(flags.annotations, "annotations")} if flags.annotations else {}
+    labels = parse_key_value_pairs(flags.labels.split(","), "labels") if flags.labels else {"run": name}
+    notes = {"annotations": parse_key_value_pairs(flags.annotations, "annotations")} if flags.annotations else {}
     document: Document = {
         "kind": "Pod",
         "apiVersion": "v1",
-        "metadata": metadata(name, labels=labels, **notes),
+        "metadata": new_object_metadata(name, labels=labels, **notes),
         "spec": {"containers": [container], "restartPolicy": flags.restart, "dnsPolicy": "ClusterFirst"},
         "status": {},
     }
     if flags.overrides:
         try:
-            document = merged(document, dict(json.loads(flags.overrides)))
+            document = apply_merge_patch(document, dict(json.loads(flags.overrides)))
         except (ValueError, TypeError) as error:
             raise CommandError(f"the overrides are not a JSON object: {error}") from error
     return document
 
 
-def _service(name: str, flags: Flags) -> Document:
-    number = whole_number(flags.port)
+def _service_document(name: str, flags: FlagValues) -> Document:
+    number = parse_integer(flags.port)
     port = {"port": number, "protocol": "TCP", "targetPort": number}
-    spec = {"ports": [port], "selector": pairs(flags.labels.split(","), "labels") if flags.labels else {"run": name}}
+    spec = {
+        "ports": [port],
+        "selector": parse_key_value_pairs(flags.labels.split(","), "labels") if flags.labels else {"run": name},
+    }
     status: Document = {"loadBalancer": {}}
-    return {"kind": "Service", "apiVersion": "v1", "metadata": metadata(name), "spec": spec, "status": status}
+    return {
+        "kind": "Service",
+        "apiVersion": "v1",
+        "metadata": new_object_metadata(name),
+        "spec": spec,
+        "status": status,
+    }
 
 
 COMMAND = CommandSpec(
@@ -96,25 +107,31 @@ COMMAND = CommandSpec(
         DRY_RUN,
         SAVE_CONFIG,
         *DELETION,
-        field_manager("kubectl-run"),
-        Flag("image", help="The image for the container to run."),
-        Flag("annotations", kind="array", help="Annotations to apply to the pod."),
-        Flag("attach", kind="bool", help="Wait for the pod to run, and attach to it."),
-        Flag("command", kind="bool", help="Use the words after -- as the container's command, not as its arguments."),
-        Flag("env", kind="array", help="Environment variables to set in the container."),
-        Flag("expose", kind="bool", help="Create a ClusterIP service for the pod. Requires --port."),
-        Flag("image-pull-policy", help="The image pull policy for the container."),
-        Flag("labels", "l", help="Labels of the pod, separated by commas."),
-        Flag("leave-stdin-open", kind="bool", help="Keep the container's stdin open after the first attach ends."),
-        Flag("overrides", help="A JSON merge patch for the generated pod."),
-        Flag("pod-running-timeout", kind="duration", default=60.0, help="How long to wait until the pod is running."),
-        Flag("port", help="The port that this container exposes."),
-        Flag("privileged", kind="bool", help="Run the container in privileged mode."),
-        Flag("quiet", "q", kind="bool", help="Only print the output of the container."),
-        Flag("restart", default="Always", help="The restart policy for this Pod: Always, OnFailure, Never."),
-        Flag("rm", kind="bool", help="Delete the pod after it exits. Only with --attach or -i."),
-        Flag("stdin", "i", kind="bool", help="Keep stdin open on the container, and attach to it."),
-        Flag("tty", "t", kind="bool", help="Allocate a TTY for the container."),
+        field_manager_flag("kubectl-run"),
+        FlagDefinition("image", help="The image for the container to run."),
+        FlagDefinition("annotations", kind="array", help="Annotations to apply to the pod."),
+        FlagDefinition("attach", kind="bool", help="Wait for the pod to run, and attach to it."),
+        FlagDefinition(
+            "command", kind="bool", help="Use the words after -- as the container's command, not as its arguments."
+        ),
+        FlagDefinition("env", kind="array", help="Environment variables to set in the container."),
+        FlagDefinition("expose", kind="bool", help="Create a ClusterIP service for the pod. Requires --port."),
+        FlagDefinition("image-pull-policy", help="The image pull policy for the container."),
+        FlagDefinition("labels", "l", help="Labels of the pod, separated by commas."),
+        FlagDefinition(
+            "leave-stdin-open", kind="bool", help="Keep the container's stdin open after the first attach ends."
+        ),
+        FlagDefinition("overrides", help="A JSON merge patch for the generated pod."),
+        FlagDefinition(
+            "pod-running-timeout", kind="duration", default=60.0, help="How long to wait until the pod is running."
+        ),
+        FlagDefinition("port", help="The port that this container exposes."),
+        FlagDefinition("privileged", kind="bool", help="Run the container in privileged mode."),
+        FlagDefinition("quiet", "q", kind="bool", help="Only print the output of the container."),
+        FlagDefinition("restart", default="Always", help="The restart policy for this Pod: Always, OnFailure, Never."),
+        FlagDefinition("rm", kind="bool", help="Delete the pod after it exits. Only with --attach or -i."),
+        FlagDefinition("stdin", "i", kind="bool", help="Keep stdin open on the container, and attach to it."),
+        FlagDefinition("tty", "t", kind="bool", help="Allocate a TTY for the container."),
     ),
     examples="kubectl run -it --rm shell --image=busybox --restart=Never -- sh",
 )

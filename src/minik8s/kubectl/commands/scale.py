@@ -1,16 +1,16 @@
 """`kubectl scale`: changes the number of replicas, through the subresource `scale`."""
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector
 from minik8s.kubectl.connection.rest import MERGE_PATCH
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.mutations import query
-from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, dry_run
-from minik8s.kubectl.resource_arguments import ALL, FILENAME, SELECTOR, live
-from minik8s.kubectl.waiting import Deadline, until
+from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, dry_run_strategy
+from minik8s.kubectl.resource_arguments import ALL, FILENAME, SELECTOR, fetch_live_objects
+from minik8s.kubectl.wait_for_object import Deadline, wait_until
+from minik8s.kubectl.write_requests import write_query_parameters
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if "replicas" not in flags.given or flags.replicas < 0:
         raise CommandError(
             "The --replicas=COUNT flag is required, and COUNT must be greater than or equal to 0"
@@ -18,8 +18,8 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
             else 'required flag(s) "replicas" not set'
         )
     errors, report = ErrorCollector(), ObjectPrinter(flags)
-    for item in live(kubectl, words, flags, errors):
-        with errors.of_one():
+    for item in fetch_live_objects(kubectl, words, flags, errors):
+        with errors.collect_errors():
             current = item.document.get("spec", {}).get("replicas", 0)
             if flags.current_replicas not in (-1, current):
                 raise CommandError(f"Expected replicas to be {flags.current_replicas}, was {current}")
@@ -27,12 +27,14 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
             if flags.resource_version not in ("", version):
                 raise CommandError(f"Expected resource version to be {flags.resource_version}, was {version}")
             change = {"spec": {"replicas": flags.replicas}}
-            if dry_run(flags) != "client":
-                kubectl.rest.call("PATCH", item.path("scale"), change, content_type=MERGE_PATCH, **query(flags))
-            report.tell(item, "scaled")
-            if flags.timeout and dry_run(flags) == "none":
+            if dry_run_strategy(flags) != "client":
+                kubectl.rest.request_document(
+                    "PATCH", item.url_path("scale"), change, content_type=MERGE_PATCH, **write_query_parameters(flags)
+                )
+            report.print_result(item, "scaled")
+            if flags.timeout and dry_run_strategy(flags) == "none":
                 replicas = flags.replicas
-                until(
+                wait_until(
                     kubectl,
                     item,
                     lambda state: state is None or (state.get("status") or {}).get("replicas", 0) == replicas,  # noqa: B023
@@ -51,9 +53,13 @@ COMMAND = CommandSpec(
         ALL,
         *OUTPUT,
         DRY_RUN,
-        Flag("replicas", kind="int", help="The new desired number of replicas. Required."),
-        Flag("current-replicas", kind="int", default=-1, help="Scale only if the current number of replicas is this."),
-        Flag("resource-version", help="Scale only if the object has this resourceVersion."),
-        Flag("timeout", kind="duration", help="How long to wait for the new number of replicas; 0: do not wait."),
+        FlagDefinition("replicas", kind="int", help="The new desired number of replicas. Required."),
+        FlagDefinition(
+            "current-replicas", kind="int", default=-1, help="Scale only if the current number of replicas is this."
+        ),
+        FlagDefinition("resource-version", help="Scale only if the object has this resourceVersion."),
+        FlagDefinition(
+            "timeout", kind="duration", help="How long to wait for the new number of replicas; 0: do not wait."
+        ),
     ),
 )

@@ -5,62 +5,71 @@ from collections.abc import Callable
 from typing import Any
 
 from minik8s.kubectl import podspecs
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector
 from minik8s.kubectl.connection.rest import MERGE_PATCH, STRATEGIC_PATCH
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.create.access_generators import subjects
-from minik8s.kubectl.create.generator import pairs
-from minik8s.kubectl.metadata_edits import split
-from minik8s.kubectl.mutations import field_manager, patch
+from minik8s.kubectl.create.access_generators import subjects_from_flags
+from minik8s.kubectl.create.generator import parse_key_value_pairs
+from minik8s.kubectl.metadata_edits import split_arguments
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter
-from minik8s.kubectl.resource_arguments import ALL, FILENAME, SELECTOR, ResourceArgument, live, parse_arguments
+from minik8s.kubectl.resource_arguments import (
+    ALL,
+    FILENAME,
+    SELECTOR,
+    ResourceArgument,
+    fetch_live_objects,
+    parse_arguments,
+)
+from minik8s.kubectl.write_requests import field_manager_flag, patch
 
 Document = dict[str, Any]
-_CONTAINERS = Flag("containers", "c", default="*", help="The names of the containers to change; * matches all.")
+_CONTAINERS = FlagDefinition(
+    "containers", "c", default="*", help="The names of the containers to change; * matches all."
+)
 
 
-def _each(
+def _patch_each_object(
     kubectl: CommandContext,
     targets: list[str],
-    flags: Flags,
+    flags: FlagValues,
     outcome: str,
     change: Callable[[ResourceArgument], Document],
     content_type: str = STRATEGIC_PATCH,
 ) -> None:
     """Patches each object with the result of `change`. Objects without a change are not printed."""
     errors, report = ErrorCollector(), ObjectPrinter(flags)
-    for item in live(kubectl, targets, flags, errors):
-        with errors.of_one():
+    for item in fetch_live_objects(kubectl, targets, flags, errors):
+        with errors.collect_errors():
             if difference := change(item):
                 patch(kubectl, item, difference, flags, content_type)
-                report.tell(item, outcome)
+                report.print_result(item, outcome)
             elif flags.output:
-                report.tell(item, outcome)
+                report.print_result(item, outcome)
     errors.raise_collected()
 
 
-def _image(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    targets, images, _ = split(words, "image")
+def _set_image(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+    targets, images, _ = split_arguments(words, "image")
     if not images:
         raise CommandError("at least one image update is required")
 
     def change(item: ResourceArgument) -> Document:
         changes = {}
         for name, image in images.items():
-            for container in podspecs.matching(item, name):
+            for container in podspecs.matching_containers(item, name):
                 if container.get("image") != image:
                     changes[container["name"]] = {"image": image}
-        return podspecs.changed(item, changes)
+        return podspecs.containers_patch(item, changes)
 
-    _each(kubectl, targets, flags, "image updated", change)
+    _patch_each_object(kubectl, targets, flags, "image updated", change)
 
 
-def _env(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    targets, variables, unwanted = split([*words, *flags.env], "environment variable")
+def _set_env(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+    targets, variables, unwanted = split_arguments([*words, *flags.env], "environment variable")
     values: list[Document] = [{"name": name, "value": value} for name, value in variables.items()]
     if flags.from_:
-        values += _from_object(kubectl, flags)
+        values += _env_from_object(kubectl, flags)
     if flags.list:
         _list_env(kubectl, targets, flags)
         return
@@ -69,7 +78,7 @@ def _env(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
 
     def change(item: ResourceArgument) -> Document:
         changes = {}
-        for container in podspecs.matching(item, flags.containers):
+        for container in podspecs.matching_containers(item, flags.containers):
             before = {each["name"]: each for each in container.get("env") or []}
             if not flags.overwrite and (taken := [each["name"] for each in values if each["name"] in before]):
                 raise CommandError(f"{', '.join(taken)} already has a value, and --overwrite is false")
@@ -84,18 +93,18 @@ def _env(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
                 names += [each["name"] for each in values if each["name"] not in before]
                 order = [{"name": name} for name in names]
                 changes[container["name"]] = {"env": new, "$setElementOrder/env": order}
-        return podspecs.changed(item, changes)
+        return podspecs.containers_patch(item, changes)
 
-    _each(kubectl, targets, flags, "env updated", change)
+    _patch_each_object(kubectl, targets, flags, "env updated", change)
 
 
-def _from_object(kubectl: CommandContext, flags: Flags) -> list[Document]:
+def _env_from_object(kubectl: CommandContext, flags: FlagValues) -> list[Document]:
     """Returns an environment variable for each key of a ConfigMap or Secret."""
     [(resource, name)] = parse_arguments(kubectl, [flags.from_])
     reference = {"ConfigMap": "configMapKeyRef", "Secret": "secretKeyRef"}.get(resource.kind)
     if reference is None:
         raise CommandError(f"unsupported resource specified in --from: {flags.from_}")
-    data = kubectl.rest.get(resource.path(kubectl.namespace, name)).get("data") or {}
+    data = kubectl.rest.get(resource.url_path(kubectl.namespace, name)).get("data") or {}
     variables = []
     for key in sorted(data):
         if flags.keys and key not in flags.keys:
@@ -107,10 +116,10 @@ def _from_object(kubectl: CommandContext, flags: Flags) -> list[Document]:
     return variables
 
 
-def _list_env(kubectl: CommandContext, targets: list[str], flags: Flags) -> None:
+def _list_env(kubectl: CommandContext, targets: list[str], flags: FlagValues) -> None:
     errors = ErrorCollector()
-    for item in live(kubectl, targets, flags, errors):
-        for container in podspecs.matching(item, flags.containers):
+    for item in fetch_live_objects(kubectl, targets, flags, errors):
+        for container in podspecs.matching_containers(item, flags.containers):
             print(f"# {item.resource.kind} {item.name}, container {container['name']}")
             for each in container.get("env") or []:
                 source = each.get("valueFrom") or {}
@@ -124,52 +133,54 @@ def _list_env(kubectl: CommandContext, targets: list[str], flags: Flags) -> None
     errors.raise_collected()
 
 
-def _resources(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def _set_resources(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     amounts = {
-        kind: pairs(getattr(flags, kind).split(","), kind) for kind in ("limits", "requests") if getattr(flags, kind)
+        kind: parse_key_value_pairs(getattr(flags, kind).split(","), kind)
+        for kind in ("limits", "requests")
+        if getattr(flags, kind)
     }
     if not amounts:
         raise CommandError("you must specify an update to requests or limits (in the form of --requests/--limits)")
 
     def change(item: ResourceArgument) -> Document:
         changes = {}
-        for container in podspecs.matching(item, flags.containers):
+        for container in podspecs.matching_containers(item, flags.containers):
             before = container.get("resources") or {}
             if any((before.get(kind) or {}) | new != (before.get(kind) or {}) for kind, new in amounts.items()):
                 changes[container["name"]] = {"resources": amounts}
-        return podspecs.changed(item, changes)
+        return podspecs.containers_patch(item, changes)
 
-    _each(kubectl, list(words), flags, "resource requirements updated", change)
+    _patch_each_object(kubectl, list(words), flags, "resource requirements updated", change)
 
 
-def _serviceaccount(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def _set_service_account(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if len(words) < 2:
         raise CommandError("serviceaccount is required")
     *targets, name = words
-    _each(
+    _patch_each_object(
         kubectl,
         targets,
         flags,
         "serviceaccount updated",
-        lambda item: podspecs.wrapped(item, {"serviceAccountName": name, "serviceAccount": name}),
+        lambda item: podspecs.wrap_pod_spec_patch(item, {"serviceAccountName": name, "serviceAccount": name}),
     )
 
 
-def _selector(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def _set_selector(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if len(words) < 2:
         raise CommandError("one selector is required")
     *targets, text = words
-    selector = pairs(text.split(","), "selector")
+    selector = parse_key_value_pairs(text.split(","), "selector")
 
     def change(item: ResourceArgument) -> Document:
         before = (item.document.get("spec") or {}).get("selector") or {}
         return {"spec": {"selector": dict.fromkeys(before) | selector}}
 
-    _each(kubectl, targets, flags, "selector updated", change, MERGE_PATCH)
+    _patch_each_object(kubectl, targets, flags, "selector updated", change, MERGE_PATCH)
 
 
-def _subject(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    new = subjects(flags)
+def _set_subject(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+    new = subjects_from_flags(flags)
     if not new:
         raise CommandError("you must specify at least one value of user, group or serviceaccount")
 
@@ -178,10 +189,10 @@ def _subject(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
         added = [each for each in new if each not in before]
         return {"subjects": before + added} if added else {}
 
-    _each(kubectl, list(words), flags, "subjects updated", change, MERGE_PATCH)
+    _patch_each_object(kubectl, list(words), flags, "subjects updated", change, MERGE_PATCH)
 
 
-_COMMON = (*FILENAME, SELECTOR, ALL, *OUTPUT, DRY_RUN, field_manager("kubectl-set"))
+_COMMON = (*FILENAME, SELECTOR, ALL, *OUTPUT, DRY_RUN, field_manager_flag("kubectl-set"))
 
 COMMAND = CommandSpec(
     "set SUBCOMMAND",
@@ -190,54 +201,54 @@ COMMAND = CommandSpec(
         CommandSpec(
             "image (-f FILENAME | TYPE NAME) CONTAINER_NAME_1=CONTAINER_IMAGE_1 ...",
             "Update the image of a pod template",
-            _image,
+            _set_image,
             _COMMON,
         ),
         CommandSpec(
             "env RESOURCE/NAME KEY_1=VAL_1 ... KEY_N=VAL_N",
             "Update environment variables on a pod template",
-            _env,
+            _set_env,
             (
                 *_COMMON,
                 _CONTAINERS,
-                Flag("env", "e", kind="array", help="KEY=VALUE to set, KEY- to remove."),
-                Flag("from", help="ConfigMap or Secret whose keys become environment variables."),
-                Flag("keys", kind="list", help="With --from: only use these keys."),
-                Flag("list", kind="bool", help="Print the environment variables."),
-                Flag("overwrite", kind="bool", default=True, help="Allow variables to be overwritten."),
-                Flag("prefix", help="With --from: prefix for the names of the variables."),
+                FlagDefinition("env", "e", kind="array", help="KEY=VALUE to set, KEY- to remove."),
+                FlagDefinition("from", help="ConfigMap or Secret whose keys become environment variables."),
+                FlagDefinition("keys", kind="list", help="With --from: only use these keys."),
+                FlagDefinition("list", kind="bool", help="Print the environment variables."),
+                FlagDefinition("overwrite", kind="bool", default=True, help="Allow variables to be overwritten."),
+                FlagDefinition("prefix", help="With --from: prefix for the names of the variables."),
             ),
         ),
         CommandSpec(
             "resources (-f FILENAME | TYPE NAME) ([--limits=LIMITS & --requests=REQUESTS]",
             "Update resource requests/limits on objects with pod templates",
-            _resources,
+            _set_resources,
             (
                 *_COMMON,
                 _CONTAINERS,
-                Flag("limits", help="Resource limits, such as cpu=200m,memory=512Mi."),
-                Flag("requests", help="Resource requests, such as cpu=100m,memory=256Mi."),
+                FlagDefinition("limits", help="Resource limits, such as cpu=200m,memory=512Mi."),
+                FlagDefinition("requests", help="Resource requests, such as cpu=100m,memory=256Mi."),
             ),
         ),
         CommandSpec(
             "serviceaccount (-f FILENAME | TYPE NAME) SERVICE_ACCOUNT",
             "Update the service account of a resource",
-            _serviceaccount,
+            _set_service_account,
             _COMMON,
             aliases=("sa",),
         ),
         CommandSpec(
-            "selector (-f FILENAME | TYPE NAME) EXPRESSIONS", "Set the selector on a resource", _selector, _COMMON
+            "selector (-f FILENAME | TYPE NAME) EXPRESSIONS", "Set the selector on a resource", _set_selector, _COMMON
         ),
         CommandSpec(
             "subject (-f FILENAME | TYPE NAME) [--user=username] [--group=groupname] [--serviceaccount=namespace:name]",
             "Update the user, group, or service account in a role binding or cluster role binding",
-            _subject,
+            _set_subject,
             (
                 *_COMMON,
-                Flag("user", kind="array", help="Usernames to bind to the role."),
-                Flag("group", kind="array", help="Groups to bind to the role."),
-                Flag("serviceaccount", kind="array", help="Service accounts to bind to the role."),
+                FlagDefinition("user", kind="array", help="Usernames to bind to the role."),
+                FlagDefinition("group", kind="array", help="Groups to bind to the role."),
+                FlagDefinition("serviceaccount", kind="array", help="Service accounts to bind to the role."),
             ),
         ),
     ),

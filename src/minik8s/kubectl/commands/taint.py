@@ -2,13 +2,13 @@
 
 from typing import Any
 
-from minik8s.api.syntax.names import label_key_faults, label_value_faults
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
+from minik8s.api.syntax.names import label_key_errors, label_value_errors
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.mutations import VALIDATE, field_manager, patch
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter
-from minik8s.kubectl.resource_arguments import ALL, SELECTOR, live
+from minik8s.kubectl.resource_arguments import ALL, SELECTOR, fetch_live_objects
+from minik8s.kubectl.write_requests import VALIDATE, field_manager_flag, patch
 
 Document = dict[str, Any]
 _OVERWRITE = " taint(s) with same effect(s) and --overwrite is false"
@@ -16,14 +16,14 @@ _EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 _USAGE = "\nSee 'kubectl taint -h' for help and examples"
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    targets = [word for word in words if not _is_taint(word)]
-    added, removed = _parsed([word for word in words if _is_taint(word)])
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+    targets = [word for word in words if not _is_taint_argument(word)]
+    added, removed = _parse_taints([word for word in words if _is_taint_argument(word)])
     if not added and not removed:
         raise CommandError("at least one taint update is required")
     errors, report = ErrorCollector(), ObjectPrinter(flags)
-    for item in live(kubectl, targets, flags, errors):
-        with errors.of_one():
+    for item in fetch_live_objects(kubectl, targets, flags, errors):
+        with errors.collect_errors():
             before = item.document["spec"].get("taints") or []
             existing = {(each["key"], each["effect"]) for each in before}
             for key, effect in removed:
@@ -41,15 +41,17 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
                 and not any(key == each["key"] and effect in ("", each["effect"]) for key, effect in removed)
             ]
             patch(kubectl, item, {"spec": {"taints": added + kept or None}}, flags)
-            report.tell(item, "modified" if taken or (added and removed) else "tainted" if added else "untainted")
+            report.print_result(
+                item, "modified" if taken or (added and removed) else "tainted" if added else "untainted"
+            )
     errors.raise_collected()
 
 
-def _is_taint(word: str) -> bool:
+def _is_taint_argument(word: str) -> bool:
     return "=" in word or ":" in word or word.endswith("-")
 
 
-def _parsed(words: list[str]) -> tuple[list[Document], list[tuple[str, str]]]:
+def _parse_taints(words: list[str]) -> tuple[list[Document], list[tuple[str, str]]]:
     """Returns the taints to set, and the (key, effect) pairs to remove. Raises CommandError."""
     added, removed = [], []
     for word in words:
@@ -57,7 +59,7 @@ def _parsed(words: list[str]) -> tuple[list[Document], list[tuple[str, str]]]:
         if effect and effect not in _EFFECTS:
             raise CommandError(f"invalid taint effect: {effect}, unsupported taint effect{_USAGE}")
         key, _, value = text.partition("=") if effect else (text, "", "")
-        if unfit := label_value_faults(value) or label_key_faults(key):
+        if unfit := label_value_errors(value) or label_key_errors(key):
             raise CommandError(f"invalid taint spec: {word.removesuffix('-')}, {'; '.join(unfit)}{_USAGE}")
         if word.endswith("-"):
             removed.append((key, effect))
@@ -78,8 +80,8 @@ COMMAND = CommandSpec(
         *OUTPUT,
         DRY_RUN,
         VALIDATE,
-        field_manager("kubectl-taint"),
-        Flag("overwrite", kind="bool", help="Allow taints to be overwritten."),
+        field_manager_flag("kubectl-taint"),
+        FlagDefinition("overwrite", kind="bool", help="Allow taints to be overwritten."),
     ),
     examples="kubectl taint nodes node-1 dedicated=db:NoSchedule\nkubectl taint nodes node-1 dedicated-",
 )

@@ -1,6 +1,6 @@
 """`kubectl uncordon`: marks nodes as schedulable."""
 
-from minik8s.kubectl.nodes import command
+from minik8s.kubectl.node_cordoning import build_cordon_command
 
-COMMAND = command("uncordon NODE", False)
+COMMAND = build_cordon_command("uncordon NODE", False)
 run = COMMAND.run

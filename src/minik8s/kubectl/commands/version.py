@@ -5,7 +5,7 @@ import sys
 from importlib.metadata import version
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.connection.yaml_text import dump_yaml
@@ -14,8 +14,8 @@ from minik8s.kubectl.output.printers import to_json
 SPOKEN = ("1", "33")  # the kubectl version whose commands, flags and output this client follows
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    versions: dict[str, Any] = {"clientVersion": _own()}
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+    versions: dict[str, Any] = {"clientVersion": _client_version()}
     if not flags.client:
         versions["serverVersion"] = kubectl.rest.get("/version")
     if flags.output in ("json", "yaml"):
@@ -28,7 +28,7 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
         print(f"Server Version: {versions['serverVersion']['gitVersion']}")
 
 
-def _own() -> dict[str, str]:
+def _client_version() -> dict[str, str]:
     major, minor = SPOKEN
     return {
         "major": major,
@@ -44,7 +44,7 @@ COMMAND = CommandSpec(
     "",
     run,
     (
-        Flag("client", kind="bool", help="Print only the client version, without a request to the server."),
-        Flag("output", "o", help="yaml or json."),
+        FlagDefinition("client", kind="bool", help="Print only the client version, without a request to the server."),
+        FlagDefinition("output", "o", help="yaml or json."),
     ),
 )

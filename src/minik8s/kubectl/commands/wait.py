@@ -3,9 +3,9 @@
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from minik8s.api.encoding.go_format import go_text
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, StatusFailure
+from minik8s.api.encoding.go_format import format_go_value
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.output import jsonpath
 from minik8s.kubectl.output.printers import OUTPUT, ObjectPrinter
@@ -16,74 +16,81 @@ from minik8s.kubectl.resource_arguments import (
     FILENAME,
     SELECTOR,
     ResourceArgument,
-    live,
+    fetch_live_objects,
 )
-from minik8s.kubectl.waiting import Deadline, WaitTimeout, until
+from minik8s.kubectl.wait_for_object import Deadline, WaitTimeout, wait_until
 
 Document = dict[str, Any]
 Holds = Callable[[Document | None], bool]
 _LOOK_EVERY_S = 0.1  # for objects that do not exist yet
 
 
-def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     goals = {text.lower() for text in flags.for_}
-    conditions = [condition(text) for text in flags.for_]
+    conditions = [parse_wait_condition(text) for text in flags.for_]
     if not conditions:
         raise CommandError("unrecognized condition: []")
     deadline = Deadline(flags.timeout if flags.timeout else 1e-3)
     errors, report, count = ErrorCollector(), ObjectPrinter(flags), 0
     if "create" in goals:
-        items: Iterable[ResourceArgument] = _created(kubectl, words, flags, deadline)
+        items: Iterable[ResourceArgument] = _wait_for_creation(kubectl, words, flags, deadline)
     else:
-        items = _items(kubectl, words, flags, errors, is_for_delete="delete" in goals)
+        items = _objects_to_wait_for(kubectl, words, flags, errors, is_for_delete="delete" in goals)
     for item in items:
         count += 1
-        with errors.of_one():
+        with errors.collect_errors():
             for holds in conditions:
                 try:
-                    until(kubectl, item, holds, deadline)
+                    wait_until(kubectl, item, holds, deadline)
                 except WaitTimeout as failure:
                     if flags.timeout == 0:
                         raise CommandError(f"condition not met for {item.resource.plural}/{item.name}") from failure
                     raise CommandError(f"{failure} on {item.resource.plural}/{item.name}") from failure
-                report.tell(item, "condition met")
+                report.print_result(item, "condition met")
     if not count and not errors.found and "delete" not in goals:
         raise CommandError("no matching resources found")
     errors.raise_collected()
 
 
-def _created(kubectl: CommandContext, words: Arguments, flags: Flags, deadline: Deadline) -> list[ResourceArgument]:
+def _wait_for_creation(
+    kubectl: CommandContext, words: PositionalArguments, flags: FlagValues, deadline: Deadline
+) -> list[ResourceArgument]:
     """Returns the named objects, or the selected ones once there are any.
 
     Other conditions only apply to existing objects.
     """
     while True:
         errors = ErrorCollector()
-        items = list(live(kubectl, words, flags, errors))
+        items = list(fetch_live_objects(kubectl, words, flags, errors))
         if items and not errors.found:
             return items
-        errors.found = [each for each in errors.found if not _is_missing(each)]
+        errors.found = [each for each in errors.found if not _is_not_found(each)]
         errors.raise_collected()
-        if deadline.left_s() <= 0:
+        if deadline.remaining_s() <= 0:
             raise WaitTimeout("timed out waiting for the condition")
         deadline.pause(_LOOK_EVERY_S)
 
 
-def _items(
-    kubectl: CommandContext, words: Arguments, flags: Flags, errors: ErrorCollector, *, is_for_delete: bool
+def _objects_to_wait_for(
+    kubectl: CommandContext,
+    words: PositionalArguments,
+    flags: FlagValues,
+    errors: ErrorCollector,
+    *,
+    is_for_delete: bool,
 ) -> Iterator[ResourceArgument]:
     seen = ErrorCollector() if is_for_delete else errors
-    yield from live(kubectl, words, flags, seen)
+    yield from fetch_live_objects(kubectl, words, flags, seen)
     # The object is already deleted.
     if seen is not errors:
-        errors.found += [each for each in seen.found if not _is_missing(each)]
+        errors.found += [each for each in seen.found if not _is_not_found(each)]
 
 
-def _is_missing(failure: CommandError) -> bool:
-    return isinstance(failure, StatusFailure) and failure.reason == "NotFound"
+def _is_not_found(failure: CommandError) -> bool:
+    return isinstance(failure, ServerStatusError) and failure.reason == "NotFound"
 
 
-def condition(text: str) -> Holds:
+def parse_wait_condition(text: str) -> Holds:
     """Parses the flag --for. Raises CommandError."""
     if text.lower() == "delete":
         return lambda state: state is None
@@ -93,7 +100,7 @@ def condition(text: str) -> Holds:
         name, _, value = text.removeprefix("condition=").partition("=")
         return lambda state: state is not None and _has_condition(state, name.lower(), (value or "true").lower())
     if text.startswith("jsonpath="):
-        return _field(text.removeprefix("jsonpath="))
+        return _parse_jsonpath_condition(text.removeprefix("jsonpath="))
     raise CommandError(f'unrecognized condition: "{text}"')
 
 
@@ -108,7 +115,7 @@ def _has_condition(state: Document, name: str, value: str) -> bool:
     return False
 
 
-def _field(text: str) -> Holds:
+def _parse_jsonpath_condition(text: str) -> Holds:
     path, *values = (part.replace("\0", "==") for part in text.replace("==", "\0").split("="))
     path, value = path.strip("'"), values[0].strip("'\"") if values else None
     form = "--for=jsonpath='{.status.readyReplicas}'"
@@ -128,7 +135,7 @@ def _field(text: str) -> Holds:
             return bool(values_found)
         if isinstance(values_found[0], dict | list):
             raise CommandError("jsonpath leads to a nested object or list which is not supported")
-        return go_text(values_found[0]).strip() == value.strip()
+        return format_go_value(values_found[0]).strip() == value.strip()
 
     return holds
 
@@ -145,12 +152,14 @@ COMMAND = CommandSpec(
         ALL,
         ALL_NAMESPACES,
         *OUTPUT,
-        Flag(
+        FlagDefinition(
             "for",
             kind="array",
             help="create, delete, condition=NAME[=VALUE] or jsonpath='{PATH}'[=VALUE]. If repeated, all must hold.",
         ),
-        Flag("timeout", kind="duration", default=30.0, help="How long to wait; 0: check once; negative: a week."),
+        FlagDefinition(
+            "timeout", kind="duration", default=30.0, help="How long to wait; 0: check once; negative: a week."
+        ),
     ),
     examples="kubectl wait --for=condition=Ready pod/web --timeout=60s",
 )

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Flags
-from minik8s.kubectl.connection.errors import CommandError, ErrorWithoutPrefix, quoted
+from minik8s.kubectl.connection.command_line import FlagValues
+from minik8s.kubectl.connection.errors import CommandError, ErrorWithoutPrefix, go_quote
 from minik8s.kubectl.connection.yaml_text import load_yaml
 
 Document = dict[str, Any]
@@ -18,7 +18,7 @@ _PATHS = ("certificate-authority", "client-certificate", "client-key", "tokenFil
 ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
-def files(explicit: str = "") -> list[Path]:
+def kubeconfig_paths(explicit: str = "") -> list[Path]:
     """Returns the kubeconfig files to read, in order of precedence."""
     if explicit:
         return [Path(explicit)]
@@ -26,22 +26,22 @@ def files(explicit: str = "") -> list[Path]:
     return list(dict.fromkeys(listed)) or [Path(os.environ.get("HOME", "/")) / ".kube/config"]
 
 
-def read(path: Path) -> Document:
+def read_kubeconfig(path: Path) -> Document:
     """Returns the content of one file; {} for an empty file. Raises CommandError and FileNotFoundError."""
     try:
         document = load_yaml(path.read_bytes()) or {}
     except FileNotFoundError:
         raise
     except OSError as error:
-        raise CommandError(f"error loading config file {quoted(str(path))}: {error.strerror}") from error
+        raise CommandError(f"error loading config file {go_quote(str(path))}: {error.strerror}") from error
     except ValueError as error:
-        raise CommandError(f"error loading config file {quoted(str(path))}: {error}") from error
-    if not isinstance(document, dict) or not all(_is_section(document, *each) for each in SECTIONS.items()):
-        raise CommandError(f"error loading config file {quoted(str(path))}: it is not a kubeconfig")
+        raise CommandError(f"error loading config file {go_quote(str(path))}: {error}") from error
+    if not isinstance(document, dict) or not all(_is_valid_section(document, *each) for each in SECTIONS.items()):
+        raise CommandError(f"error loading config file {go_quote(str(path))}: it is not a kubeconfig")
     return document
 
 
-def _is_section(document: Document, section: str, key: str) -> bool:
+def _is_valid_section(document: Document, section: str, key: str) -> bool:
     entries = document.get(section) or []
     return isinstance(entries, list) and all(
         isinstance(each, dict) and isinstance(each.get("name"), str) and isinstance(each.get(key) or {}, dict)
@@ -49,13 +49,13 @@ def _is_section(document: Document, section: str, key: str) -> bool:
     )
 
 
-def merged(explicit: str = "") -> Document:
+def load_merged_config(explicit: str = "") -> Document:
     """Returns all files merged into one. For entries with the same name, the first file wins. Raises CommandError."""
     result: Document = {"apiVersion": "v1", "kind": "Config", "preferences": {}, "current-context": ""}
     entries: dict[str, dict[str, Document]] = {section: {} for section in SECTIONS}
-    for path in files(explicit):
+    for path in kubeconfig_paths(explicit):
         try:
-            document = read(path)
+            document = read_kubeconfig(path)
         except FileNotFoundError as error:
             if explicit:
                 raise CommandError(f"stat {path}: no such file or directory") from error
@@ -63,17 +63,17 @@ def merged(explicit: str = "") -> Document:
         result["current-context"] = result["current-context"] or document.get("current-context") or ""
         for section, key in SECTIONS.items():
             for entry in document.get(section) or []:
-                body = _placed(entry.get(key) or {}, path.parent)
+                body = _with_absolute_paths(entry.get(key) or {}, path.parent)
                 entries[section].setdefault(entry["name"], {"name": entry["name"], key: body})
     return result | {section: [by_name[name] for name in sorted(by_name)] for section, by_name in entries.items()}
 
 
-def _placed(body: Document, directory: Path) -> Document:
+def _with_absolute_paths(body: Document, directory: Path) -> Document:
     """Returns `body` with absolute paths in place of those relative to the kubeconfig's directory."""
     return {key: str(directory.absolute() / value) if key in _PATHS and value else value for key, value in body.items()}
 
 
-def entry(document: Document, section: str, name: str) -> Document | None:
+def find_entry(document: Document, section: str, name: str) -> Document | None:
     """Returns the cluster, user or context with this name."""
     for each in document.get(section) or []:
         if each.get("name") == name:
@@ -82,7 +82,7 @@ def entry(document: Document, section: str, name: str) -> Document | None:
 
 
 @dataclass(frozen=True)
-class ServerAccess:
+class ApiServerAccess:
     """The address of an API server, and the credentials and namespace to use."""
 
     server: str
@@ -92,19 +92,19 @@ class ServerAccess:
     is_configured: bool
 
 
-def access(flags: Flags, account: Path = ACCOUNT) -> ServerAccess:
+def resolve_server_access(flags: FlagValues, account: Path = ACCOUNT) -> ApiServerAccess:
     """Combines kubeconfig files or a pod's `account` with the global flags. Raises CommandError."""
-    document = merged(flags.kubeconfig)
+    document = load_merged_config(flags.kubeconfig)
     name = flags.context or document["current-context"]
-    context = entry(document, "contexts", name)
+    context = find_entry(document, "contexts", name)
     if context is None and flags.context:
         raise ErrorWithoutPrefix(f"Error in configuration: context was not found for specified context: {name}")
     context = context or {}
-    cluster = _named(document, "clusters", flags.cluster or context.get("cluster") or "", bool(flags.cluster))
-    user = _named(document, "users", flags.user or context.get("user") or "", bool(flags.user))
+    cluster = _entry_or_empty(document, "clusters", flags.cluster or context.get("cluster") or "", bool(flags.cluster))
+    user = _entry_or_empty(document, "users", flags.user or context.get("user") or "", bool(flags.user))
     is_in_pod = "KUBERNETES_SERVICE_HOST" in os.environ and (account / "token").exists()
     if is_in_pod and not (cluster.get("server") or flags.server):
-        cluster, user, context = _of_pod(account)
+        cluster, user, context = _in_cluster_config(account)
     is_configured = bool(cluster.get("server") or flags.server)
     for key, value in (
         ("certificate-authority", flags.certificate_authority),
@@ -133,17 +133,19 @@ def access(flags: Flags, account: Path = ACCOUNT) -> ServerAccess:
     server = str(flags.server or cluster.get("server") or "http://localhost:8080")
     if "://" not in server:
         server = f"http://{server}"
-    return ServerAccess(server, cluster, user, flags.namespace or context.get("namespace") or "default", is_configured)
+    return ApiServerAccess(
+        server, cluster, user, flags.namespace or context.get("namespace") or "default", is_configured
+    )
 
 
-def _named(document: Document, section: str, name: str, is_asked: bool) -> Document:
-    body = entry(document, section, name)
+def _entry_or_empty(document: Document, section: str, name: str, is_asked: bool) -> Document:
+    body = find_entry(document, section, name)
     if body is None and is_asked:
-        raise CommandError(f"{SECTIONS[section]} {quoted(name)} does not exist")
+        raise CommandError(f"{SECTIONS[section]} {go_quote(name)} does not exist")
     return body or {}
 
 
-def _of_pod(account: Path) -> tuple[Document, Document, Document]:
+def _in_cluster_config(account: Path) -> tuple[Document, Document, Document]:
     """Returns cluster, user and context for the ServiceAccount of the pod in which this process runs."""
     host, port = os.environ["KUBERNETES_SERVICE_HOST"], os.environ.get("KUBERNETES_SERVICE_PORT", "443")
     server = f"https://{f'[{host}]' if ':' in host else host}:{port}"

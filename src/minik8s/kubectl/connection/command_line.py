@@ -9,14 +9,14 @@ from dataclasses import dataclass
 from keyword import iskeyword
 from typing import Any
 
-from minik8s.api.syntax.duration import duration_s
+from minik8s.api.syntax.duration import parse_duration_s
 from minik8s.kubectl.connection.errors import CommandError
 
 TRUE, FALSE = {"1", "t", "T", "true", "TRUE", "True"}, {"0", "f", "F", "false", "FALSE", "False"}
 
 
 @dataclass(frozen=True)
-class Flag:
+class FlagDefinition:
     """The definition of a command line flag: its name, value type, default and help text.
 
     `kind` is the type of its value: string, bool, int, duration, list (values separated by commas) or array (one
@@ -31,15 +31,15 @@ class Flag:
     bare: str | None = None
     """The value if the flag has none; None: the next argument is the value."""
 
-    def initial(self) -> Any:
+    def default_value(self) -> Any:
         """Returns the default value."""
         empty = {"string": "", "bool": False, "int": 0, "duration": 0.0}
         return self.default if self.default is not None else empty.get(self.kind, [])
 
-    def without_value(self) -> str | None:
+    def implied_value(self) -> str | None:
         return "true" if self.kind == "bool" else self.bare
 
-    def read(self, text: str, before: Any) -> Any:
+    def parse_value(self, text: str, before: Any) -> Any:
         """Returns the value after another occurrence of the flag. Raises CommandError."""
         match self.kind:
             case "bool" if text in TRUE | FALSE:
@@ -52,7 +52,7 @@ class Flag:
                 problem = f'strconv.ParseInt: parsing "{text}": invalid syntax'
             case "duration":
                 try:
-                    return duration_s(text)
+                    return parse_duration_s(text)
                 except ValueError as error:
                     problem = str(error)
             case "list":
@@ -65,7 +65,7 @@ class Flag:
         raise CommandError(f'invalid argument "{text}" for "{shown}" flag: {problem}')
 
 
-class Flags:
+class FlagValues:
     """The values of the flags as attributes, such as `dry_run` and `from_`.
 
     `given` contains the names of the flags on the command line, with dashes.
@@ -78,9 +78,9 @@ class Flags:
             self.__dict__[f"{name}_" if iskeyword(name) else name.replace("-", "_")] = value
         self.given = frozenset(given)
 
-    def replaced(self, **values: Any) -> "Flags":
+    def with_values(self, **values: Any) -> "FlagValues":
         """Returns a copy with other `values`."""
-        changed = Flags({}, self.given)
+        changed = FlagValues({}, self.given)
         changed.__dict__.update(self.__dict__ | values)
         return changed
 
@@ -88,7 +88,7 @@ class Flags:
         raise AttributeError(f"the command has no flag {name}")
 
 
-class Arguments(list[str]):
+class PositionalArguments(list[str]):
     """The arguments of a command that are not flags. `dash` is the number of those before `--`; None without `--`."""
 
     dash: int | None = None
@@ -100,8 +100,8 @@ class CommandSpec:
 
     usage: str
     short: str
-    run: Callable[[Any, Arguments, Flags], int | None] | None = None
-    flags: tuple[Flag, ...] = ()
+    run: Callable[[Any, PositionalArguments, FlagValues], int | None] | None = None
+    flags: tuple[FlagDefinition, ...] = ()
     commands: tuple["CommandSpec", ...] = ()
     examples: str = ""
     aliases: tuple[str, ...] = ()
@@ -111,16 +111,16 @@ class CommandSpec:
         return self.usage.split()[0]
 
 
-def parse(flags: Iterable[Flag], arguments: Sequence[str]) -> tuple[Arguments, Flags]:
+def parse(flags: Iterable[FlagDefinition], arguments: Sequence[str]) -> tuple[PositionalArguments, FlagValues]:
     """Splits arguments into words and flags. Raises CommandError."""
     by_name = {flag.name: flag for flag in flags}
     by_short = {flag.short: flag for flag in by_name.values() if flag.short}
-    values = {name: flag.initial() for name, flag in by_name.items()}
+    values = {name: flag.default_value() for name, flag in by_name.items()}
     given: set[str] = set()
-    words, rest = Arguments(), list(arguments)
+    words, rest = PositionalArguments(), list(arguments)
 
-    def take(flag: Flag, text: str) -> None:
-        values[flag.name] = flag.read(text, values[flag.name] if flag.name in given else [])
+    def take(flag: FlagDefinition, text: str) -> None:
+        values[flag.name] = flag.parse_value(text, values[flag.name] if flag.name in given else [])
         given.add(flag.name)
 
     while rest:
@@ -135,26 +135,28 @@ def parse(flags: Iterable[Flag], arguments: Sequence[str]) -> tuple[Arguments, F
                 raise CommandError(f"unknown flag: --{name}")
             flag = by_name[name]
             if not equals:
-                bare = flag.without_value()
+                bare = flag.implied_value()
                 if bare is None and not rest:
                     raise CommandError(f"flag needs an argument: --{name}")
                 text = rest.pop(0) if bare is None else bare
             take(flag, text)
         elif argument.startswith("-") and argument != "-":
-            _shorts(argument, by_short, rest, take)
+            _parse_short_flags(argument, by_short, rest, take)
         else:
             words.append(argument)
-    return words, Flags(values, given)
+    return words, FlagValues(values, given)
 
 
-def _shorts(argument: str, by_short: dict[str, Flag], rest: list[str], take: Callable[[Flag, str], None]) -> None:
+def _parse_short_flags(
+    argument: str, by_short: dict[str, FlagDefinition], rest: list[str], take: Callable[[FlagDefinition, str], None]
+) -> None:
     letters = argument[1:]
     while letters:
         letter, letters = letters[0], letters[1:]
         if letter not in by_short:
             raise CommandError(f"unknown shorthand flag: '{letter}' in {argument}")
         flag = by_short[letter]
-        bare = flag.without_value()
+        bare = flag.implied_value()
         if letters.startswith("="):
             take(flag, letters[1:])
             return
@@ -167,10 +169,10 @@ def _shorts(argument: str, by_short: dict[str, Flag], rest: list[str], take: Cal
         return
 
 
-def first_word(flags: Iterable[Flag], arguments: Sequence[str]) -> int | None:
+def command_name_index(flags: Iterable[FlagDefinition], arguments: Sequence[str]) -> int | None:
     """Returns the index of the first argument that is neither a flag nor its value: the name of the command."""
-    takes = {f"--{flag.name}" for flag in flags if flag.without_value() is None}
-    takes |= {f"-{flag.short}" for flag in flags if flag.short and flag.without_value() is None}
+    takes = {f"--{flag.name}" for flag in flags if flag.implied_value() is None}
+    takes |= {f"-{flag.short}" for flag in flags if flag.short and flag.implied_value() is None}
     place = 0
     while place < len(arguments):
         argument = arguments[place]

@@ -9,24 +9,24 @@ import sys
 from typing import Any
 
 from minik8s.kit.crypto.pem import use_in_memory_certificate
-from minik8s.kubectl.connection.clientconfig import ServerAccess
+from minik8s.kubectl.connection.clientconfig import ApiServerAccess
 from minik8s.kubectl.connection.errors import CommandError
 
 Document = dict[str, Any]
 _EXEC_TIMEOUT_S = 120.0  # long enough for a user to log in
 
 
-def user_of(access: ServerAccess) -> Document:
+def resolve_user(access: ApiServerAccess) -> Document:
     """Returns the kubeconfig's user, with the credentials of its exec plugin. Raises CommandError."""
-    return access.user | (_ask_plugin(access.user["exec"], access) if access.user.get("exec") else {})
+    return access.user | (_run_credential_plugin(access.user["exec"], access) if access.user.get("exec") else {})
 
 
-def headers_of(user: Document) -> dict[str, str]:
+def auth_headers(user: Document) -> dict[str, str]:
     """Returns the HTTP headers that authenticate the user. Raises CommandError."""
     headers: dict[str, str] = {}
     token = user.get("token")
     if user.get("tokenFile") and not token:
-        token = _file(user["tokenFile"]).decode().strip()
+        token = _read_file(user["tokenFile"]).decode().strip()
     if token:
         headers["Authorization"] = f"Bearer {token}"
     elif user.get("username"):
@@ -41,12 +41,12 @@ def headers_of(user: Document) -> dict[str, str]:
     return headers
 
 
-def tls_of(cluster: Document, user: Document) -> ssl.SSLContext:
+def build_tls_context(cluster: Document, user: Document) -> ssl.SSLContext:
     """Returns the TLS context for the cluster, with the user's client certificate. Raises CommandError."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     # As in Go, an intermediate CA certificate is accepted as trust anchor.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-    authority = _pem(cluster, "certificate-authority")
+    authority = _read_pem(cluster, "certificate-authority")
     try:
         if cluster.get("insecure-skip-tls-verify"):
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
@@ -54,7 +54,7 @@ def tls_of(cluster: Document, user: Document) -> ssl.SSLContext:
             context.load_verify_locations(cadata=authority.decode())
         else:
             context.load_default_certs()
-        certificate, key = _pem(user, "client-certificate"), _pem(user, "client-key")
+        certificate, key = _read_pem(user, "client-certificate"), _read_pem(user, "client-key")
         if certificate and key:
             use_in_memory_certificate(context, certificate + b"\n" + key)
     except (ssl.SSLError, ValueError) as error:
@@ -62,16 +62,16 @@ def tls_of(cluster: Document, user: Document) -> ssl.SSLContext:
     return context
 
 
-def _pem(entry: Document, key: str) -> bytes:
+def _read_pem(entry: Document, key: str) -> bytes:
     if entry.get(f"{key}-data"):
         try:
             return base64.b64decode(entry[f"{key}-data"])
         except ValueError as error:
             raise CommandError(f"{key}-data of the kubeconfig is not base64") from error
-    return _file(entry[key]) if entry.get(key) else b""
+    return _read_file(entry[key]) if entry.get(key) else b""
 
 
-def _file(path: str) -> bytes:
+def _read_file(path: str) -> bytes:
     try:
         with open(path, "rb") as file:  # noqa: PTH123 - importing pathlib takes 5 ms
             return file.read()
@@ -79,9 +79,9 @@ def _file(path: str) -> bytes:
         raise CommandError(f"unable to read {path}: {error.strerror}") from error
 
 
-def _described(access: ServerAccess) -> Document:
+def _exec_cluster_info(access: ApiServerAccess) -> Document:
     """Returns the cluster in the format for exec plugins: Cluster of client.authentication.k8s.io."""
-    cluster, authority = access.cluster, _pem(access.cluster, "certificate-authority")
+    cluster, authority = access.cluster, _read_pem(access.cluster, "certificate-authority")
     extensions = {each.get("name"): each.get("extension") for each in cluster.get("extensions") or []}
     fields = {
         "server": access.server,
@@ -95,12 +95,12 @@ def _described(access: ServerAccess) -> Document:
     return {key: value for key, value in fields.items() if value} | {"config": config}
 
 
-def _ask_plugin(plugin: Document, access: ServerAccess) -> Document:
+def _run_credential_plugin(plugin: Document, access: ApiServerAccess) -> Document:
     """Runs a client-go credential plugin, and returns its credentials. Raises CommandError."""
     version = plugin.get("apiVersion", "client.authentication.k8s.io/v1")
     spec: Document = {"interactive": sys.stdin.isatty()}
     if plugin.get("provideClusterInfo"):
-        spec["cluster"] = _described(access)
+        spec["cluster"] = _exec_cluster_info(access)
     info = {"apiVersion": version, "kind": "ExecCredential", "spec": spec}
     try:
         environment = os.environ | {each["name"]: each["value"] for each in plugin.get("env") or []}

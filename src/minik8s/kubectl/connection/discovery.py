@@ -6,7 +6,7 @@ from typing import Any
 from urllib.parse import quote
 
 from minik8s.api.syntax.names import path_segment_name
-from minik8s.kubectl.connection.errors import CommandError, quoted
+from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.rest import RestClient
 
 Document = dict[str, Any]
@@ -39,17 +39,17 @@ class DiscoveredResource:
         """The plural with the API group: `deployments.apps`, `pods`."""
         return f"{self.plural}.{self.group}" if self.group else self.plural
 
-    def label(self, name: str) -> str:
+    def display_name(self, name: str) -> str:
         """The name of an object in output: `deployment.apps/web`."""
         return f"{self.singular or self.kind.lower()}{'.' if self.group else ''}{self.group}/{name}"
 
-    def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:
+    def url_path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:
         """The URL path of one object, of all objects in `namespace`, or of all objects.
 
         Raises CommandError for names that would lead to another path.
         """
         if unfit := path_segment_name(name):
-            raise CommandError(f"invalid resource name {quoted(name)}: [{unfit}]")
+            raise CommandError(f"invalid resource name {go_quote(name)}: [{unfit}]")
         root = f"/apis/{self.api_version}" if self.group else f"/api/{self.version}"
         place = f"/namespaces/{namespace}" if namespace and self.is_namespaced else ""
         parts = (self.plural, quote(name, safe=":{}"), subresource)
@@ -63,63 +63,65 @@ class Discovery:
         self._rest = rest
         self._roots: dict[str, list[DiscoveredResource]] = {}
 
-    def all(self) -> Iterator[DiscoveredResource]:
+    def all_resources(self) -> Iterator[DiscoveredResource]:
         """Yields all resources in the server's order: the core group and each group's preferred version come first."""
         for root in ("/api", "/apis"):
-            yield from self._of(root)
+            yield from self._resources_under_root(root)
 
-    def preferred(self) -> list[DiscoveredResource]:
+    def preferred_resources(self) -> list[DiscoveredResource]:
         """Returns each resource once, in the most preferred version that has it."""
         resources: dict[str, DiscoveredResource] = {}
-        for resource in self.all():
+        for resource in self.all_resources():
             resources.setdefault(resource.full_name, resource)
         return list(resources.values())
 
-    def find(self, word: str) -> DiscoveredResource:
+    def find_resource(self, word: str) -> DiscoveredResource:
         """Finds a resource by plural, singular, short name or kind.
 
         The name may end in `.group` or `.version.group`. Raises CommandError.
         """
         name, _, rest = word.lower().partition(".")
         version, _, group = rest.partition(".")
-        for resource in self._matching(name, rest, version, group):
+        for resource in self._matching_resources(name, rest, version, group):
             return resource
-        raise CommandError(f"the server doesn't have a resource type {quoted(name)}")
+        raise CommandError(f"the server doesn't have a resource type {go_quote(name)}")
 
-    def in_category(self, category: str) -> list[DiscoveredResource]:
-        return [resource for resource in self.preferred() if category in resource.categories]
+    def resources_in_category(self, category: str) -> list[DiscoveredResource]:
+        return [resource for resource in self.preferred_resources() if category in resource.categories]
 
-    def of_document(self, document: Document) -> DiscoveredResource:
+    def resource_of_document(self, document: Document) -> DiscoveredResource:
         """Finds a resource by the apiVersion and kind of a document. Raises CommandError."""
         api_version, kind = document.get("apiVersion", ""), document.get("kind", "")
-        for resource in self._of("/apis" if "/" in api_version else "/api"):
+        for resource in self._resources_under_root("/apis" if "/" in api_version else "/api"):
             if resource.api_version == api_version and kind in (resource.kind, resource.kind.lower()):
                 return resource
         raise CommandError(
-            f"no matches for kind {quoted(kind)} in version {quoted(api_version)}\nensure CRDs are installed first"
+            f"no matches for kind {go_quote(kind)} in version {go_quote(api_version)}\nensure CRDs are installed first"
         )
 
-    def _matching(self, name: str, rest: str, version: str, group: str) -> Iterator[DiscoveredResource]:
+    def _matching_resources(self, name: str, rest: str, version: str, group: str) -> Iterator[DiscoveredResource]:
         def called(resource: DiscoveredResource) -> bool:
             return name in (resource.plural, resource.singular, resource.kind.lower())
 
         for root in ("/api", "/apis"):  # The core group and full names take precedence.
             for is_meant in (called, lambda resource: name in resource.short_names):
-                for resource in self._of(root):
+                for resource in self._resources_under_root(root):
                     is_there = (
                         not rest or resource.group == rest or (resource.version, resource.group) == (version, group)
                     )
                     if is_there and is_meant(resource):
                         yield resource
 
-    def _of(self, root: str) -> list[DiscoveredResource]:
+    def _resources_under_root(self, root: str) -> list[DiscoveredResource]:
         if root not in self._roots:
             answer = self._rest.get(root, accept=f"{_ACCEPT},application/json")
             is_aggregated = answer.get("kind") == "APIGroupDiscoveryList"
-            self._roots[root] = list(_resources(answer) if is_aggregated else self._legacy(answer))
+            self._roots[root] = list(
+                _parse_aggregated_resources(answer) if is_aggregated else self._read_legacy_discovery(answer)
+            )
         return self._roots[root]
 
-    def _legacy(self, answer: Document) -> Iterator[DiscoveredResource]:
+    def _read_legacy_discovery(self, answer: Document) -> Iterator[DiscoveredResource]:
         """Reads resources from a server without aggregated discovery, with one request for each group version."""
         if answer.get("kind") == "APIVersions":
             versions = [(version, f"/api/{version}") for version in answer["versions"]]
@@ -150,7 +152,7 @@ class Discovery:
                 )
 
 
-def _resources(answer: Document) -> Iterator[DiscoveredResource]:
+def _parse_aggregated_resources(answer: Document) -> Iterator[DiscoveredResource]:
     for group in answer["items"]:
         for version in group["versions"]:
             for each in version.get("resources") or []:

@@ -31,11 +31,11 @@ class ErrorWithoutPrefix(CommandError):
         return str(self)
 
 
-class Unreachable(ErrorWithoutPrefix):
+class ServerUnreachable(ErrorWithoutPrefix):
     """The server does not respond, or the connection to it fails."""
 
 
-class StatusFailure(CommandError):
+class ServerStatusError(CommandError):
     """An error response of the API server, with its Status document."""
 
     def __init__(self, status: Document, doing: str = "") -> None:
@@ -50,16 +50,16 @@ class StatusFailure(CommandError):
         details = self.status.get("details") or {}
         causes = [f"{cause.get('field', '')}: {cause.get('message', '')}" for cause in details.get("causes") or []]
         if self.reason == "Invalid" and details.get("name"):
-            start = f"The {details.get('kind') or 'request'} {quoted(details['name'])} is invalid: "
+            start = f"The {details.get('kind') or 'request'} {go_quote(details['name'])} is invalid: "
             return start + (causes[0] if len(causes) == 1 else "".join(f"\n* {cause}" for cause in causes))
         if self.reason == "Invalid" and not self.doing:
             return f"The request is invalid: {self}"
-        return self._in_general()
+        return self._generic_message()
 
     def message_in_list(self) -> str:
-        return self._in_general() if self.reason == "Invalid" else super().message_in_list()
+        return self._generic_message() if self.reason == "Invalid" else super().message_in_list()
 
-    def _in_general(self) -> str:
+    def _generic_message(self) -> str:
         message = f"{self.doing}: {self}" if self.doing else str(self)
         return f"Error from server ({self.reason}): {message}" if self.reason else f"Error from server: {message}"
 
@@ -75,7 +75,7 @@ class MultipleErrors(CommandError):
         return "\n".join(error.message_in_list() for error in self.faults)
 
 
-def quoted(text: str) -> str:
+def go_quote(text: str) -> str:
     """Quotes text like Go's %q."""
     escaped = text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
     return f'"{escaped}"'
@@ -88,11 +88,11 @@ class ErrorCollector:
         self.found: list[CommandError] = []
 
     @contextlib.contextmanager
-    def of_one(self) -> Iterator[None]:
+    def collect_errors(self) -> Iterator[None]:
         """Keeps a CommandError for later. Errors of the connection are raised at once."""
         try:
             yield
-        except Unreachable:
+        except ServerUnreachable:
             raise
         except CommandError as failure:
             self.found.append(failure)

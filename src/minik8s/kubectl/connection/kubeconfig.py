@@ -1,7 +1,7 @@
 """Adds and removes the entries of a cluster in kubeconfig files, and leaves other entries unchanged.
 
-`merged` and `without` are pure. `add` and `remove` apply them to a file atomically, under kubectl's own lock
-(FILE.lock), so that a `kubectl config` at the same time loses no changes.
+`merge_entries` and `without_entries` are pure. `add_entries` and `remove_entries` apply them to a file atomically,
+under kubectl's own lock (FILE.lock), so that a `kubectl config` at the same time loses no changes.
 """
 
 import base64
@@ -14,8 +14,8 @@ from typing import Any
 
 import yaml
 
-from minik8s.kit.crypto.tls import Identity, write_private
-from minik8s.kit.data.text_files import as_utf8
+from minik8s.kit.crypto.tls import Identity, write_private_file
+from minik8s.kit.data.text_encoding import as_utf8
 from minik8s.kit.time.clock import SystemClock
 
 _LOCK_WAIT_S = 5.0
@@ -28,7 +28,7 @@ class KubeconfigError(Exception):
     """The kubeconfig file cannot be used. The message contains the reason and a remedy."""
 
 
-def entries(name: str, server: str, identity: Identity) -> Document:
+def admin_kubeconfig(name: str, server: str, identity: Identity) -> Document:
     """Returns a kubeconfig with one cluster, its administrator and the context `name`. Raises OSError."""
     certificate, key, authority = (base64.b64encode(pem).decode() for pem in identity.read())
     return {
@@ -41,7 +41,7 @@ def entries(name: str, server: str, identity: Identity) -> Document:
     }
 
 
-def merged(document: Document, added: Document) -> Document:
+def merge_entries(document: Document, added: Document) -> Document:
     """Returns `document` with the entries and the current context of `added`.
 
     Entries with the same name are replaced.
@@ -55,7 +55,7 @@ def merged(document: Document, added: Document) -> Document:
     return result
 
 
-def without(document: Document, name: str) -> Document:
+def without_entries(document: Document, name: str) -> Document:
     """Returns `document` without the cluster, user and context `name`. If it was the current context, there is none."""
     result = dict(document)
     for section in _SECTIONS:
@@ -65,7 +65,7 @@ def without(document: Document, name: str) -> Document:
     return result
 
 
-def certificates(document: Document, server: str) -> dict[str, bytes]:
+def client_certificates(document: Document, server: str) -> dict[str, bytes]:
     """Returns the embedded client certificates (PEM) of all contexts for the API at `server`, by context."""
     clusters, users = (
         {entry.get("name"): entry.get(kind) or {} for entry in document.get(f"{kind}s") or []}
@@ -80,7 +80,7 @@ def certificates(document: Document, server: str) -> dict[str, bytes]:
     return by_context
 
 
-def user_file() -> Path:
+def user_kubeconfig_path() -> Path:
     """Returns the file to which kubectl writes new contexts.
 
     It is the first existing file of $KUBECONFIG, else its last file; without the variable ~/.kube/config.
@@ -94,31 +94,33 @@ def user_file() -> Path:
     return next((path for path in listed if path.exists()), listed[-1])
 
 
-def add(path: Path, added: Document) -> None:
+def add_entries(path: Path, added: Document) -> None:
     """Merges `added` into the file. A new file gets the mode 0600. Raises KubeconfigError."""
-    change(path, lambda document: merged(document, added))
+    edit_file(path, lambda document: merge_entries(document, added))
 
 
-def refresh(path: Path, added: Document) -> bool:
+def refresh_entries(path: Path, added: Document) -> bool:
     """Replaces existing entries by those of `added`, and keeps the current context.
 
     Returns whether the file has these entries.
     """
     name = added["current-context"]
-    document = read(path)
+    document = read_file(path)
     if not any(entry.get("name") == name for entry in document.get("contexts") or []):
         return False
-    change(path, lambda document: merged(document, added) | {"current-context": document.get("current-context", "")})
+    edit_file(
+        path, lambda document: merge_entries(document, added) | {"current-context": document.get("current-context", "")}
+    )
     return True
 
 
-def remove(path: Path, name: str) -> None:
+def remove_entries(path: Path, name: str) -> None:
     """Removes the entries of `name`, and deletes the file if it is then empty. Raises KubeconfigError."""
     if path.exists():
-        change(path, lambda document: without(document, name))
+        edit_file(path, lambda document: without_entries(document, name))
 
 
-def change(path: Path, edited: Callable[[Document], Document]) -> None:
+def edit_file(path: Path, edited: Callable[[Document], Document]) -> None:
     """Replaces the content of the file by the result of `edited`, and deletes the file if it is then empty.
 
     Raises KubeconfigError.
@@ -126,20 +128,20 @@ def change(path: Path, edited: Callable[[Document], Document]) -> None:
     try:
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         target = path.resolve()  # keep a symbolic link
-        with _locked(target):
-            document = edited(read(target))
+        with _lock_file(target):
+            document = edited(read_file(target))
             if any(value for key, value in document.items() if key not in ("apiVersion", "kind")):
-                write_private(target, yaml.dump(document, Dumper=yaml.CSafeDumper, sort_keys=False).encode())
+                write_private_file(target, yaml.dump(document, Dumper=yaml.CSafeDumper, sort_keys=False).encode())
             else:
                 target.unlink(missing_ok=True)
     except OSError as error:
         raise KubeconfigError(f"cannot change {path}: {error.strerror}: mend it, or give --kubeconfig FILE") from error
 
 
-def read(path: Path) -> Document:
+def read_file(path: Path) -> Document:
     """Returns the content of a file; an empty document if it does not exist. Raises KubeconfigError and OSError."""
     try:
-        document = _parse(path.read_bytes()) or {}
+        document = _parse_kubeconfig(path.read_bytes()) or {}
     except FileNotFoundError:
         return {}
     except yaml.YAMLError as error:
@@ -150,7 +152,7 @@ def read(path: Path) -> Document:
 
 
 @contextlib.contextmanager
-def _locked(path: Path) -> Iterator[None]:
+def _lock_file(path: Path) -> Iterator[None]:
     lock = path.with_name(f"{path.name}.lock")
     clock = SystemClock()
     deadline_s = clock.monotonic_s() + _LOCK_WAIT_S
@@ -168,7 +170,7 @@ def _locked(path: Path) -> Iterator[None]:
         lock.unlink(missing_ok=True)
 
 
-def _parse(text: bytes) -> Any:
+def _parse_kubeconfig(text: bytes) -> Any:
     loader = yaml.CSafeLoader(as_utf8(text))
     try:
         return loader.get_single_data()

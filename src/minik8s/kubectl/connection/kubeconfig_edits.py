@@ -6,24 +6,24 @@ from typing import Any
 
 from minik8s.kubectl.connection import clientconfig
 from minik8s.kubectl.connection.clientconfig import SECTIONS
-from minik8s.kubectl.connection.command_line import Flags
-from minik8s.kubectl.connection.errors import CommandError, quoted
+from minik8s.kubectl.connection.command_line import FlagValues
+from minik8s.kubectl.connection.errors import CommandError, go_quote
 
 Document = dict[str, Any]
 _BOOLEANS = ("insecure-skip-tls-verify", "disable-compression")  # fields that client-go does not accept as text
 
 
-def place_of(flags: Flags, section: str = "", name: str = "") -> Path:
+def file_for_entry(flags: FlagValues, section: str = "", name: str = "") -> Path:
     """Returns the file that contains an entry, or the file for new entries."""
-    from minik8s.kubectl.connection.kubeconfig import user_file
+    from minik8s.kubectl.connection.kubeconfig import user_kubeconfig_path
 
-    for path in clientconfig.files(flags.kubeconfig):
-        if path.exists() and clientconfig.entry(clientconfig.read(path), section, name) is not None:
+    for path in clientconfig.kubeconfig_paths(flags.kubeconfig):
+        if path.exists() and clientconfig.find_entry(clientconfig.read_kubeconfig(path), section, name) is not None:
             return path
-    return Path(flags.kubeconfig) if flags.kubeconfig else user_file()
+    return Path(flags.kubeconfig) if flags.kubeconfig else user_kubeconfig_path()
 
 
-def write_entry(flags: Flags, section: str, name: str, edited: Callable[[Document], Document] | None) -> None:
+def write_entry(flags: FlagValues, section: str, name: str, edited: Callable[[Document], Document] | None) -> None:
     """Changes one entry in its file. None removes it."""
     key = SECTIONS[section]
 
@@ -38,50 +38,53 @@ def write_entry(flags: Flags, section: str, name: str, edited: Callable[[Documen
             result = [each if each is not current else each | {key: edited(each.get(key) or {})} for each in entries]
         return {"apiVersion": "v1", "kind": "Config"} | document | {section: result}
 
-    _change(place_of(flags, section, name), change)
+    _edit_file(file_for_entry(flags, section, name), change)
 
 
-def set_current(flags: Flags, name: str) -> None:
+def set_current_context(flags: FlagValues, name: str) -> None:
     """Sets the current context. Raises CommandError."""
 
     def change(document: Document) -> Document:
         return {"apiVersion": "v1", "kind": "Config"} | document | {"current-context": name}
 
     # The first file with a current context takes precedence, so it is changed there.
-    for path in clientconfig.files(flags.kubeconfig):
-        if path.exists() and clientconfig.read(path).get("current-context"):
-            _change(path, change)
+    for path in clientconfig.kubeconfig_paths(flags.kubeconfig):
+        if path.exists() and clientconfig.read_kubeconfig(path).get("current-context"):
+            _edit_file(path, change)
             return
-    _change(place_of(flags), change)
+    _edit_file(file_for_entry(flags), change)
 
 
-def _change(path: Path, change: Callable[[Document], Document]) -> None:
+def _edit_file(path: Path, change: Callable[[Document], Document]) -> None:
     from minik8s.kubectl.connection import kubeconfig
 
     try:
-        kubeconfig.change(path, change)
+        kubeconfig.edit_file(path, change)
     except kubeconfig.KubeconfigError as error:
         raise CommandError(str(error)) from error
 
 
-def set_property(flags: Flags, path: str, value: str | None) -> None:
+def set_property(flags: FlagValues, path: str, value: str | None) -> None:
     """Sets `current-context`, or a field such as `contexts.NAME.namespace`. NAME may contain dots."""
     if path == "current-context":
-        set_current(flags, value or "")
+        set_current_context(flags, value or "")
         return
     section, _, rest = path.partition(".")
     if section not in SECTIONS or not rest:
-        raise CommandError(f"cannot set {quoted(path)}: it is neither current-context nor SECTION.NAME.FIELD")
-    if value is None and clientconfig.entry(clientconfig.merged(flags.kubeconfig), section, rest) is not None:
+        raise CommandError(f"cannot set {go_quote(path)}: it is neither current-context nor SECTION.NAME.FIELD")
+    if (
+        value is None
+        and clientconfig.find_entry(clientconfig.load_merged_config(flags.kubeconfig), section, rest) is not None
+    ):
         write_entry(flags, section, rest, None)
         return
     name, _, field = rest.rpartition(".")
     if not name:
-        raise CommandError(f"cannot set {quoted(path)}: it is neither current-context nor SECTION.NAME.FIELD")
+        raise CommandError(f"cannot set {go_quote(path)}: it is neither current-context nor SECTION.NAME.FIELD")
     new: Document = {} if value is None else {field: value}
     if value is not None and field in _BOOLEANS:
         if value not in ("true", "false"):
-            raise CommandError(f"strconv.ParseBool: parsing {quoted(value)}: invalid syntax")
+            raise CommandError(f"strconv.ParseBool: parsing {go_quote(value)}: invalid syntax")
         new = {field: value == "true"}
 
     def edited(entry: Document) -> Document:

@@ -9,7 +9,7 @@ from minik8s.kubectl.connection.rest import STRATEGIC_PATCH, RestClient
 Document = dict[str, Any]
 
 
-def of(rest: RestClient, resource: DiscoveredResource) -> Document:
+def fetch_openapi(rest: RestClient, resource: DiscoveredResource) -> Document:
     """Returns the OpenAPI document that describes `resource`. Raises CommandError."""
     place = f"apis/{resource.api_version}" if resource.group else f"api/{resource.version}"
     location = rest.get("/openapi/v3")["paths"].get(place)
@@ -18,7 +18,7 @@ def of(rest: RestClient, resource: DiscoveredResource) -> Document:
     return rest.get(location["serverRelativeURL"])
 
 
-def definition(openapi: Document, resource: DiscoveredResource) -> Document:
+def kind_schema(openapi: Document, resource: DiscoveredResource) -> Document:
     """Returns the schema of the resource's kind. Raises CommandError."""
     for schema in openapi["components"]["schemas"].values():
         for each in schema.get("x-kubernetes-group-version-kind") or []:
@@ -31,5 +31,5 @@ def definition(openapi: Document, resource: DiscoveredResource) -> Document:
 def takes_strategic_patches(openapi: Document, resource: DiscoveredResource) -> bool:
     """Whether the server supports strategic merge patches for this resource. Custom resources do not."""
     name, place = "{name}", "{namespace}"
-    operation = openapi["paths"].get(resource.path(place, name), {}).get("patch") or {}
+    operation = openapi["paths"].get(resource.url_path(place, name), {}).get("patch") or {}
     return STRATEGIC_PATCH in ((operation.get("requestBody") or {}).get("content") or {})

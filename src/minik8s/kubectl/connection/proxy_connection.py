@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING
 from urllib.parse import SplitResult, unquote, urlsplit
 
 from minik8s.kit.net import proxies
-from minik8s.kubectl.connection.errors import CommandError, Unreachable, quoted
+from minik8s.kubectl.connection.errors import CommandError, ServerUnreachable, go_quote
 
 if TYPE_CHECKING:
     from urllib.request import OpenerDirector
 
-is_excepted = proxies.is_excepted  # Kept for importers: earlier releases had it in this module.
+is_excepted = proxies.matches_no_proxy  # Kept for importers: earlier releases had it in this module.
 
 _SOCKS_DOMAIN, _SOCKS_WITH_PASSWORD = 3, 2
 
@@ -40,104 +40,110 @@ class ServerRoute:
         connection = socket.create_connection(at, timeout_s)
         try:
             if self.proxy.scheme.startswith("socks5"):
-                self._ask_socks(connection)
+                self._open_socks_tunnel(connection)
                 return connection
             if self.proxy.scheme == "https":
-                connection = _machine_trust().wrap_socket(connection, server_hostname=at[0])
-            self._ask_http(connection)
+                connection = _system_trust_context().wrap_socket(connection, server_hostname=at[0])
+            self._open_http_tunnel(connection)
         except BaseException:
             connection.close()
             raise
         return connection
 
-    def _ask_http(self, connection: socket.socket) -> None:
+    def _open_http_tunnel(self, connection: socket.socket) -> None:
         target = f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
         lines = [f"CONNECT {target} HTTP/1.1", f"Host: {target}"]
         if self.proxy and self.proxy.username:
-            lines.append(f"Proxy-Authorization: {_basic(self.proxy)}")
+            lines.append(f"Proxy-Authorization: {_basic_auth_header(self.proxy)}")
         connection.sendall("\r\n".join([*lines, "", ""]).encode())
         answer = http.client.HTTPResponse(connection, method="CONNECT")
         try:
             answer.begin()
             if answer.status != http.client.OK:
-                raise Unreachable(f"Unable to connect to the server: proxy: {answer.reason or answer.status}")
+                raise ServerUnreachable(f"Unable to connect to the server: proxy: {answer.reason or answer.status}")
         finally:
             answer.close()
 
-    def _ask_socks(self, connection: socket.socket) -> None:
+    def _open_socks_tunnel(self, connection: socket.socket) -> None:
         """Connects through a SOCKS proxy (RFC 1928, and RFC 1929 for credentials). The proxy resolves the host name."""
-        pair = self._credentials()
+        pair = self._proxy_credentials()
         connection.sendall(b"\5\2\0\2" if pair else b"\5\1\0")
-        _, method = _exactly(connection, 2)
+        _, method = _receive_exactly(connection, 2)
         if method == _SOCKS_WITH_PASSWORD and pair:
             user, password = (part.encode() for part in pair)
             connection.sendall(b"\1" + bytes([len(user)]) + user + bytes([len(password)]) + password)
-            _, method = _exactly(connection, 2)
+            _, method = _receive_exactly(connection, 2)
         if method != 0:
-            raise Unreachable("Unable to connect to the server: socks connect: no acceptable authentication methods")
+            raise ServerUnreachable(
+                "Unable to connect to the server: socks connect: no acceptable authentication methods"
+            )
         name = self.host.encode("idna")
         request = b"\5\1\0" + bytes([_SOCKS_DOMAIN, len(name)]) + name + self.port.to_bytes(2, "big")
         connection.sendall(request)
-        _, error, _, kind = _exactly(connection, 4)
+        _, error, _, kind = _receive_exactly(connection, 4)
         if error:
-            raise Unreachable(f"Unable to connect to the server: socks connect: the proxy refused with code {error}")
-        length = _exactly(connection, 1)[0] if kind == _SOCKS_DOMAIN else {1: 4, 4: 16}.get(kind, 0)
-        _exactly(connection, length + 2)
+            raise ServerUnreachable(
+                f"Unable to connect to the server: socks connect: the proxy refused with code {error}"
+            )
+        length = _receive_exactly(connection, 1)[0] if kind == _SOCKS_DOMAIN else {1: 4, 4: 16}.get(kind, 0)
+        _receive_exactly(connection, length + 2)
 
-    def _credentials(self) -> tuple[str, str] | None:
+    def _proxy_credentials(self) -> tuple[str, str] | None:
         assert self.proxy is not None
         return (unquote(self.proxy.username), unquote(self.proxy.password or "")) if self.proxy.username else None
 
 
-def _basic(proxy: SplitResult) -> str:
+def _basic_auth_header(proxy: SplitResult) -> str:
     pair = f"{unquote(proxy.username or '')}:{unquote(proxy.password or '')}"
     return f"Basic {base64.b64encode(pair.encode()).decode()}"
 
 
-def find(host: str, port: int, *, is_secure: bool, proxy_url: str = "") -> ServerRoute:
+def find_server_route(host: str, port: int, *, is_secure: bool, proxy_url: str = "") -> ServerRoute:
     """Returns the route to a server; `proxy_url` is the kubeconfig's proxy. Raises CommandError."""
     try:
         if proxy_url:
-            return ServerRoute(host, port, proxies.parse(proxy_url))
+            return ServerRoute(host, port, proxies.parse_proxy_url(proxy_url))
         return ServerRoute(
-            host, port, proxies.of_environment(os.environ).find("https" if is_secure else "http", host, port)
+            host,
+            port,
+            proxies.settings_from_environment(os.environ).find_proxy("https" if is_secure else "http", host, port),
         )
     except ValueError as error:
-        raise CommandError(f"invalid proxy-url {quoted(proxy_url)}: {error}" if proxy_url else str(error)) from None
+        raise CommandError(f"invalid proxy-url {go_quote(proxy_url)}: {error}" if proxy_url else str(error)) from None
 
 
-def opener() -> "OpenerDirector":
+def url_opener() -> "OpenerDirector":
     """Returns a URL opener for manifests on web servers, which also uses the proxies of the environment."""
     import urllib.request
 
-    settings = proxies.of_environment(os.environ)
+    settings = proxies.settings_from_environment(os.environ)
 
     class Proxies(urllib.request.ProxyHandler):
         """Selects the proxy for each request, including redirects. Other urllib handlers send the request."""
 
         def http_open(self, request: urllib.request.Request) -> None:
             url = urlsplit(request.full_url)
-            proxy = settings.find(url.scheme, url.hostname or "", url.port)
+            proxy = settings.find_proxy(url.scheme, url.hostname or "", url.port)
             if proxy is None:
                 return
             if proxy.scheme != "http":
                 raise ValueError(f"proxies of the scheme {proxy.scheme} are not supported here")
             if proxy.username:
-                request.add_unredirected_header("Proxy-Authorization", _basic(proxy))
+                request.add_unredirected_header("Proxy-Authorization", _basic_auth_header(proxy))
             request.set_proxy(proxy.netloc.rpartition("@")[2], proxy.scheme)
 
         https_open = http_open
 
-    return urllib.request.build_opener(Proxies({}), urllib.request.HTTPSHandler(context=_machine_trust()))
+    return urllib.request.build_opener(Proxies({}), urllib.request.HTTPSHandler(context=_system_trust_context()))
 
 
-def _machine_trust() -> ssl.SSLContext:
-    from minik8s.kit.crypto.tls import machine_trust  # Imported late: it takes a third of kubectl's start.
+def _system_trust_context() -> ssl.SSLContext:
+    from minik8s.kit.crypto.tls import system_trust_context  # Imported late: it takes a third of kubectl's start.
 
-    return machine_trust()
+    return system_trust_context()
 
 
-def _exactly(connection: socket.socket, size: int) -> bytes:
+def _receive_exactly(connection: socket.socket, size: int) -> bytes:
     data = b""
     while len(data) < size:
         piece = connection.recv(size - len(data))

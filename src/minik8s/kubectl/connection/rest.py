@@ -14,8 +14,8 @@ from urllib.parse import SplitResult, quote, urlencode, urlsplit
 from minik8s.kit.net import retry_after
 from minik8s.kit.net.blocking_client import BlockingClient
 from minik8s.kubectl.connection import credentials, proxy_connection
-from minik8s.kubectl.connection.clientconfig import ServerAccess
-from minik8s.kubectl.connection.errors import CommandError, StatusFailure, Unreachable, quoted
+from minik8s.kubectl.connection.clientconfig import ApiServerAccess
+from minik8s.kubectl.connection.errors import CommandError, ServerStatusError, ServerUnreachable, go_quote
 
 Document = dict[str, Any]
 JSON, MERGE_PATCH, JSON_PATCH = "application/json", "application/merge-patch+json", "application/json-patch+json"
@@ -32,48 +32,50 @@ class RestClient:
     `timeout_s` limits each request; None: no limit.
     """
 
-    def __init__(self, access: ServerAccess, timeout_s: float | None = None) -> None:
+    def __init__(self, access: ApiServerAccess, timeout_s: float | None = None) -> None:
         try:
             self.url: SplitResult = urlsplit(access.server)
             self.port = self.url.port or (443 if self.url.scheme == "https" else 80)
         except ValueError as error:
-            raise CommandError(f"parse {quoted(access.server)}: {error}") from error
+            raise CommandError(f"parse {go_quote(access.server)}: {error}") from error
         self.host = self.url.hostname or "localhost"
         self.server_name: str = access.cluster.get("tls-server-name") or ""
         self._access, self._timeout_s = access, timeout_s
         proxy_url = access.cluster.get("proxy-url") or ""
-        self._way = proxy_connection.find(
+        self._way = proxy_connection.find_server_route(
             self.host, self.port, is_secure=self.url.scheme == "https", proxy_url=proxy_url
         )
-        self._client = BlockingClient(self._open, keep_alive=True)
+        self._client = BlockingClient(self._open_http_connection, keep_alive=True)
         # Each warning is a header, and an object can have hundreds of unknown fields. Python's limit is 100 headers.
         http.client._MAXHEADERS = _HEADERS_MAX  # type: ignore[attr-defined]
         # As in client-go, credentials are never sent without TLS.
         self.is_secure = self.url.scheme == "https"
-        user = credentials.user_of(access) if self.is_secure else {}
-        self.tls: ssl.SSLContext | None = credentials.tls_of(access.cluster, user) if self.is_secure else None
-        self.headers: dict[str, Any] = {"User-Agent": "minik8s-kubectl"} | credentials.headers_of(user)
+        user = credentials.resolve_user(access) if self.is_secure else {}
+        self.tls: ssl.SSLContext | None = (
+            credentials.build_tls_context(access.cluster, user) if self.is_secure else None
+        )
+        self.headers: dict[str, Any] = {"User-Agent": "minik8s-kubectl"} | credentials.auth_headers(user)
 
     def get(self, path: str, *, accept: str = JSON, **query: Any) -> Document:
         """Sends a GET request, and returns the document."""
-        return self.call("GET", path, accept=accept, **query)
+        return self.request_document("GET", path, accept=accept, **query)
 
-    def call(
+    def request_document(
         self, method: str, path: str, body: Any = None, *, content_type: str = JSON, accept: str = JSON, **query: Any
     ) -> Document:
         """Sends a request, and returns the document in the response.
 
-        `query` omits values that are None or "". Raises CommandError and StatusFailure.
+        `query` omits values that are None or "". Raises CommandError and ServerStatusError.
         """
         data = None if body is None else json.dumps(body).encode()
-        text = self.text(method, path, data, content_type=content_type, accept=accept, **query)
+        text = self.request_bytes(method, path, data, content_type=content_type, accept=accept, **query)
         try:
             document: Document = json.loads(text)
         except ValueError as error:
             raise CommandError(f"the server's response to {path} is not JSON: {text[:80]!r}") from error
         return document
 
-    def text(
+    def request_bytes(
         self,
         method: str,
         path: str,
@@ -83,48 +85,48 @@ class RestClient:
         accept: str = "*/*",
         **query: Any,
     ) -> bytes:
-        """Sends a request, and returns the body of the response. Raises CommandError and StatusFailure."""
+        """Sends a request, and returns the body of the response. Raises CommandError and ServerStatusError."""
         headers = {"Accept": accept} | ({"Content-Type": content_type} if data is not None else {})
-        with self._retried(method, path, data, headers, query) as response, self._translated_errors():
+        with self._request_with_retries(method, path, data, headers, query) as response, self._translate_errors():
             body = response.read()
-        _warn(response)
+        _print_warnings(response)
         if response.status >= 400:
-            raise refusal(response.status, body)
+            raise failure_from_response(response.status, body)
         return body
 
     @contextlib.contextmanager
     def stream(self, path: str, *, accept: str = JSON, **query: Any) -> Iterator[http.client.HTTPResponse]:
-        """Opens a response that is read in pieces. Raises CommandError and StatusFailure."""
-        with self._retried("GET", path, None, {"Accept": accept}, query) as response:
+        """Opens a response that is read in pieces. Raises CommandError and ServerStatusError."""
+        with self._request_with_retries("GET", path, None, {"Accept": accept}, query) as response:
             if response.status >= 400:
-                raise refusal(response.status, b"".join(self.pieces(response, by_line=False)))
+                raise failure_from_response(response.status, b"".join(self.read_chunks(response, by_line=False)))
             yield response
 
     @contextlib.contextmanager
-    def exchange(
+    def request_unchecked(
         self, method: str, path: str, body: bytes | None, headers: dict[str, str], **query: Any
     ) -> Iterator[http.client.HTTPResponse]:
         """Sends a request, and returns any response, including errors. Raises CommandError."""
-        target = self.target(path, query)
+        target = self.request_target(path, query)
         with contextlib.ExitStack() as stack:
-            with self._translated_errors():  # Errors of the caller's block are not translated.
+            with self._translate_errors():  # Errors of the caller's block are not translated.
                 request = self._client.request(method, target, body, self.headers | headers, self._timeout_s)
                 response = stack.enter_context(request)
             yield response
 
     def watch(self, path: str, *, accept: str = JSON, **query: Any) -> Iterator[Document]:
-        """Yields events until the server ends the watch. An ERROR event is raised as StatusFailure."""
+        """Yields events until the server ends the watch. An ERROR event is raised as ServerStatusError."""
         with self.stream(path, accept=accept, watch="true", **query) as response:
-            for line in self.pieces(response, by_line=True):
+            for line in self.read_chunks(response, by_line=True):
                 event: Document = json.loads(line)
                 if event["type"] == "ERROR":
-                    raise StatusFailure(event["object"])
+                    raise ServerStatusError(event["object"])
                 yield event
 
-    def pieces(self, response: http.client.HTTPResponse, *, by_line: bool) -> Iterator[bytes]:
+    def read_chunks(self, response: http.client.HTTPResponse, *, by_line: bool) -> Iterator[bytes]:
         """Yields the content of a response as it arrives. Raises CommandError."""
         while True:
-            with self._translated_errors():
+            with self._translate_errors():
                 piece = response.readline() if by_line else response.read1(_CHUNK_BYTES)
             if not piece:
                 return
@@ -133,7 +135,7 @@ class RestClient:
     def close(self) -> None:
         self._client.close()
 
-    def target(self, path: str, query: Mapping[str, Any]) -> str:
+    def request_target(self, path: str, query: Mapping[str, Any]) -> str:
         """Returns path and query for the request line."""
         pairs = urlencode({key: value for key, value in query.items() if value not in (None, "")}, doseq=True)
         if "?" not in path:
@@ -141,13 +143,15 @@ class RestClient:
         return self.url.path.rstrip("/") + path + (f"{'&' if '?' in path else '?'}{pairs}" if pairs else "")
 
     @contextlib.contextmanager
-    def _retried(
+    def _request_with_retries(
         self, method: str, path: str, data: bytes | None, headers: dict[str, str], query: dict[str, Any]
     ) -> Iterator[http.client.HTTPResponse]:
-        """Does as `exchange`. If the server is busy, it retries after Retry-After, up to ten times as client-go."""
+        """As `request_unchecked`. If the server is busy, retries after Retry-After, up to ten times as client-go."""
         for retries_left in range(retry_after.RETRIES_MAX, -1, -1):
-            with self.exchange(method, path, data, headers, **query) as response:
-                wait_s = retry_after.busy_s(response.status, response.headers["Retry-After"], response.headers["Date"])
+            with self.request_unchecked(method, path, data, headers, **query) as response:
+                wait_s = retry_after.retry_delay_if_busy_s(
+                    response.status, response.headers["Retry-After"], response.headers["Date"]
+                )
                 if wait_s is None or not retries_left or (self._timeout_s and wait_s > self._timeout_s):
                     yield response
                     return
@@ -160,7 +164,7 @@ class RestClient:
         raw.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         return raw
 
-    def _open(self, timeout_s: float | None) -> http.client.HTTPConnection:
+    def _open_http_connection(self, timeout_s: float | None) -> http.client.HTTPConnection:
         raw = self.connect()
         connection = http.client.HTTPConnection(self.host, self.port)
         connection.sock = self.tls.wrap_socket(raw, server_hostname=self.server_name or self.host) if self.tls else raw
@@ -168,7 +172,7 @@ class RestClient:
         return connection
 
     @contextlib.contextmanager
-    def _translated_errors(self) -> Iterator[None]:
+    def _translate_errors(self) -> Iterator[None]:
         """Converts connection errors to kubectl's messages, with a hint for the user."""
         place = self.url.netloc
         try:
@@ -180,34 +184,36 @@ class RestClient:
                 else "No kubeconfig with a cluster was found. To create a cluster and a kubeconfig, run: minik8s up"
             )
             message = f"The connection to the server {place} was refused - did you specify the right host or port?"
-            raise Unreachable(f"{message}\n{hint}") from error
+            raise ServerUnreachable(f"{message}\n{hint}") from error
         except ssl.SSLCertVerificationError as error:
             why = f"tls: failed to verify certificate: x509: {error.verify_message}"
-            raise Unreachable(f"Unable to connect to the server: {why}") from error
+            raise ServerUnreachable(f"Unable to connect to the server: {why}") from error
         except socket.gaierror as error:
-            raise Unreachable(f"Unable to connect to the server: dial tcp: lookup {self.host}: no such host") from error
+            raise ServerUnreachable(
+                f"Unable to connect to the server: dial tcp: lookup {self.host}: no such host"
+            ) from error
         except TimeoutError as error:
-            raise Unreachable("Unable to connect to the server: request timed out") from error
+            raise ServerUnreachable("Unable to connect to the server: request timed out") from error
         except (OSError, http.client.HTTPException) as error:
-            raise Unreachable(f"Unable to connect to the server: {error or type(error).__name__}") from error
+            raise ServerUnreachable(f"Unable to connect to the server: {error or type(error).__name__}") from error
 
 
-def refusal(status: int, body: bytes) -> StatusFailure:
+def failure_from_response(status: int, body: bytes) -> ServerStatusError:
     """Returns the error for an unsuccessful response: its Status, or one that is made from the body."""
     try:
         document = json.loads(body)
         if isinstance(document, dict) and document.get("kind") == "Status":
-            return StatusFailure(document)
+            return ServerStatusError(document)
     except ValueError:
         pass
     text = body[:500].decode(errors="replace").strip() or http.client.responses.get(status, "")
     reasons = {401: "Unauthorized", 403: "Forbidden", 404: "NotFound", 409: "Conflict", 503: "ServiceUnavailable"}
     if status == 404:
         text = "the server could not find the requested resource"
-    return StatusFailure({"message": text, "reason": reasons.get(status, "InternalError"), "code": status})
+    return ServerStatusError({"message": text, "reason": reasons.get(status, "InternalError"), "code": status})
 
 
-def _warn(response: http.client.HTTPResponse) -> None:
+def _print_warnings(response: http.client.HTTPResponse) -> None:
     """Prints the server's warnings to standard error, without duplicates."""
     for warning in dict.fromkeys(response.headers.get_all("Warning") or []):
         _, _, text = warning.partition(" - ") if warning.startswith("299 - ") else ("", "", warning)

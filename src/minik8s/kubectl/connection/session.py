@@ -2,34 +2,34 @@
 
 from functools import cached_property
 
-from minik8s.api.syntax.duration import duration_s
+from minik8s.api.syntax.duration import parse_duration_s
 from minik8s.kubectl.connection import clientconfig
-from minik8s.kubectl.connection.command_line import Flag, Flags
+from minik8s.kubectl.connection.command_line import FlagDefinition, FlagValues
 from minik8s.kubectl.connection.discovery import Discovery
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.rest import RestClient
 
 GLOBAL_FLAGS = (
-    Flag("as", help="Username to impersonate for the operation."),
-    Flag("as-group", kind="array", help="Group to impersonate for the operation; can be repeated."),
-    Flag("as-uid", help="UID to impersonate for the operation."),
-    Flag("cache-dir", help="Accepted for compatibility. Nothing is cached."),
-    Flag("certificate-authority", help="Path to a cert file for the certificate authority."),
-    Flag("client-certificate", help="Path to a client certificate file for TLS."),
-    Flag("client-key", help="Path to a client key file for TLS."),
-    Flag("cluster", help="The name of the kubeconfig cluster to use."),
-    Flag("context", help="The name of the kubeconfig context to use."),
-    Flag("insecure-skip-tls-verify", kind="bool", help="Do not verify the server's certificate."),
-    Flag("kubeconfig", help="Path to the kubeconfig file to use for CLI requests."),
-    Flag("namespace", "n", help="If present, the namespace scope for this CLI request."),
-    Flag("password", help="Password for basic authentication to the API server."),
-    Flag("request-timeout", default="0", help="Time limit for a single request; 0: no limit."),
-    Flag("server", "s", help="The address and port of the Kubernetes API server."),
-    Flag("tls-server-name", help="Server name to use for server certificate validation."),
-    Flag("token", help="Bearer token for authentication to the API server."),
-    Flag("user", help="The name of the kubeconfig user to use."),
-    Flag("username", help="Username for basic authentication to the API server."),
-    Flag("v", "v", kind="int", help="Accepted for compatibility. Nothing is logged."),
+    FlagDefinition("as", help="Username to impersonate for the operation."),
+    FlagDefinition("as-group", kind="array", help="Group to impersonate for the operation; can be repeated."),
+    FlagDefinition("as-uid", help="UID to impersonate for the operation."),
+    FlagDefinition("cache-dir", help="Accepted for compatibility. Nothing is cached."),
+    FlagDefinition("certificate-authority", help="Path to a cert file for the certificate authority."),
+    FlagDefinition("client-certificate", help="Path to a client certificate file for TLS."),
+    FlagDefinition("client-key", help="Path to a client key file for TLS."),
+    FlagDefinition("cluster", help="The name of the kubeconfig cluster to use."),
+    FlagDefinition("context", help="The name of the kubeconfig context to use."),
+    FlagDefinition("insecure-skip-tls-verify", kind="bool", help="Do not verify the server's certificate."),
+    FlagDefinition("kubeconfig", help="Path to the kubeconfig file to use for CLI requests."),
+    FlagDefinition("namespace", "n", help="If present, the namespace scope for this CLI request."),
+    FlagDefinition("password", help="Password for basic authentication to the API server."),
+    FlagDefinition("request-timeout", default="0", help="Time limit for a single request; 0: no limit."),
+    FlagDefinition("server", "s", help="The address and port of the Kubernetes API server."),
+    FlagDefinition("tls-server-name", help="Server name to use for server certificate validation."),
+    FlagDefinition("token", help="Bearer token for authentication to the API server."),
+    FlagDefinition("user", help="The name of the kubeconfig user to use."),
+    FlagDefinition("username", help="Username for basic authentication to the API server."),
+    FlagDefinition("v", "v", kind="int", help="Accepted for compatibility. Nothing is logged."),
 )
 
 
@@ -39,18 +39,18 @@ class CommandContext:
     It reads files and opens connections only when they are needed.
     """
 
-    def __init__(self, flags: Flags) -> None:
+    def __init__(self, flags: FlagValues) -> None:
         self.flags = flags
 
     @cached_property
-    def access(self) -> clientconfig.ServerAccess:
-        return clientconfig.access(self.flags)
+    def access(self) -> clientconfig.ApiServerAccess:
+        return clientconfig.resolve_server_access(self.flags)
 
     @cached_property
     def rest(self) -> RestClient:
         text = self.flags.request_timeout
         try:
-            timeout_s = duration_s(f"{text}s" if text.isdigit() else text)
+            timeout_s = parse_duration_s(f"{text}s" if text.isdigit() else text)
         except ValueError:
             raise CommandError(
                 f'Invalid timeout value "{text}". Timeout must be a single integer in seconds, or an integer'

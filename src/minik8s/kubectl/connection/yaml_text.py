@@ -5,7 +5,7 @@ import re
 from typing import Any
 
 from minik8s.api.encoding import yaml_body
-from minik8s.kit.data.text_files import as_utf8, foreign_line
+from minik8s.kit.data.text_encoding import as_utf8, first_non_utf8_line
 
 # Strings that YAML would read as another type without quotes. go-yaml quotes them.
 _OTHER = re.compile(
@@ -28,9 +28,9 @@ _WIDTH = 80  # length after which go-yaml wraps lines at spaces
 def load_yaml(text: bytes) -> Any:
     """Decodes one YAML document like Go's decoder. Raises ValueError."""
     text = as_utf8(text)
-    if line := foreign_line(text):
+    if line := first_non_utf8_line(text):
         raise ValueError(f"yaml: line {line}: invalid UTF-8. Save the file in UTF-8")
-    return yaml_body.load(text)
+    return yaml_body.decode_yaml(text)
 
 
 def dump_yaml(document: Any) -> str:

@@ -2,42 +2,47 @@
 
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, StatusFailure, quoted
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, ServerStatusError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.create.generator import generator, metadata, pairs
-from minik8s.kubectl.output.printers import OUTPUT, printer
+from minik8s.kubectl.create.generator import generator, new_object_metadata, parse_key_value_pairs
+from minik8s.kubectl.output.printers import OUTPUT, printer_for_flags
 
 Document = dict[str, Any]
 _RBAC = "rbac.authorization.k8s.io"
 
 
-def _account(kubectl: CommandContext, name: str, words: list[str], flags: Flags) -> Document:
-    return {"kind": "ServiceAccount", "apiVersion": "v1", "metadata": metadata(name)}
+def _generate_service_account(kubectl: CommandContext, name: str, words: list[str], flags: FlagValues) -> Document:
+    return {"kind": "ServiceAccount", "apiVersion": "v1", "metadata": new_object_metadata(name)}
 
 
-def _role(kubectl: CommandContext, name: str, words: list[str], flags: Flags) -> Document:
+def _generate_role(kubectl: CommandContext, name: str, words: list[str], flags: FlagValues) -> Document:
     if not flags.verb:
         raise CommandError("at least one verb must be specified")
     if not flags.resource:
         raise CommandError("at least one resource must be specified")
-    return {"kind": "Role", "apiVersion": f"{_RBAC}/v1", "metadata": metadata(name), "rules": _rules(kubectl, flags)}
+    return {
+        "kind": "Role",
+        "apiVersion": f"{_RBAC}/v1",
+        "metadata": new_object_metadata(name),
+        "rules": _policy_rules(kubectl, flags),
+    }
 
 
-def _clusterrole(kubectl: CommandContext, name: str, words: list[str], flags: Flags) -> Document:
-    document: Document = {"kind": "ClusterRole", "apiVersion": f"{_RBAC}/v1", "metadata": metadata(name)}
+def _generate_cluster_role(kubectl: CommandContext, name: str, words: list[str], flags: FlagValues) -> Document:
+    document: Document = {"kind": "ClusterRole", "apiVersion": f"{_RBAC}/v1", "metadata": new_object_metadata(name)}
     if flags.aggregation_rule:
-        selector = {"matchLabels": pairs(flags.aggregation_rule, "aggregation-rule")}
+        selector = {"matchLabels": parse_key_value_pairs(flags.aggregation_rule, "aggregation-rule")}
         return document | {"aggregationRule": {"clusterRoleSelectors": [selector]}, "rules": None}
     if not flags.verb:
         raise CommandError("at least one verb must be specified")
     if not flags.resource and not flags.non_resource_url:
         raise CommandError("one of resource or nonResourceURL must be specified")
     urls = [{"nonResourceURLs": flags.non_resource_url, "verbs": flags.verb}] if flags.non_resource_url else []
-    return document | {"rules": (_rules(kubectl, flags) if flags.resource else []) + urls}
+    return document | {"rules": (_policy_rules(kubectl, flags) if flags.resource else []) + urls}
 
 
-def _rules(kubectl: CommandContext, flags: Flags) -> list[Document]:
+def _policy_rules(kubectl: CommandContext, flags: FlagValues) -> list[Document]:
     """Returns a rule for each API group. Raises CommandError for unknown resources."""
     groups: dict[str, list[str]] = {}
     for text in flags.resource:
@@ -45,7 +50,7 @@ def _rules(kubectl: CommandContext, flags: Flags) -> list[Document]:
         if word == "*":
             groups.setdefault("*", []).append(text)
             continue
-        resource = kubectl.discovery.find(word)
+        resource = kubectl.discovery.find_resource(word)
         place = f"{resource.plural}/{subresource}" if subresource else resource.plural
         if place not in groups.setdefault(resource.group, []):
             groups[resource.group].append(place)
@@ -56,30 +61,30 @@ def _rules(kubectl: CommandContext, flags: Flags) -> list[Document]:
     ]
 
 
-def _binding(kubectl: CommandContext, name: str, words: list[str], flags: Flags) -> Document:
+def _generate_role_binding(kubectl: CommandContext, name: str, words: list[str], flags: FlagValues) -> Document:
     if bool(flags.clusterrole) == bool(flags.role):
         raise CommandError("exactly one of clusterrole or role must be specified")
     kind, role = ("Role", flags.role) if flags.role else ("ClusterRole", flags.clusterrole)
-    return _bound("RoleBinding", name, kind, role, flags)
+    return _binding_document("RoleBinding", name, kind, role, flags)
 
 
-def _clusterbinding(kubectl: CommandContext, name: str, words: list[str], flags: Flags) -> Document:
+def _generate_cluster_binding(kubectl: CommandContext, name: str, words: list[str], flags: FlagValues) -> Document:
     if not flags.clusterrole:
         raise CommandError('required flag(s) "clusterrole" not set')
-    return _bound("ClusterRoleBinding", name, "ClusterRole", flags.clusterrole, flags)
+    return _binding_document("ClusterRoleBinding", name, "ClusterRole", flags.clusterrole, flags)
 
 
-def _bound(binding: str, name: str, kind: str, role: str, flags: Flags) -> Document:
+def _binding_document(binding: str, name: str, kind: str, role: str, flags: FlagValues) -> Document:
     return {
         "kind": binding,
         "apiVersion": f"{_RBAC}/v1",
-        "metadata": metadata(name),
-        "subjects": subjects(flags),
+        "metadata": new_object_metadata(name),
+        "subjects": subjects_from_flags(flags),
         "roleRef": {"apiGroup": _RBAC, "kind": kind, "name": role},
     }
 
 
-def subjects(flags: Flags) -> list[Document]:
+def subjects_from_flags(flags: FlagValues) -> list[Document]:
     """Returns the subjects that --user, --group and --serviceaccount name. Raises CommandError."""
     bound = [{"apiGroup": _RBAC, "kind": "User", "name": user} for user in flags.user]
     bound += [{"apiGroup": _RBAC, "kind": "Group", "name": group} for group in flags.group]
@@ -91,7 +96,7 @@ def subjects(flags: Flags) -> list[Document]:
     return bound
 
 
-def _token(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
+def _run_create_token(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if len(words) != 1:
         raise CommandError(f"exactly one NAME is required, got {len(words)}")
     spec: Document = {"audiences": flags.audience or None}
@@ -108,55 +113,60 @@ def _token(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
     request = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": spec}
     path = f"/api/v1/namespaces/{kubectl.namespace}/serviceaccounts/{words[0]}/token"
     try:
-        answer = kubectl.rest.call("POST", path, request)
-    except StatusFailure as failure:
+        answer = kubectl.rest.request_document("POST", path, request)
+    except ServerStatusError as failure:
         raise CommandError(f"failed to create token: {failure}") from failure
     if not (answer.get("status") or {}).get("token"):
-        raise CommandError(f"failed to create token: no token in the answer for {quoted(words[0])}")
-    write = printer(flags)
+        raise CommandError(f"failed to create token: no token in the answer for {go_quote(words[0])}")
+    write = printer_for_flags(flags)
     print(write(answer) if write else answer["status"]["token"] + "\n", end="")
 
 
 _RULES = (
-    Flag("verb", kind="list", help="Verbs that the role allows."),
-    Flag(
+    FlagDefinition("verb", kind="list", help="Verbs that the role allows."),
+    FlagDefinition(
         "resource",
         kind="list",
         help="Resources that the role applies to, optionally with a subresource: pods,pods/log,deployments.apps.",
     ),
-    Flag("resource-name", kind="array", help="Names of the objects that the role applies to."),
+    FlagDefinition("resource-name", kind="array", help="Names of the objects that the role applies to."),
 )
 _SUBJECTS = (
-    Flag("user", kind="array", help="Usernames to bind to the role."),
-    Flag("group", kind="array", help="Groups to bind to the role."),
-    Flag("serviceaccount", kind="array", help="Service accounts to bind to the role, as <namespace>:<name>."),
+    FlagDefinition("user", kind="array", help="Usernames to bind to the role."),
+    FlagDefinition("group", kind="array", help="Groups to bind to the role."),
+    FlagDefinition("serviceaccount", kind="array", help="Service accounts to bind to the role, as <namespace>:<name>."),
 )
-_CLUSTERROLE = Flag("clusterrole", help="ClusterRole that the binding refers to.")
+_CLUSTERROLE = FlagDefinition("clusterrole", help="ClusterRole that the binding refers to.")
 
 COMMANDS = (
-    generator("serviceaccount NAME", "Create a service account with the specified name", _account,
+    generator("serviceaccount NAME", "Create a service account with the specified name", _generate_service_account,
               aliases=("sa",)),
     CommandSpec(
         "token SERVICE_ACCOUNT_NAME",
         "Request a service account token",
-        _token,
+        _run_create_token,
         (
-            Flag("audience", kind="array", help="Audience of the token. May be repeated."),
-            Flag("duration", kind="duration", help="Requested lifetime. The server may choose another one."),
-            Flag("bound-object-kind", help="Kind of the object whose deletion ends the token: Pod, Secret or Node."),
-            Flag("bound-object-name", help="Its name."),
-            Flag("bound-object-uid", help="Its UID."),
+            FlagDefinition("audience", kind="array", help="Audience of the token. May be repeated."),
+            FlagDefinition("duration", kind="duration", help="Requested lifetime. The server may choose another one."),
+            FlagDefinition("bound-object-kind",
+                           help="Kind of the object whose deletion ends the token: Pod, Secret or Node."),
+            FlagDefinition("bound-object-name", help="Its name."),
+            FlagDefinition("bound-object-uid", help="Its UID."),
             *OUTPUT,
         ),
     ),
     generator("role NAME --verb=verb --resource=resource.group/subresource", "Create a role with single rule",
-              _role, *_RULES),
-    generator("clusterrole NAME --verb=verb --resource=resource.group", "Create a cluster role", _clusterrole, *_RULES,
-              Flag("non-resource-url", kind="list", help="Non-resource URLs that the role applies to."),
-              Flag("aggregation-rule", kind="list", help="Labels of the ClusterRoles to combine, as KEY=VALUE.")),
+              _generate_role, *_RULES),
+    generator("clusterrole NAME --verb=verb --resource=resource.group", "Create a cluster role", _generate_cluster_role,
+              *_RULES,
+              FlagDefinition("non-resource-url", kind="list", help="Non-resource URLs that the role applies to."),
+              FlagDefinition("aggregation-rule", kind="list",
+                             help="Labels of the ClusterRoles to combine, as KEY=VALUE.")),
     generator("rolebinding NAME --clusterrole=NAME|--role=NAME [--user=username]",
-              "Create a role binding for a particular role or cluster role", _binding, _CLUSTERROLE, *_SUBJECTS,
-              Flag("role", help="Role that the binding refers to.")),
+              "Create a role binding for a particular role or cluster role", _generate_role_binding, _CLUSTERROLE,
+              *_SUBJECTS,
+              FlagDefinition("role", help="Role that the binding refers to.")),
     generator("clusterrolebinding NAME --clusterrole=NAME [--user=username]",
-              "Create a cluster role binding for a particular cluster role", _clusterbinding, _CLUSTERROLE, *_SUBJECTS),
+              "Create a cluster role binding for a particular cluster role", _generate_cluster_binding, _CLUSTERROLE,
+              *_SUBJECTS),
 )  # fmt: skip

@@ -3,23 +3,25 @@
 from collections.abc import Callable
 from typing import Any
 
-from minik8s.kubectl import mutations
-from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, StatusFailure, quoted
+from minik8s.kubectl import write_requests
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
+from minik8s.kubectl.connection.errors import CommandError, ServerStatusError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, dry_run
-from minik8s.kubectl.resource_arguments import ResourceArgument, of_document
+from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, dry_run_strategy
+from minik8s.kubectl.resource_arguments import ResourceArgument, argument_for_document
 
 Document = dict[str, Any]
 _PLAIN = ("Namespace", "Role", "ClusterRole")  # kinds whose errors kubectl prints without a prefix
-Build = Callable[[CommandContext, str, list[str], Flags], Document]
+Build = Callable[[CommandContext, str, list[str], FlagValues], Document]
 """Function that makes the object from (kubectl, name, other arguments, flags)."""
 
 
-def generator(usage: str, short: str, build: Build, *flags: Flag, aliases: tuple[str, ...] = ()) -> CommandSpec:
+def generator(
+    usage: str, short: str, build: Build, *flags: FlagDefinition, aliases: tuple[str, ...] = ()
+) -> CommandSpec:
     """Returns a subcommand of `create`, whose first argument is the object's name."""
 
-    def run(kubectl: CommandContext, words: Arguments, values: Flags) -> None:
+    def run(kubectl: CommandContext, words: PositionalArguments, values: FlagValues) -> None:
         if not words:
             raise CommandError(
                 f"exactly one NAME is required, got 0\nSee 'kubectl create {usage.split()[0]} -h' for help and examples"
@@ -28,33 +30,41 @@ def generator(usage: str, short: str, build: Build, *flags: Flag, aliases: tuple
             raise CommandError(f"exactly one NAME is required, got {len(words)}")
         document = build(kubectl, words[0], words[1:], values)
         try:
-            make(kubectl, document, values)
-        except StatusFailure as failure:
+            create_or_print(kubectl, document, values)
+        except ServerStatusError as failure:
             if document["kind"] in _PLAIN:
                 raise
             raise CommandError(f"failed to create {document['kind'].lower()}: {failure}") from failure
 
-    common = (*OUTPUT, DRY_RUN, mutations.VALIDATE, mutations.SAVE_CONFIG, mutations.field_manager("kubectl-create"))
+    common = (
+        *OUTPUT,
+        DRY_RUN,
+        write_requests.VALIDATE,
+        write_requests.SAVE_CONFIG,
+        write_requests.field_manager_flag("kubectl-create"),
+    )
     return CommandSpec(usage, short, run, (*flags, *common), aliases=aliases)
 
 
-def make(kubectl: CommandContext, document: Document, flags: Flags, operation: str = "created") -> ResourceArgument:
+def create_or_print(
+    kubectl: CommandContext, document: Document, flags: FlagValues, operation: str = "created"
+) -> ResourceArgument:
     """Creates the object on the server, or only prints it, as the flags require."""
     report = ObjectPrinter(flags)
-    if dry_run(flags) == "client":
-        item = offline(document)
+    if dry_run_strategy(flags) == "client":
+        item = offline_resource_argument(document)
         if kubectl.is_namespace_asked and item.resource.is_namespaced:
             document["metadata"]["namespace"] = kubectl.namespace
     else:
-        item = of_document(kubectl, document)
+        item = argument_for_document(kubectl, document)
     if vars(flags).get("save_config"):
-        item.document = mutations.with_last_applied(item.document)
-    mutations.create(kubectl, item, flags)
-    report.tell(item, operation)
+        item.document = write_requests.with_last_applied(item.document)
+    write_requests.create(kubectl, item, flags)
+    report.print_result(item, operation)
     return item
 
 
-def offline(document: Document) -> ResourceArgument:
+def offline_resource_argument(document: Document) -> ResourceArgument:
     """Returns a ResourceArgument for printing, without access to a server."""
     from minik8s.kubectl.connection.discovery import DiscoveredResource
 
@@ -69,7 +79,7 @@ def offline(document: Document) -> ResourceArgument:
     )
 
 
-def pairs(texts: list[str], flag: str) -> dict[str, str]:
+def parse_key_value_pairs(texts: list[str], flag: str) -> dict[str, str]:
     """Parses a list of `KEY=VALUE`. Raises CommandError."""
     values = {}
     for text in texts:
@@ -80,14 +90,14 @@ def pairs(texts: list[str], flag: str) -> dict[str, str]:
     return values
 
 
-def whole_number(text: str) -> int:
+def parse_integer(text: str) -> int:
     """Parses an integer. Raises CommandError with Go's message."""
     try:
         return int(text)
     except ValueError:
-        raise CommandError(f"strconv.Atoi: parsing {quoted(text)}: invalid syntax") from None
+        raise CommandError(f"strconv.Atoi: parsing {go_quote(text)}: invalid syntax") from None
 
 
-def metadata(name: str, **fields: Any) -> Document:
+def new_object_metadata(name: str, **fields: Any) -> Document:
     """Returns the metadata of a new object. As in Go, creationTimestamp is null."""
     return {"name": name, "creationTimestamp": None, **fields}

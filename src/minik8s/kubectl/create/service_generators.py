@@ -3,20 +3,20 @@
 import re
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import CommandSpec, Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, quoted
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues
+from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.create.generator import generator, metadata
+from minik8s.kubectl.create.generator import generator, new_object_metadata
 
 Document = dict[str, Any]
 _RULE = re.compile(r"([^/=]*)(/[^=*]*)?(\*)?=([^:,]+):([^,]+)(?:,tls(?:=(.*))?)?")
 
 
-def port(text: str, protocol: str = "TCP") -> Document:
+def parse_service_port(text: str, protocol: str = "TCP") -> Document:
     """Parses a port of a Service: `80`, `80:8080` or `80:http`. Raises CommandError."""
     number, _, target = text.partition(":")
     if not number.isdigit() or not 0 < int(number) < 65536:
-        raise CommandError(f"invalid port {quoted(text)}: must be PORT or PORT:TARGETPORT")
+        raise CommandError(f"invalid port {go_quote(text)}: must be PORT or PORT:TARGETPORT")
     target = target or number
     return {
         "name": text.replace(":", "-"),
@@ -26,11 +26,11 @@ def port(text: str, protocol: str = "TCP") -> Document:
     }
 
 
-def _service(kind: str) -> Any:
-    def build(kubectl: CommandContext, name: str, words: list[str], flags: Flags) -> Document:
+def _service_generator(kind: str) -> Any:
+    def build(kubectl: CommandContext, name: str, words: list[str], flags: FlagValues) -> Document:
         labels = {"app": name}
         values = vars(flags)
-        spec: Document = {"ports": [port(text) for text in flags.tcp]} if flags.tcp else {}
+        spec: Document = {"ports": [parse_service_port(text) for text in flags.tcp]} if flags.tcp else {}
         spec |= {"selector": labels, "type": kind}
         if not flags.tcp and kind != "ExternalName" and values.get("clusterip") != "None":
             raise CommandError("at least one tcp port specifier must be provided")
@@ -46,7 +46,7 @@ def _service(kind: str) -> Any:
         return {
             "kind": "Service",
             "apiVersion": "v1",
-            "metadata": metadata(name, labels=labels),
+            "metadata": new_object_metadata(name, labels=labels),
             "spec": spec,
             "status": status,
         }
@@ -54,7 +54,7 @@ def _service(kind: str) -> Any:
     return build
 
 
-def _ingress(kubectl: CommandContext, name: str, words: list[str], flags: Flags) -> Document:
+def _generate_ingress(kubectl: CommandContext, name: str, words: list[str], flags: FlagValues) -> Document:
     if not flags.rule and not flags.default_backend:
         raise CommandError(
             "not enough information provided: every ingress has to either specify a default-backend (which catches all "
@@ -69,14 +69,18 @@ def _ingress(kubectl: CommandContext, name: str, words: list[str], flags: Flags)
                 f"rule {text} is invalid and should be in format host/path=svcname:svcport[,tls[=secret]]"
             )
         host, path, star, service, number, secret = match.groups()
-        place = {"path": path or "/", "pathType": "Prefix" if star else "Exact", "backend": _backend(service, number)}
+        place = {
+            "path": path or "/",
+            "pathType": "Prefix" if star else "Exact",
+            "backend": _ingress_backend(service, number),
+        }
         hosts.setdefault(host, []).append(place)
         if ",tls" in text:
             names = secured.setdefault(secret or "", [])
             names += [host] if host and host not in names else []
     spec: Document = {"ingressClassName": flags.class_} if flags.class_ else {}
     if flags.default_backend:
-        spec["defaultBackend"] = _backend(*flags.default_backend.split(":", 1))
+        spec["defaultBackend"] = _ingress_backend(*flags.default_backend.split(":", 1))
     if hosts:
         spec["rules"] = [({"host": host} if host else {}) | {"http": {"paths": paths}} for host, paths in hosts.items()]
     if secured:
@@ -84,38 +88,44 @@ def _ingress(kubectl: CommandContext, name: str, words: list[str], flags: Flags)
             {"hosts": names} | ({"secretName": secret} if secret else {}) for secret, names in secured.items()
         ]
     notes = dict(text.partition("=")[::2] for text in flags.annotation)
-    about = metadata(name, annotations=notes) if notes else metadata(name)
+    about = new_object_metadata(name, annotations=notes) if notes else new_object_metadata(name)
     status: Document = {"loadBalancer": {}}
     return {"kind": "Ingress", "apiVersion": "networking.k8s.io/v1", "metadata": about, "spec": spec, "status": status}
 
 
-def _backend(service: str, number: str = "") -> Document:
+def _ingress_backend(service: str, number: str = "") -> Document:
     return {"service": {"name": service, "port": {"number": int(number)} if number.isdigit() else {"name": number}}}
 
 
-_TCP = Flag("tcp", kind="list", help="Port pairs as '<port>:<targetPort>'.")
+_TCP = FlagDefinition("tcp", kind="list", help="Port pairs as '<port>:<targetPort>'.")
 
 COMMANDS = (
     CommandSpec(
         "service (clusterip | nodeport | loadbalancer | externalname)",
         "Create a service using a specified subcommand",
         commands=(
-            generator("clusterip NAME --tcp=<port>:<targetPort>", "Create a ClusterIP service", _service("ClusterIP"),
-                      _TCP, Flag("clusterip", help='Cluster IP to assign; "None" for a headless service.')),
-            generator("nodeport NAME --tcp=port:targetPort", "Create a NodePort service", _service("NodePort"), _TCP,
-                      Flag("node-port", kind="int", help="The port on each node.")),
+            generator("clusterip NAME --tcp=<port>:<targetPort>", "Create a ClusterIP service",
+                      _service_generator("ClusterIP"),
+                      _TCP, FlagDefinition("clusterip", help='Cluster IP to assign; "None" for a headless service.')),
+            generator("nodeport NAME --tcp=port:targetPort", "Create a NodePort service",
+                      _service_generator("NodePort"), _TCP,
+                      FlagDefinition("node-port", kind="int", help="The port on each node.")),
             generator("loadbalancer NAME --tcp=port:targetPort", "Create a LoadBalancer service",
-                      _service("LoadBalancer"), _TCP),
+                      _service_generator("LoadBalancer"), _TCP),
             generator("externalname NAME --external-name external.name", "Create an ExternalName service",
-                      _service("ExternalName"), _TCP, Flag("external-name", help="External name of service.")),
+                      _service_generator("ExternalName"), _TCP,
+                      FlagDefinition("external-name", help="External name of service.")),
         ),
         aliases=("svc",),
     ),
     generator("ingress NAME --rule=host/path=service:port[,tls[=secret]]", "Create an ingress with the specified name",
-              _ingress,
-              Flag("rule", kind="array", help="host/path=service:port[,tls=secretname]; a path may end in *."),
-              Flag("class", help="Ingress Class to be used."),
-              Flag("default-backend", help="Default backend for requests that no rule matches, as svcname:port."),
-              Flag("annotation", kind="array", help="Annotation to insert in the ingress object, as key=value."),
+              _generate_ingress,
+              FlagDefinition("rule", kind="array",
+                             help="host/path=service:port[,tls=secretname]; a path may end in *."),
+              FlagDefinition("class", help="Ingress Class to be used."),
+              FlagDefinition("default-backend",
+                             help="Default backend for requests that no rule matches, as svcname:port."),
+              FlagDefinition("annotation", kind="array",
+                             help="Annotation to insert in the ingress object, as key=value."),
               aliases=("ing",)),
 )  # fmt: skip

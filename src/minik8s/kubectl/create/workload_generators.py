@@ -2,22 +2,22 @@
 
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, quoted
+from minik8s.kubectl.connection.command_line import FlagDefinition, FlagValues
+from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.create.generator import generator, metadata
+from minik8s.kubectl.create.generator import generator, new_object_metadata
 from minik8s.kubectl.resource_arguments import parse_arguments
 
 Document = dict[str, Any]
 
 
-def _deployment(kubectl: CommandContext, name: str, command: list[str], flags: Flags) -> Document:
+def _generate_deployment(kubectl: CommandContext, name: str, command: list[str], flags: FlagValues) -> Document:
     if not flags.image:
         raise CommandError('required flag(s) "image" not set')
     if command and len(flags.image) > 1:
         raise CommandError("cannot specify multiple --image options and command")
     labels = {"app": name}
-    containers = [{"name": _name_of(image), "image": image, "resources": {}} for image in flags.image]
+    containers = [{"name": _container_name_for(image), "image": image, "resources": {}} for image in flags.image]
     if command:
         containers[0]["command"] = command
     if flags.port >= 0:
@@ -25,7 +25,7 @@ def _deployment(kubectl: CommandContext, name: str, command: list[str], flags: F
     return {
         "kind": "Deployment",
         "apiVersion": "apps/v1",
-        "metadata": metadata(name, labels=labels),
+        "metadata": new_object_metadata(name, labels=labels),
         "spec": {
             "replicas": flags.replicas,
             "selector": {"matchLabels": labels},
@@ -36,26 +36,26 @@ def _deployment(kubectl: CommandContext, name: str, command: list[str], flags: F
     }
 
 
-def _name_of(image: str) -> str:
+def _container_name_for(image: str) -> str:
     """Returns a container name for an image, as upstream: the image name without registry, tag and digest."""
     return image.rpartition("/")[2].partition("@")[0].partition(":")[0].replace("_", "-").replace(".", "-").lower()
 
 
-def _job(kubectl: CommandContext, name: str, command: list[str], flags: Flags) -> Document:
+def _generate_job(kubectl: CommandContext, name: str, command: list[str], flags: FlagValues) -> Document:
     if bool(flags.image) == bool(flags.from_):
         raise CommandError("either --image or --from must be specified")
     if flags.from_:
-        return _job_from(kubectl, name, flags.from_)
+        return _job_from_cronjob(kubectl, name, flags.from_)
     return {
         "kind": "Job",
         "apiVersion": "batch/v1",
-        "metadata": metadata(name),
-        "spec": {"template": _template(name, flags.image, command, "Never")},
+        "metadata": new_object_metadata(name),
+        "spec": {"template": _pod_template(name, flags.image, command, "Never")},
         "status": {},
     }
 
 
-def _template(name: str, image: str, command: list[str], restart_policy: str) -> Document:
+def _pod_template(name: str, image: str, command: list[str], restart_policy: str) -> Document:
     container = {"name": name, "image": image, "resources": {}} | ({"command": command} if command else {})
     return {
         "metadata": {"creationTimestamp": None},
@@ -63,12 +63,12 @@ def _template(name: str, image: str, command: list[str], restart_policy: str) ->
     }
 
 
-def _job_from(kubectl: CommandContext, name: str, source: str) -> Document:
+def _job_from_cronjob(kubectl: CommandContext, name: str, source: str) -> Document:
     cronjobs = parse_arguments(kubectl, [source])
     if len(cronjobs) != 1 or cronjobs[0][0].plural != "cronjobs":
-        raise CommandError(f"from must be an existing cronjob, not {quoted(source)}")
+        raise CommandError(f"from must be an existing cronjob, not {go_quote(source)}")
     resource, source_name = cronjobs[0]
-    cronjob = kubectl.rest.get(resource.path(kubectl.namespace, source_name))
+    cronjob = kubectl.rest.get(resource.url_path(kubectl.namespace, source_name))
     template = cronjob["spec"]["jobTemplate"]
     template_metadata = template.get("metadata") or {}
     owner = {
@@ -83,55 +83,55 @@ def _job_from(kubectl: CommandContext, name: str, source: str) -> Document:
     return {
         "kind": "Job",
         "apiVersion": "batch/v1",
-        "metadata": metadata(name, annotations=annotations, ownerReferences=[owner], **labels),
+        "metadata": new_object_metadata(name, annotations=annotations, ownerReferences=[owner], **labels),
         "spec": template["spec"],
         "status": {},
     }
 
 
-def _cronjob(kubectl: CommandContext, name: str, command: list[str], flags: Flags) -> Document:
+def _generate_cronjob(kubectl: CommandContext, name: str, command: list[str], flags: FlagValues) -> Document:
     if not flags.image or not flags.schedule:
         missing = [f'"{flag}"' for flag in ("image", "schedule") if not getattr(flags, flag)]
         raise CommandError(f"required flag(s) {', '.join(missing)} not set")
-    template = _template(name, flags.image, command, flags.restart or "OnFailure")
+    template = _pod_template(name, flags.image, command, flags.restart or "OnFailure")
     return {
         "kind": "CronJob",
         "apiVersion": "batch/v1",
-        "metadata": metadata(name),
+        "metadata": new_object_metadata(name),
         "spec": {
             "schedule": flags.schedule,
-            "jobTemplate": {"metadata": metadata(name), "spec": {"template": template}},
+            "jobTemplate": {"metadata": new_object_metadata(name), "spec": {"template": template}},
         },
         "status": {},
     }
 
 
-_IMAGE = Flag("image", help="Image name to run.")
+_IMAGE = FlagDefinition("image", help="Image name to run.")
 
 COMMANDS = (
     generator(
         "deployment NAME --image=image -- [COMMAND] [args...]",
         "Create a deployment with the specified name",
-        _deployment,
-        Flag("image", kind="list", help="Image names to run; may be repeated."),
-        Flag("port", kind="int", default=-1, help="The containerPort that this deployment exposes."),
-        Flag("replicas", "r", kind="int", default=1, help="Number of replicas to create."),
+        _generate_deployment,
+        FlagDefinition("image", kind="list", help="Image names to run; may be repeated."),
+        FlagDefinition("port", kind="int", default=-1, help="The containerPort that this deployment exposes."),
+        FlagDefinition("replicas", "r", kind="int", default=1, help="Number of replicas to create."),
         aliases=("deploy",),
     ),
     generator(
         "job NAME --image=image [--from=cronjob/name] -- [COMMAND] [args...]",
         "Create a job with the specified name",
-        _job,
+        _generate_job,
         _IMAGE,
-        Flag("from", help="The name of the resource to create a Job from (only cronjob is supported)."),
+        FlagDefinition("from", help="The name of the resource to create a Job from (only cronjob is supported)."),
     ),
     generator(
         "cronjob NAME --image=image --schedule='0/5 * * * ?' -- [COMMAND] [args...]",
         "Create a cron job with the specified name",
-        _cronjob,
+        _generate_cronjob,
         _IMAGE,
-        Flag("schedule", help="A schedule in the Cron format the job should be run with."),
-        Flag("restart", help="The pods' restart policy: OnFailure or Never."),
+        FlagDefinition("schedule", help="A schedule in the Cron format the job should be run with."),
+        FlagDefinition("restart", help="The pods' restart policy: OnFailure or Never."),
         aliases=("cj",),
     ),
 )

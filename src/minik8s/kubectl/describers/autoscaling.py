@@ -3,7 +3,7 @@
 from typing import Any
 
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.describers.description_writer import DescriptionWriter, date
+from minik8s.kubectl.describers.description_writer import DescriptionWriter, format_timestamp
 
 Document = dict[str, Any]
 _SOURCES = {"Resource": "resource", "ContainerResource": "containerResource", "Pods": "pods", "Object": "object"}
@@ -12,28 +12,30 @@ _SOURCES = {"Resource": "resource", "ContainerResource": "containerResource", "P
 def autoscaler(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:
     spec, status = document["spec"], document.get("status") or {}
     target = spec["scaleTargetRef"]
-    page.heading(document)
-    page.line(f"CreationTimestamp:\t{date(document['metadata']['creationTimestamp'])}")
-    page.lines(f"Reference:\t{target['kind']}/{target['name']}", "Metrics:\t( current / target )")
+    page.write_heading(document)
+    page.write_line(f"CreationTimestamp:\t{format_timestamp(document['metadata']['creationTimestamp'])}")
+    page.write_lines(f"Reference:\t{target['kind']}/{target['name']}", "Metrics:\t( current / target )")
     measured = status.get("currentMetrics") or []
     for place, metric in enumerate(spec.get("metrics") or []):
-        page.line(_metric(metric, measured[place] if place < len(measured) else {}), 1)
-    page.line(f"Min replicas:\t{spec.get('minReplicas', '<unset>')}")
-    page.line(f"Max replicas:\t{spec['maxReplicas']}")
+        page.write_line(_format_metric(metric, measured[place] if place < len(measured) else {}), 1)
+    page.write_line(f"Min replicas:\t{spec.get('minReplicas', '<unset>')}")
+    page.write_line(f"Max replicas:\t{spec['maxReplicas']}")
     if behavior := spec.get("behavior"):
-        page.line("Behavior:")
+        page.write_line("Behavior:")
         for title, key in (("Scale Up", "scaleUp"), ("Scale Down", "scaleDown")):
-            _behavior(page, title, behavior.get(key))
+            _write_scaling_rules(page, title, behavior.get(key))
     counts = f"{status.get('currentReplicas', 0)} current / {status.get('desiredReplicas', 0)} desired"
-    page.line(f"{target['kind']} pods:\t{counts}")
+    page.write_line(f"{target['kind']} pods:\t{counts}")
     if conditions := status.get("conditions"):
-        page.line("Conditions:")
-        page.lines("Type\tStatus\tReason\tMessage", "----\t------\t------\t-------", level=1)
+        page.write_line("Conditions:")
+        page.write_lines("Type\tStatus\tReason\tMessage", "----\t------\t------\t-------", level=1)
         for each in conditions:
-            page.line("\t".join([each["type"], each["status"], each.get("reason", ""), each.get("message", "")]), 1)
+            page.write_line(
+                "\t".join([each["type"], each["status"], each.get("reason", ""), each.get("message", "")]), 1
+            )
 
 
-def _metric(metric: Document, measured: Document) -> str:
+def _format_metric(metric: Document, measured: Document) -> str:
     key = _SOURCES.get(metric["type"], "external")
     source, current = metric[key], (measured.get(key) or {}).get("current") or {}
     target = source["target"]
@@ -55,13 +57,15 @@ def _metric(metric: Document, measured: Document) -> str:
     return f"{title} (target {kind}):\t{current.get(name, '<unknown>')} / {target[name]}"
 
 
-def _behavior(page: DescriptionWriter, title: str, rules: Document | None) -> None:
+def _write_scaling_rules(page: DescriptionWriter, title: str, rules: Document | None) -> None:
     if not rules:
         return
-    page.line(f"{title}:", 1)
+    page.write_line(f"{title}:", 1)
     if "stabilizationWindowSeconds" in rules:
-        page.line(f"Stabilization Window: {rules['stabilizationWindowSeconds']} seconds", 2)
+        page.write_line(f"Stabilization Window: {rules['stabilizationWindowSeconds']} seconds", 2)
     if policies := rules.get("policies"):
-        page.lines(f"Select Policy: {rules.get('selectPolicy', 'Max')}", "Policies:", level=2)
+        page.write_lines(f"Select Policy: {rules.get('selectPolicy', 'Max')}", "Policies:", level=2)
         for each in policies:
-            page.line(f"- Type: {each['type']}\tValue: {each['value']}\tPeriod: {each['periodSeconds']} seconds", 3)
+            page.write_line(
+                f"- Type: {each['type']}\tValue: {each['value']}\tPeriod: {each['periodSeconds']} seconds", 3
+            )

@@ -5,44 +5,44 @@ from typing import Any
 
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.describers.description_writer import DescriptionWriter
-from minik8s.kubectl.describers.limits import limits
+from minik8s.kubectl.describers.limits import write_limit_rows
 
 Document = dict[str, Any]
 _MODES = {"ReadWriteOnce": "RWO", "ReadOnlyMany": "ROX", "ReadWriteMany": "RWX", "ReadWriteOncePod": "RWOP"}
 
 
 def configmap(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:
-    page.heading(document)
-    page.lines("", "Data", "====")
+    page.write_heading(document)
+    page.write_lines("", "Data", "====")
     for key, value in sorted((document.get("data") or {}).items()):
-        page.lines(f"{key}:", "----", *value.split("\n"), "")
-    page.lines("", "BinaryData", "====")
+        page.write_lines(f"{key}:", "----", *value.split("\n"), "")
+    page.write_lines("", "BinaryData", "====")
     for key, value in sorted((document.get("binaryData") or {}).items()):
-        page.line(f"{key}: {len(base64.b64decode(value))} bytes")
-    page.line("")
+        page.write_line(f"{key}: {len(base64.b64decode(value))} bytes")
+    page.write_line("")
 
 
 def secret(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:
-    page.heading(document)
-    page.lines("", f"Type:\t{document.get('type', '')}", "", "Data", "====")
+    page.write_heading(document)
+    page.write_lines("", f"Type:\t{document.get('type', '')}", "", "Data", "====")
     for key, value in sorted((document.get("data") or {}).items()):
         text = base64.b64decode(value)
         is_token = document.get("type") == "kubernetes.io/service-account-token" and key == "token"
-        page.line(f"{key}:\t{text.decode()}" if is_token else f"{key}:\t{len(text)} bytes")
+        page.write_line(f"{key}:\t{text.decode()}" if is_token else f"{key}:\t{len(text)} bytes")
 
 
 def serviceaccount(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:
-    page.heading(document)
+    page.write_heading(document)
     for title, names in (
         ("Image pull secrets", [each["name"] for each in document.get("imagePullSecrets") or []]),
         ("Mountable secrets", [each["name"] for each in document.get("secrets") or []]),
-        ("Tokens", _tokens(kubectl, document)),
+        ("Tokens", _token_secret_names(kubectl, document)),
     ):
         for place, name in enumerate(names or ["<none>"]):
-            page.line(f"{title}:\t{name}" if not place else f"\t{name}")
+            page.write_line(f"{title}:\t{name}" if not place else f"\t{name}")
 
 
-def _tokens(kubectl: CommandContext, document: Document) -> list[str]:
+def _token_secret_names(kubectl: CommandContext, document: Document) -> list[str]:
     metadata = document["metadata"]
     path = f"/api/v1/namespaces/{metadata['namespace']}/secrets"
     secrets = kubectl.rest.get(path, fieldSelector="type=kubernetes.io/service-account-token")["items"]
@@ -55,43 +55,43 @@ def _tokens(kubectl: CommandContext, document: Document) -> list[str]:
 
 
 def namespace(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:
-    page.heading(document, namespaced=False)
-    page.line(f"Status:\t{(document.get('status') or {}).get('phase', '')}")
+    page.write_heading(document, namespaced=False)
+    page.write_line(f"Status:\t{(document.get('status') or {}).get('phase', '')}")
     path = f"/api/v1/namespaces/{document['metadata']['name']}"
     quotas = kubectl.rest.get(f"{path}/resourcequotas")["items"]
-    page.lines("", "Resource Quotas" if quotas else "No resource quota.")
+    page.write_lines("", "Resource Quotas" if quotas else "No resource quota.")
     for quota in quotas:
-        page.line(f"Name:\t{quota['metadata']['name']}", 1)
-        page.lines("Resource\tUsed\tHard", "--------\t---\t---", level=1)
+        page.write_line(f"Name:\t{quota['metadata']['name']}", 1)
+        page.write_lines("Resource\tUsed\tHard", "--------\t---\t---", level=1)
         status = quota.get("status") or {}
         for name, hard in sorted((status.get("hard") or {}).items()):
-            page.line(f"{name}\t{(status.get('used') or {}).get(name, 0)}\t{hard}", 1)
+            page.write_line(f"{name}\t{(status.get('used') or {}).get(name, 0)}\t{hard}", 1)
     ranges = kubectl.rest.get(f"{path}/limitranges")["items"]
-    page.lines("", "Resource Limits" if ranges else "No LimitRange resource.")
+    page.write_lines("", "Resource Limits" if ranges else "No LimitRange resource.")
     for each in ranges:
-        limits(page, each["spec"])
+        write_limit_rows(page, each["spec"])
 
 
-def access_modes(spec: Document) -> str:
+def format_access_modes(spec: Document) -> str:
     """Formats the access modes of a volume or claim in short form (RWO, ROX, RWX)."""
     return ",".join(_MODES.get(mode, mode) for mode in spec.get("accessModes") or [])
 
 
 def claim(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:
     metadata, spec, status = document["metadata"], document["spec"], document.get("status") or {}
-    page.line(f"Name:\t{metadata['name']}")
-    page.line(f"Namespace:\t{metadata['namespace']}")
-    page.line(f"StorageClass:\t{spec.get('storageClassName', '')}")
-    page.line(f"Status:\t{'Terminating' if metadata.get('deletionTimestamp') else status.get('phase', '')}")
-    page.line(f"Volume:\t{spec.get('volumeName', '')}")
-    page.labels("Labels", metadata.get("labels"))
-    page.annotations(metadata.get("annotations"))
-    page.line(f"Finalizers:\t[{' '.join(metadata.get('finalizers') or [])}]")
+    page.write_line(f"Name:\t{metadata['name']}")
+    page.write_line(f"Namespace:\t{metadata['namespace']}")
+    page.write_line(f"StorageClass:\t{spec.get('storageClassName', '')}")
+    page.write_line(f"Status:\t{'Terminating' if metadata.get('deletionTimestamp') else status.get('phase', '')}")
+    page.write_line(f"Volume:\t{spec.get('volumeName', '')}")
+    page.write_labels("Labels", metadata.get("labels"))
+    page.write_annotations(metadata.get("annotations"))
+    page.write_line(f"Finalizers:\t[{' '.join(metadata.get('finalizers') or [])}]")
     is_bound = bool(spec.get("volumeName"))
-    page.line(f"Capacity:\t{(status.get('capacity') or {}).get('storage', '') if is_bound else ''}")
-    page.line(f"Access Modes:\t{access_modes(status) if is_bound else ''}")
+    page.write_line(f"Capacity:\t{(status.get('capacity') or {}).get('storage', '') if is_bound else ''}")
+    page.write_line(f"Access Modes:\t{format_access_modes(status) if is_bound else ''}")
     if spec.get("volumeMode"):
-        page.line(f"VolumeMode:\t{spec['volumeMode']}")
+        page.write_line(f"VolumeMode:\t{spec['volumeMode']}")
     users = [
         pod["metadata"]["name"]
         for pod in kubectl.rest.get(f"/api/v1/namespaces/{metadata['namespace']}/pods")["items"]
@@ -99,4 +99,4 @@ def claim(kubectl: CommandContext, page: DescriptionWriter, document: Document) 
         if (volume.get("persistentVolumeClaim") or {}).get("claimName") == metadata["name"]
     ]
     for place, name in enumerate(users or ["<none>"]):
-        page.line(f"Used By:\t{name}" if not place else f"\t{name}")
+        page.write_line(f"Used By:\t{name}" if not place else f"\t{name}")

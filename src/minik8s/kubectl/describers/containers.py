@@ -5,28 +5,28 @@ from collections.abc import Iterator
 from math import ceil
 from typing import Any
 
-from minik8s.kubectl.describers.description_writer import DescriptionWriter, amount, date
+from minik8s.kubectl.describers.description_writer import DescriptionWriter, format_timestamp, resource_amount
 
 Document = dict[str, Any]
 
 
-def template(page: DescriptionWriter, pod_template: Document) -> None:
+def write_pod_template(page: DescriptionWriter, pod_template: Document) -> None:
     """Writes the pod template of a workload."""
     metadata, spec = pod_template.get("metadata") or {}, pod_template["spec"]
-    page.line("Pod Template:")
-    page.labels("  Labels", metadata.get("labels"))
+    page.write_line("Pod Template:")
+    page.write_labels("  Labels", metadata.get("labels"))
     if metadata.get("annotations"):
-        page.annotations(metadata["annotations"], "  Annotations")
+        page.write_annotations(metadata["annotations"], "  Annotations")
     if spec.get("serviceAccountName"):
-        page.line(f"Service Account:\t{spec['serviceAccountName']}", 1)
+        page.write_line(f"Service Account:\t{spec['serviceAccountName']}", 1)
     if spec.get("initContainers"):
-        containers(page, "  Init Containers", spec["initContainers"], [], None, " ")
-    containers(page, "  Containers", spec["containers"], [], None, " ")
-    volumes(page, spec.get("volumes") or [], "  ")
-    placement(page, spec, "  ")
+        write_containers(page, "  Init Containers", spec["initContainers"], [], None, " ")
+    write_containers(page, "  Containers", spec["containers"], [], None, " ")
+    write_volumes(page, spec.get("volumes") or [], "  ")
+    write_placement(page, spec, "  ")
 
 
-def containers(
+def write_containers(
     page: DescriptionWriter,
     label: str,
     specs: list[Document],
@@ -35,64 +35,64 @@ def containers(
     indent: str = "",
 ) -> None:
     """Writes the containers, with their state if they belong to a `pod`."""
-    page.line(f"{label}:" if specs else f"{label}: <none>")
+    page.write_line(f"{label}:" if specs else f"{label}: <none>")
     status_by_name = {status["name"]: status for status in statuses}
     for container in specs:
         status = status_by_name.get(container["name"])
-        page.line(f"{indent}{container['name']}:", 1)
+        page.write_line(f"{indent}{container['name']}:", 1)
         if status:
-            page.line(f"Container ID:\t{status.get('containerID', '')}", 2)
-        page.line(f"Image:\t{container.get('image', '')}", 2)
+            page.write_line(f"Container ID:\t{status.get('containerID', '')}", 2)
+        page.write_line(f"Image:\t{container.get('image', '')}", 2)
         if status:
-            page.line(f"Image ID:\t{status.get('imageID', '')}", 2)
-        _ports(page, container.get("ports") or [])
+            page.write_line(f"Image ID:\t{status.get('imageID', '')}", 2)
+        _write_ports(page, container.get("ports") or [])
         for title, words in (("Command", container.get("command")), ("Args", container.get("args"))):
             if words:
-                page.line(f"{title}:", 2)
-                page.lines(*(line for word in words for line in word.split("\n")), level=3)
+                page.write_line(f"{title}:", 2)
+                page.write_lines(*(line for word in words for line in word.split("\n")), level=3)
         if status:
-            _state(page, status)
+            _write_container_state(page, status)
         for title, amounts in (container.get("resources") or {}).items():
             if title in ("limits", "requests") and amounts:
-                page.line(f"{title.title()}:", 2)
-                page.lines(*(f"{name}:\t{amounts[name]}" for name in sorted(amounts)), level=3)
+                page.write_line(f"{title.title()}:", 2)
+                page.write_lines(*(f"{name}:\t{amounts[name]}" for name in sorted(amounts)), level=3)
         for title, name in (("Liveness", "liveness"), ("Readiness", "readiness"), ("Startup", "startup")):
             if probe := container.get(f"{name}Probe"):
-                page.line(f"{title}:\t{_probe(probe)}", 2)
-        _environment(page, container, pod)
-        _mounts(page, container.get("volumeMounts") or [])
+                page.write_line(f"{title}:\t{_format_probe(probe)}", 2)
+        _write_environment(page, container, pod)
+        _write_mounts(page, container.get("volumeMounts") or [])
 
 
-def _ports(page: DescriptionWriter, ports: list[Document]) -> None:
+def _write_ports(page: DescriptionWriter, ports: list[Document]) -> None:
     for title, key in (("Port", "containerPort"), ("Host Port", "hostPort")):
         text = ", ".join(f"{port.get(key, 0)}/{port.get('protocol', 'TCP')}" for port in ports)
-        page.line(f"{title}{'s' * (len(ports) > 1)}:\t{text or '<none>'}", 2)
+        page.write_line(f"{title}{'s' * (len(ports) > 1)}:\t{text or '<none>'}", 2)
 
 
-def _state(page: DescriptionWriter, status: Document) -> None:
+def _write_container_state(page: DescriptionWriter, status: Document) -> None:
     for title, state in (("State", status.get("state") or {}), ("Last State", status.get("lastState") or {})):
         if state.get("running"):
-            page.line(f"{title}:\tRunning", 2)
-            page.line(f"Started:\t{date(state['running'].get('startedAt'))}", 3)
+            page.write_line(f"{title}:\tRunning", 2)
+            page.write_line(f"Started:\t{format_timestamp(state['running'].get('startedAt'))}", 3)
         elif ended := state.get("terminated"):
-            page.line(f"{title}:\tTerminated", 2)
+            page.write_line(f"{title}:\tTerminated", 2)
             for name in ("reason", "message"):
                 if ended.get(name):
-                    page.line(f"{name.title()}:\t{ended[name]}", 3)
-            page.line(f"Exit Code:\t{ended['exitCode']}", 3)
+                    page.write_line(f"{name.title()}:\t{ended[name]}", 3)
+            page.write_line(f"Exit Code:\t{ended['exitCode']}", 3)
             if ended.get("signal"):
-                page.line(f"Signal:\t{ended['signal']}", 3)
-            page.line(f"Started:\t{date(ended.get('startedAt'))}", 3)
-            page.line(f"Finished:\t{date(ended.get('finishedAt'))}", 3)
+                page.write_line(f"Signal:\t{ended['signal']}", 3)
+            page.write_line(f"Started:\t{format_timestamp(ended.get('startedAt'))}", 3)
+            page.write_line(f"Finished:\t{format_timestamp(ended.get('finishedAt'))}", 3)
         elif title == "State":
-            page.line("State:\tWaiting", 2)
+            page.write_line("State:\tWaiting", 2)
             if reason := (state.get("waiting") or {}).get("reason"):
-                page.line(f"Reason:\t{reason}", 3)
-    page.line(f"Ready:\t{status.get('ready', False)}", 2)
-    page.line(f"Restart Count:\t{status.get('restartCount', 0)}", 2)
+                page.write_line(f"Reason:\t{reason}", 3)
+    page.write_line(f"Ready:\t{status.get('ready', False)}", 2)
+    page.write_line(f"Restart Count:\t{status.get('restartCount', 0)}", 2)
 
 
-def _probe(probe: Document) -> str:
+def _format_probe(probe: Document) -> str:
     attributes = (
         f"delay={probe.get('initialDelaySeconds', 0)}s timeout={probe.get('timeoutSeconds', 0)}s"
         f" period={probe.get('periodSeconds', 0)}s #success={probe.get('successThreshold', 0)}"
@@ -110,32 +110,32 @@ def _probe(probe: Document) -> str:
     return f"unknown {attributes}"
 
 
-def _environment(page: DescriptionWriter, container: Document, pod: Document | None) -> None:
+def _write_environment(page: DescriptionWriter, container: Document, pod: Document | None) -> None:
     if sources := container.get("envFrom"):
-        page.line("Environment Variables from:", 2)
+        page.write_line("Environment Variables from:", 2)
         for each in sources:
             kind = "ConfigMap" if each.get("configMapRef") else "Secret"
             reference = each.get("configMapRef") or each.get("secretRef") or {}
             prefix = f" with prefix '{each['prefix']}'" if each.get("prefix") else ""
             optional = str(reference.get("optional", False)).lower()
-            page.line(f"{reference.get('name', '')}\t{kind}{prefix}\tOptional: {optional}", 3)
+            page.write_line(f"{reference.get('name', '')}\t{kind}{prefix}\tOptional: {optional}", 3)
     variables = container.get("env") or []
-    page.line("Environment:" if variables else "Environment:\t<none>", 2)
+    page.write_line("Environment:" if variables else "Environment:\t<none>", 2)
     for each in variables:
         if "valueFrom" in each:
-            page.line(f"{each['name']}:\t{_source(each['valueFrom'], container, pod)}", 3)
+            page.write_line(f"{each['name']}:\t{_format_env_source(each['valueFrom'], container, pod)}", 3)
             continue
         first, *rest = each.get("value", "").split("\n")
-        page.lines(f"{each['name']}:\t{first}", *(f"\t{line}" for line in rest), level=3)
+        page.write_lines(f"{each['name']}:\t{first}", *(f"\t{line}" for line in rest), level=3)
 
 
-def _source(source: Document, container: Document, pod: Document | None) -> str:
+def _format_env_source(source: Document, container: Document, pod: Document | None) -> str:
     if field := source.get("fieldRef"):
-        return f"{_field(pod, field['fieldPath'])} ({field.get('apiVersion', 'v1')}:{field['fieldPath']})"
+        return f"{_pod_field_value(pod, field['fieldPath'])} ({field.get('apiVersion', 'v1')}:{field['fieldPath']})"
     if resource := source.get("resourceFieldRef"):
         kind, _, name = resource["resource"].partition(".")
-        unit = amount(resource, "divisor") or 1
-        value = ceil(amount((container.get("resources") or {}).get(kind), name) / unit)
+        unit = resource_amount(resource, "divisor") or 1
+        value = ceil(resource_amount((container.get("resources") or {}).get(kind), name) / unit)
         is_open = not value and resource["resource"] in ("limits.cpu", "limits.memory")
         return f"{'node allocatable' if is_open else value} ({resource['resource']})"
     for key, place in (("configMapKeyRef", "of config map"), ("secretKeyRef", "in secret")):
@@ -145,33 +145,33 @@ def _source(source: Document, container: Document, pod: Document | None) -> str:
     return ""
 
 
-def _field(pod: Document | None, path: str) -> str:
+def _pod_field_value(pod: Document | None, path: str) -> str:
     """Returns the value of a pod field for an environment variable. Only metadata is known before the pod runs."""
     section, _, name = path.partition(".")
     value = pod["metadata"].get(name) if pod and section == "metadata" else None
     return value if isinstance(value, str) else ""
 
 
-def _mounts(page: DescriptionWriter, mounts: list[Document]) -> None:
-    page.line("Mounts:" if mounts else "Mounts:\t<none>", 2)
+def _write_mounts(page: DescriptionWriter, mounts: list[Document]) -> None:
+    page.write_line("Mounts:" if mounts else "Mounts:\t<none>", 2)
     for mount in sorted(mounts, key=lambda mount: mount["mountPath"]):
         mode = "ro" if mount.get("readOnly") else "rw"
         path = f',path="{mount["subPath"]}"' if mount.get("subPath") else ""
-        page.line(f"{mount['mountPath']} from {mount['name']} ({mode}{path})", 3)
+        page.write_line(f"{mount['mountPath']} from {mount['name']} ({mode}{path})", 3)
 
 
-def volumes(page: DescriptionWriter, specs: list[Document], indent: str = "") -> None:
+def write_volumes(page: DescriptionWriter, specs: list[Document], indent: str = "") -> None:
     """Writes the volumes with their sources."""
     if not specs:
-        page.line(f"{indent}Volumes:\t<none>")
+        page.write_line(f"{indent}Volumes:\t<none>")
         return
-    page.line(f"{indent}Volumes:")
+    page.write_line(f"{indent}Volumes:")
     for volume in specs:
-        page.line(f"{' ' if indent else ''}{volume['name']}:", 1)
-        page.lines(*_volume(volume), level=2)
+        page.write_line(f"{' ' if indent else ''}{volume['name']}:", 1)
+        page.write_lines(*_volume_source_lines(volume), level=2)
 
 
-def _volume(volume: Document) -> Iterator[str]:
+def _volume_source_lines(volume: Document) -> Iterator[str]:
     kind = next((key for key in volume if key != "name"), "emptyDir")
     source = volume.get(kind) or {}
     optional = str(source.get("optional", False)).lower()
@@ -204,13 +204,13 @@ def _volume(volume: Document) -> Iterator[str]:
                 yield f"  {place} -> {item['path']}"
         case "projected":
             yield "Type:\tProjected (a volume that contains injected data from multiple sources)"
-            yield from _projected(source.get("sources") or [])
+            yield from _projected_source_lines(source.get("sources") or [])
         case _:
             yield f"Type:\t{kind[0].upper()}{kind[1:]}"
             yield from (f"{key}:\t{json.dumps(value)}" for key, value in sorted(source.items()))
 
 
-def _projected(sources: list[Document]) -> Iterator[str]:
+def _projected_source_lines(sources: list[Document]) -> Iterator[str]:
     for source in sources:
         if projection := source.get("secret"):
             yield f"SecretName:\t{projection.get('name', '')}"
@@ -224,15 +224,15 @@ def _projected(sources: list[Document]) -> Iterator[str]:
             yield f"TokenExpirationSeconds:\t{projection.get('expirationSeconds', 3600)}"
 
 
-def placement(page: DescriptionWriter, spec: Document, indent: str = "") -> None:
+def write_placement(page: DescriptionWriter, spec: Document, indent: str = "") -> None:
     """Writes node selectors and tolerations."""
-    page.labels(f"{indent}Node-Selectors", spec.get("nodeSelector"))
-    texts = [_toleration(each) for each in spec.get("tolerations") or []]
+    page.write_labels(f"{indent}Node-Selectors", spec.get("nodeSelector"))
+    texts = [_format_toleration(each) for each in spec.get("tolerations") or []]
     for place, text in enumerate(sorted(texts) or ["<none>"]):
-        page.line(f"{indent}Tolerations:\t{text}" if not place else f"{indent}\t{text}")
+        page.write_line(f"{indent}Tolerations:\t{text}" if not place else f"{indent}\t{text}")
 
 
-def _toleration(toleration: Document) -> str:
+def _format_toleration(toleration: Document) -> str:
     text = toleration.get("key", "")
     text += f"={toleration['value']}" if toleration.get("value") else ""
     text += f":{toleration['effect']}" if toleration.get("effect") else ""

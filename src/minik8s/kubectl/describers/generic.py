@@ -11,31 +11,31 @@ _ACRONYMS = {"API", "URL", "UID", "OSB", "GUID"}
 _SHOWN_IN_HEADER = {f".metadata.{key}" for key in ("managedFields", "name", "namespace", "labels", "annotations")}
 
 
-def anything(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:
-    page.heading(document)
-    _fields(page, document, "", 0)
+def describe_any_kind(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:
+    page.write_heading(document)
+    _write_fields(page, document, "", 0)
 
 
-def _fields(page: DescriptionWriter, content: Document, place: str, level: int) -> None:
+def _write_fields(page: DescriptionWriter, content: Document, place: str, level: int) -> None:
     for key in sorted(content):
         value, path = content[key], f"{place}.{key}"
         if path in _SHOWN_IN_HEADER:
             continue
         if isinstance(value, dict):
-            page.line(f"{title(key)}:", level)
-            _fields(page, value, path, level + 1)
+            page.write_line(f"{field_title(key)}:", level)
+            _write_fields(page, value, path, level + 1)
         elif isinstance(value, list):
-            page.line(f"{title(key)}:", level)
+            page.write_line(f"{field_title(key)}:", level)
             for each in value:
                 if isinstance(each, dict):
-                    _fields(page, each, path, level + 1)
+                    _write_fields(page, each, path, level + 1)
                 else:
-                    page.line(_text(each), level + 1)
+                    page.write_line(_format_value(each), level + 1)
         else:
-            page.line(f"{title(key)}:\t{_text(value)}", level)
+            page.write_line(f"{field_title(key)}:\t{_format_value(value)}", level)
 
 
-def title(name: str) -> str:
+def field_title(name: str) -> str:
     """Formats a field name as a title: `apiVersion` → `API Version`. Names with non-letters are unchanged."""
     if not re.fullmatch(r"[^\W\d_-]+(-[^\W\d_-]+)*", name):
         return name
@@ -43,5 +43,5 @@ def title(name: str) -> str:
     return " ".join(part.upper() if part.upper() in _ACRONYMS else part[:1].upper() + part[1:] for part in parts)
 
 
-def _text(value: Any) -> str:
+def _format_value(value: Any) -> str:
     return "<nil>" if value is None else str(value).lower() if isinstance(value, bool) else str(value)

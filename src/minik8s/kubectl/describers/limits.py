@@ -3,7 +3,7 @@
 from typing import Any
 
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.describers.description_writer import DescriptionWriter, selector
+from minik8s.kubectl.describers.description_writer import DescriptionWriter, format_selector
 
 Document = dict[str, Any]
 _LIMITS = (
@@ -16,47 +16,47 @@ _LIMITS = (
 
 
 def quota(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:
-    _start(page, document)
+    _write_heading(page, document)
     if scopes := document["spec"].get("scopes"):
-        page.line(f"Scopes:\t{', '.join(sorted(scopes))}")
-    page.lines("Resource\tUsed\tHard", "--------\t----\t----")
+        page.write_line(f"Scopes:\t{', '.join(sorted(scopes))}")
+    page.write_lines("Resource\tUsed\tHard", "--------\t----\t----")
     status = document.get("status") or {}
     for name, hard in sorted((status.get("hard") or {}).items()):
-        page.line(f"{name}\t{(status.get('used') or {}).get(name, 0)}\t{hard}")
+        page.write_line(f"{name}\t{(status.get('used') or {}).get(name, 0)}\t{hard}")
 
 
 def limitrange(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:
-    _start(page, document)
-    limits(page, document["spec"])
+    _write_heading(page, document)
+    write_limit_rows(page, document["spec"])
 
 
-def limits(page: DescriptionWriter, spec: Document) -> None:
+def write_limit_rows(page: DescriptionWriter, spec: Document) -> None:
     """Writes a row for each resource of a LimitRange."""
     titles = ("Type", "Resource", *(title for title, _ in _LIMITS))
-    page.lines("\t".join(titles), "\t".join("-" * len(title) for title in titles))
+    page.write_lines("\t".join(titles), "\t".join("-" * len(title) for title in titles))
     for limit in spec.get("limits") or []:
         for name in sorted({name for _, key in _LIMITS for name in limit.get(key) or {}}):
             amounts = (str((limit.get(key) or {}).get(name, "-")) for _, key in _LIMITS)
-            page.line("\t".join([limit["type"], name, *amounts]))
+            page.write_line("\t".join([limit["type"], name, *amounts]))
 
 
 def disruptionbudget(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:
     spec, status = document["spec"], document.get("status") or {}
-    _start(page, document)
+    _write_heading(page, document)
     if "minAvailable" in spec:
-        page.line(f"Min available:\t{spec['minAvailable']}")
+        page.write_line(f"Min available:\t{spec['minAvailable']}")
     elif "maxUnavailable" in spec:
-        page.line(f"Max unavailable:\t{spec['maxUnavailable']}")
-    page.line(f"Selector:\t{selector(spec['selector']) if 'selector' in spec else '<unset>'}")
-    page.line("Status:")
+        page.write_line(f"Max unavailable:\t{spec['maxUnavailable']}")
+    page.write_line(f"Selector:\t{format_selector(spec['selector']) if 'selector' in spec else '<unset>'}")
+    page.write_line("Status:")
     for title, key in (
         ("Allowed disruptions", "disruptionsAllowed"),
         ("Current", "currentHealthy"),
         ("Desired", "desiredHealthy"),
         ("Total", "expectedPods"),
     ):
-        page.line(f"{title}:\t{status.get(key, 0)}", 2)
+        page.write_line(f"{title}:\t{status.get(key, 0)}", 2)
 
 
-def _start(page: DescriptionWriter, document: Document) -> None:
-    page.lines(f"Name:\t{document['metadata']['name']}", f"Namespace:\t{document['metadata']['namespace']}")
+def _write_heading(page: DescriptionWriter, document: Document) -> None:
+    page.write_lines(f"Name:\t{document['metadata']['name']}", f"Namespace:\t{document['metadata']['namespace']}")

@@ -4,7 +4,7 @@ from datetime import datetime
 from typing import Any
 
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.describers.description_writer import DescriptionWriter, selector
+from minik8s.kubectl.describers.description_writer import DescriptionWriter, format_selector
 
 Document = dict[str, Any]
 _DIRECTIONS = (("Ingress", "From", "source"), ("Egress", "To", "destination"))
@@ -12,52 +12,52 @@ _DIRECTIONS = (("Ingress", "From", "source"), ("Egress", "To", "destination"))
 
 def networkpolicy(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:
     metadata, spec = document["metadata"], document["spec"]
-    page.lines(f"Name:\t{metadata['name']}", f"Namespace:\t{metadata['namespace']}")
+    page.write_lines(f"Name:\t{metadata['name']}", f"Namespace:\t{metadata['namespace']}")
     created = datetime.fromisoformat(metadata["creationTimestamp"]).astimezone()
-    page.line(f"Created on:\t{created:%Y-%m-%d %H:%M:%S %z %Z}")
-    page.labels("Labels", metadata.get("labels"))
-    page.annotations(metadata.get("annotations"))
-    page.line("Spec:")
+    page.write_line(f"Created on:\t{created:%Y-%m-%d %H:%M:%S %z %Z}")
+    page.write_labels("Labels", metadata.get("labels"))
+    page.write_annotations(metadata.get("annotations"))
+    page.write_line("Spec:")
     every = "<none> (Allowing the specific traffic to all pods in this namespace)"
-    page.line(f"PodSelector:     {selector(spec['podSelector']) if spec.get('podSelector') else every}", 1)
+    page.write_line(f"PodSelector:     {format_selector(spec['podSelector']) if spec.get('podSelector') else every}", 1)
     types = spec.get("policyTypes") or []
     for direction, peer, end in _DIRECTIONS:
         name = direction.lower()
         if direction not in types:
-            page.line(f"Not affecting {name} traffic", 1)
+            page.write_line(f"Not affecting {name} traffic", 1)
             continue
-        page.line(f"Allowing {name} traffic:", 1)
+        page.write_line(f"Allowing {name} traffic:", 1)
         rules = spec.get(name) or []
         if not rules:
-            page.line(f"<none> (Selected pods are isolated for {name} connectivity)", 2)
+            page.write_line(f"<none> (Selected pods are isolated for {name} connectivity)", 2)
         for place, rule in enumerate(rules):
             if place:
-                page.line("----------", 2)
-            _ports(page, rule.get("ports") or [])
+                page.write_line("----------", 2)
+            _write_ports(page, rule.get("ports") or [])
             peers = rule.get(peer.lower()) or []
             if not peers:
-                page.line(f"{peer}: <any> (traffic not restricted by {end})", 2)
+                page.write_line(f"{peer}: <any> (traffic not restricted by {end})", 2)
             for each in peers:
-                page.line(f"{peer}:", 2)
-                _peer(page, each)
-    page.line(f"Policy Types: {', '.join(types) or '<none>'}", 1)
+                page.write_line(f"{peer}:", 2)
+                _write_peer(page, each)
+    page.write_line(f"Policy Types: {', '.join(types) or '<none>'}", 1)
 
 
-def _ports(page: DescriptionWriter, ports: list[Document]) -> None:
+def _write_ports(page: DescriptionWriter, ports: list[Document]) -> None:
     if not ports:
-        page.line("To Port: <any> (traffic allowed to all ports)", 2)
+        page.write_line("To Port: <any> (traffic allowed to all ports)", 2)
     for port in ports:
         protocol = port.get("protocol", "TCP")
         if "endPort" in port:
-            page.line(f"To Port Range: {port['port']}-{port['endPort']}/{protocol}", 2)
+            page.write_line(f"To Port Range: {port['port']}-{port['endPort']}/{protocol}", 2)
         else:
-            page.line(f"To Port: {port.get('port', '<nil>')}/{protocol}", 2)
+            page.write_line(f"To Port: {port.get('port', '<nil>')}/{protocol}", 2)
 
 
-def _peer(page: DescriptionWriter, peer: Document) -> None:
+def _write_peer(page: DescriptionWriter, peer: Document) -> None:
     for title, key in (("NamespaceSelector", "namespaceSelector"), ("PodSelector", "podSelector")):
         if key in peer:
-            page.line(f"{title}: {selector(peer[key])}", 3)
+            page.write_line(f"{title}: {format_selector(peer[key])}", 3)
     if block := peer.get("ipBlock"):
-        page.line("IPBlock:", 3)
-        page.lines(f"CIDR: {block['cidr']}", f"Except: {', '.join(block.get('except') or [])}", level=4)
+        page.write_line("IPBlock:", 3)
+        page.write_lines(f"CIDR: {block['cidr']}", f"Except: {', '.join(block.get('except') or [])}", level=4)

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.describers.config import access_modes
+from minik8s.kubectl.describers.config import format_access_modes
 from minik8s.kubectl.describers.description_writer import DescriptionWriter
 
 Document = dict[str, Any]
@@ -38,29 +38,29 @@ _DEFAULT = "storageclass.kubernetes.io/is-default-class"
 
 def volume(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:
     metadata, spec, status = document["metadata"], document["spec"], document.get("status") or {}
-    page.heading(document, namespaced=False)
+    page.write_heading(document, namespaced=False)
     claim = spec.get("claimRef")
-    page.lines(
+    page.write_lines(
         f"Finalizers:\t[{' '.join(metadata.get('finalizers') or [])}]",
         f"StorageClass:\t{spec.get('storageClassName', '')}",
         f"Status:\t{'Terminating' if metadata.get('deletionTimestamp') else status.get('phase', '')}",
         f"Claim:\t{claim['namespace']}/{claim['name']}" if claim else "Claim:\t",
         f"Reclaim Policy:\t{spec.get('persistentVolumeReclaimPolicy', '')}",
-        f"Access Modes:\t{access_modes(spec)}",
+        f"Access Modes:\t{format_access_modes(spec)}",
         f"VolumeMode:\t{spec.get('volumeMode', 'Filesystem')}",
         f"Capacity:\t{(spec.get('capacity') or {}).get('storage', 0)}",
     )
     terms = ((spec.get("nodeAffinity") or {}).get("required") or {}).get("nodeSelectorTerms")
-    page.line(f"Node Affinity:\t{'' if terms else '<none>'}")
+    page.write_line(f"Node Affinity:\t{'' if terms else '<none>'}")
     if terms:
-        page.line("Required Terms:\t", 1)
+        page.write_line("Required Terms:\t", 1)
     for place, term in enumerate(terms or []):
-        page.lines(*_term(place, term.get("matchExpressions") or []), level=2)
-    page.lines(f"Message:\t{status.get('message', '')}", "Source:")
-    page.lines(*_source(spec), level=2)
+        page.write_lines(*_selector_term_lines(place, term.get("matchExpressions") or []), level=2)
+    page.write_lines(f"Message:\t{status.get('message', '')}", "Source:")
+    page.write_lines(*_volume_source_lines(spec), level=2)
 
 
-def _term(place: int, requirements: list[Document]) -> Iterator[str]:
+def _selector_term_lines(place: int, requirements: list[Document]) -> Iterator[str]:
     """Writes a node selector term of the volume's node affinity."""
     title = f"Term {place}:"
     if not requirements:
@@ -71,7 +71,7 @@ def _term(place: int, requirements: list[Document]) -> Iterator[str]:
         title = ""
 
 
-def _source(spec: Document) -> Iterator[str]:
+def _volume_source_lines(spec: Document) -> Iterator[str]:
     kind = next((each for each in _TYPES if each in spec), "")
     if not kind:
         yield "<unknown>"
@@ -80,14 +80,14 @@ def _source(spec: Document) -> Iterator[str]:
     yield f"Type:\t{title}"
     for name in fields:
         value = spec[kind].get(name, _MISSING.get(name, ""))
-        yield f"{_TITLES.get(name, name[0].upper() + name[1:])}:\t{_in_go(value)}"
+        yield f"{_TITLES.get(name, name[0].upper() + name[1:])}:\t{_format_go_value(value)}"
     if kind == "csi":
         pairs = [f"{key}={value}" for key, value in sorted((spec[kind].get("volumeAttributes") or {}).items())]
         yield f"VolumeAttributes:\t{pairs[0] if pairs else '<none>'}"
         yield from (f"\t{pair}" for pair in pairs[1:])
 
 
-def _in_go(value: Any) -> str:
+def _format_go_value(value: Any) -> str:
     match value:
         case bool():
             return str(value).lower()
@@ -102,23 +102,23 @@ def storageclass(kubectl: CommandContext, page: DescriptionWriter, document: Doc
     annotations = document["metadata"].get("annotations") or {}
     grows = document.get("allowVolumeExpansion")
     options = document.get("mountOptions") or []
-    page.lines(
+    page.write_lines(
         f"Name:\t{document['metadata']['name']}",
         f"IsDefaultClass:\t{'Yes' if annotations.get(_DEFAULT) == 'true' else 'No'}",
-        f"Annotations:\t{_pairs(annotations)}",
+        f"Annotations:\t{_format_key_values(annotations)}",
         f"Provisioner:\t{document['provisioner']}",
-        f"Parameters:\t{_pairs(document.get('parameters') or {})}",
+        f"Parameters:\t{_format_key_values(document.get('parameters') or {})}",
         f"AllowVolumeExpansion:\t{'<unset>' if grows is None else grows}",
         "MountOptions:" if options else "MountOptions:\t<none>",
     )
-    page.lines(*options, level=1)
-    page.line(f"ReclaimPolicy:\t{document.get('reclaimPolicy', 'Delete')}")
-    page.line(f"VolumeBindingMode:\t{document.get('volumeBindingMode', 'Immediate')}")
+    page.write_lines(*options, level=1)
+    page.write_line(f"ReclaimPolicy:\t{document.get('reclaimPolicy', 'Delete')}")
+    page.write_line(f"VolumeBindingMode:\t{document.get('volumeBindingMode', 'Immediate')}")
     if terms := document.get("allowedTopologies"):
-        page.line("AllowedTopologies:\t")
+        page.write_line("AllowedTopologies:\t")
         for place, term in enumerate(terms):
-            page.lines(*_term(place, term.get("matchLabelExpressions") or []), level=1)
+            page.write_lines(*_selector_term_lines(place, term.get("matchLabelExpressions") or []), level=1)
 
 
-def _pairs(values: Document) -> str:
+def _format_key_values(values: Document) -> str:
     return ",".join(f"{key}={values[key]}" for key in sorted(values)) or "<none>"

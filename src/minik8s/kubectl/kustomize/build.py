@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from minik8s.kubectl.configmap_secret_data import configmap_data, of_env_file, strip_quotes
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.yaml_text import load_yaml
-from minik8s.kubectl.data_entries import configmap_data, of_env_file, unquoted
 from minik8s.kubectl.kustomize import transform
-from minik8s.kubectl.kustomize.kustomized_object import KustomizedObject, below, content_hash
-from minik8s.kubectl.kustomize.references import rename
+from minik8s.kubectl.kustomize.kustomized_object import KustomizedObject, content_hash, resolve_file_path
+from minik8s.kubectl.kustomize.references import rename_objects
 from minik8s.kubectl.manifests import read
 
 Document = dict[str, Any]
@@ -41,12 +41,12 @@ _FIXED = ("Namespace", "CustomResourceDefinition", "APIService")  # kinds whose 
 
 def build(directory: str) -> list[Document]:
     """Returns the objects in the order in which they can be created. Raises CommandError."""
-    parts = _layer(Path(directory), ())
-    rename(parts, lambda part: f"{part.name}-{content_hash(part.document)}" if part.is_hashed else part.name)
-    return [part.document for part in sorted(parts, key=_rank)]
+    parts = _build_layer(Path(directory), ())
+    rename_objects(parts, lambda part: f"{part.name}-{content_hash(part.document)}" if part.is_hashed else part.name)
+    return [part.document for part in sorted(parts, key=_creation_order_key)]
 
 
-def _rank(part: KustomizedObject) -> tuple[int, str, str, str]:
+def _creation_order_key(part: KustomizedObject) -> tuple[int, str, str, str]:
     place = _FIRST.index(part.kind) if part.kind in _FIRST else len(_FIRST) + (part.kind in _LAST)
     group, _, version = str(part.document.get("apiVersion") or "").rpartition("/")
     # `~` sorts objects without a group or namespace behind others, as upstream.
@@ -54,7 +54,7 @@ def _rank(part: KustomizedObject) -> tuple[int, str, str, str]:
     return place, kind, part.document["metadata"].get("namespace") or "~X", part.name
 
 
-def _layer(
+def _build_layer(
     directory: Path, above: tuple[Path, ...], changed: list[KustomizedObject] | None = None
 ) -> list[KustomizedObject]:
     """Returns the objects of a directory. A component gets those that it changes, and returns them with its own."""
@@ -75,31 +75,31 @@ def _layer(
         raise CommandError(f"{path}: list a directory in `components` if its kind is Component, else in `resources`")
     above = (*above, directory.resolve())
     try:
-        parts = [*(changed or ()), *_resources(layer, directory, above)]
-        _generate(layer, directory, parts)
+        parts = [*(changed or ()), *_load_resources(layer, directory, above)]
+        _run_generators(layer, directory, parts)
         for name in layer.get("components") or []:
-            parts = _layer(directory / name, above, parts)
-        return _changed(layer, directory, parts)
+            parts = _build_layer(directory / name, above, parts)
+        return _patch_and_transform(layer, directory, parts)
     except OSError as error:
         raise CommandError(f"{error.filename}: {error.strerror}") from error
     except (KeyError, TypeError, ValueError, AttributeError, re.error) as error:
         raise CommandError(f"{path}: a field is missing or has the wrong type: {error}") from error
 
 
-def _resources(layer: Document, directory: Path, above: tuple[Path, ...]) -> Iterator[KustomizedObject]:
+def _load_resources(layer: Document, directory: Path, above: tuple[Path, ...]) -> Iterator[KustomizedObject]:
     for name in [*(layer.get("resources") or []), *(layer.get("bases") or [])]:
         if not name.startswith(("http://", "https://")) and (directory / name).is_dir():
-            yield from _layer(directory / name, above)
+            yield from _build_layer(directory / name, above)
             continue
-        place = name if "://" in name else str(below(directory, name))
+        place = name if "://" in name else str(resolve_file_path(directory, name))
         yield from (KustomizedObject(document) for document, _ in read(place))
 
 
-def _generate(layer: Document, directory: Path, parts: list[KustomizedObject]) -> None:
+def _run_generators(layer: Document, directory: Path, parts: list[KustomizedObject]) -> None:
     """Adds the generated ConfigMaps and Secrets, or changes those of lower layers, as their `behavior` says."""
     for kind in ("ConfigMap", "Secret"):
         for generator in layer.get(f"{kind[0].lower()}{kind[1:]}Generator") or []:
-            new = _generated(kind, generator, layer.get("generatorOptions") or {}, directory)
+            new = _generate_object(kind, generator, layer.get("generatorOptions") or {}, directory)
             behavior = generator.get("behavior") or "create"
             olds = [
                 part
@@ -110,12 +110,12 @@ def _generate(layer: Document, directory: Path, parts: list[KustomizedObject]) -
                 why = f"exists; cannot {behavior}" if olds else "does not exist; cannot merge or replace"
                 raise CommandError(f"{directory}: {kind} {new.name} {why}")
             if olds:
-                _combine(olds[0], new, keeps_data=behavior == "merge")
+                _merge_or_replace_data(olds[0], new, keeps_data=behavior == "merge")
             else:
                 parts.append(new)
 
 
-def _combine(old: KustomizedObject, new: KustomizedObject, *, keeps_data: bool) -> None:
+def _merge_or_replace_data(old: KustomizedObject, new: KustomizedObject, *, keeps_data: bool) -> None:
     """Replaces the data of a ConfigMap or Secret, or adds to it. Its name, labels and annotations stay."""
     document = new.document
     for field in ("data", "binaryData") if keeps_data else ():
@@ -129,13 +129,13 @@ def _combine(old: KustomizedObject, new: KustomizedObject, *, keeps_data: bool) 
     old.is_hashed = old.is_hashed or new.is_hashed
 
 
-def _generated(kind: str, generator: Document, common: Document, directory: Path) -> KustomizedObject:
+def _generate_object(kind: str, generator: Document, common: Document, directory: Path) -> KustomizedObject:
     options = common | (generator.get("options") or {})
     metadata: Document = {"name": generator["name"]}
     metadata |= {"namespace": generator["namespace"]} if generator.get("namespace") else {}
     metadata |= {key: options[key] for key in ("labels", "annotations") if options.get(key)}
     document: Document = {"apiVersion": "v1", "kind": kind, "metadata": metadata}
-    entries = dict(_entries(generator, directory))
+    entries = dict(_generator_data_entries(generator, directory))
     if kind == "Secret":
         document["type"] = generator.get("type") or "Opaque"
         document["data"] = {key: base64.b64encode(value).decode() for key, value in entries.items()}
@@ -144,19 +144,19 @@ def _generated(kind: str, generator: Document, common: Document, directory: Path
     return KustomizedObject(document, is_hashed=not options.get("disableNameSuffixHash"))
 
 
-def _entries(generator: Document, directory: Path) -> Iterator[tuple[str, bytes]]:
+def _generator_data_entries(generator: Document, directory: Path) -> Iterator[tuple[str, bytes]]:
     for text in generator.get("literals") or []:
         key, _, value = text.partition("=")
-        yield key, unquoted(value).encode()
+        yield key, strip_quotes(value).encode()
     for text in generator.get("files") or []:
         key, equals, name = text.partition("=")
-        path = below(directory, name if equals else text)
+        path = resolve_file_path(directory, name if equals else text)
         yield key if equals else path.name, path.read_bytes()
     for name in [*(generator.get("envs") or []), *([generator["env"]] if generator.get("env") else [])]:
-        yield from of_env_file(below(directory, name).read_bytes(), name, {})
+        yield from of_env_file(resolve_file_path(directory, name).read_bytes(), name, {})
 
 
-def _changed(layer: Document, directory: Path, parts: list[KustomizedObject]) -> list[KustomizedObject]:
+def _patch_and_transform(layer: Document, directory: Path, parts: list[KustomizedObject]) -> list[KustomizedObject]:
     merges = [{"patch": each} if "\n" in each else {"path": each} for each in layer.get("patchesStrategicMerge") or []]
     all_patches = [*merges, *(layer.get("patches") or []), *(layer.get("patchesJson6902") or [])]
     if all_patches:
@@ -168,7 +168,7 @@ def _changed(layer: Document, directory: Path, parts: list[KustomizedObject]) ->
         transform.set_namespace(parts, layer["namespace"])
     prefix, suffix = layer.get("namePrefix") or "", layer.get("nameSuffix") or ""
     if prefix or suffix:
-        rename(parts, lambda part: part.name if part.kind in _FIXED else f"{prefix}{part.name}{suffix}")
+        rename_objects(parts, lambda part: part.name if part.kind in _FIXED else f"{prefix}{part.name}{suffix}")
     transform.add_labels(parts, layer.get("commonLabels") or {}, selectors=True, templates=True)
     for each in layer.get("labels") or []:
         selectors, templates = each.get("includeSelectors", False), each.get("includeTemplates", False)

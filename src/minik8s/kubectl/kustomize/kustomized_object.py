@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from minik8s.api.encoding.go_format import go_json
+from minik8s.api.encoding.go_format import encode_go_json
 from minik8s.kubectl.connection.errors import CommandError
 
 Document = dict[str, Any]
@@ -48,7 +48,7 @@ class KustomizedObject:
         return self.kind not in _CLUSTER_WIDE
 
 
-def below(directory: Path, name: str) -> Path:
+def resolve_file_path(directory: Path, name: str) -> Path:
     """Returns the path of a file in a kustomization.
 
     Raises CommandError for files outside of its directory, so that a foreign kustomization cannot read them.
@@ -68,4 +68,4 @@ def content_hash(document: Document, name: str = "") -> str:
     content = {"kind": document["kind"], "name": name, "data": document.get("data") or "", **kinds}
     if document.get("binaryData"):
         content["binaryData"] = document["binaryData"]
-    return hashlib.sha256(go_json(content).encode()).hexdigest()[:10].translate(_UNSPELLABLE)
+    return hashlib.sha256(encode_go_json(content).encode()).hexdigest()[:10].translate(_UNSPELLABLE)

@@ -8,10 +8,10 @@ from typing import Any
 from minik8s.api.kinds import ALL
 from minik8s.api.patches import strategic_merge
 from minik8s.api.patches.json_patch import PatchFailed, apply_json_patch
-from minik8s.kit.data.text_files import as_utf8
+from minik8s.kit.data.text_encoding import as_utf8
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.yaml_text import load_yaml
-from minik8s.kubectl.kustomize.kustomized_object import KustomizedObject, below
+from minik8s.kubectl.kustomize.kustomized_object import KustomizedObject, resolve_file_path
 from minik8s.kubectl.manifests import parse
 
 Document = dict[str, Any]
@@ -20,11 +20,15 @@ _MERGE_KEYS = ("name", "mountPath", "containerPort", "port", "devicePath", "ip",
 
 def apply(parts: list[KustomizedObject], patch: Document, directory: Path) -> None:
     """Applies one entry of `patches`, which has `patch` or `path`, and optionally `target`. Raises CommandError."""
-    text = patch["patch"].encode() if "patch" in patch else as_utf8(below(directory, patch["path"]).read_bytes())
+    text = (
+        patch["patch"].encode()
+        if "patch" in patch
+        else as_utf8(resolve_file_path(directory, patch["path"]).read_bytes())
+    )
     target: Document = patch.get("target") or {}
-    content = _read(text) if target else None
+    content = _parse_patch(text) if target else None
     if isinstance(content, list):
-        for part in [part for part in parts if _is_target(part, target)]:
+        for part in [part for part in parts if _matches_target(part, target)]:
             try:
                 part.document = apply_json_patch(part.document, content)
             except PatchFailed as error:
@@ -32,14 +36,16 @@ def apply(parts: list[KustomizedObject], patch: Document, directory: Path) -> No
         return
     changes: list[Document] = [content] if isinstance(content, dict) else list(parse(text, patch.get("path", "patch")))
     for change in changes:
-        chosen = [part for part in parts if (_is_target(part, target) if target else _is_named(part, change))]
+        chosen = [
+            part for part in parts if (_matches_target(part, target) if target else _is_named_by_patch(part, change))
+        ]
         if not chosen:
             raise CommandError(f"no matches for the patch of {change.get('kind')} {change['metadata']['name']}")
         for part in chosen:
-            _merge(parts, part, change)
+            _apply_merge_patch(parts, part, change)
 
 
-def _read(text: bytes) -> Any:
+def _parse_patch(text: bytes) -> Any:
     """Parses a patch. As in kustomize, a list in brackets must be JSON. Raises CommandError."""
     try:
         return json.loads(text) if text.startswith(b"[") else load_yaml(text)
@@ -49,27 +55,27 @@ def _read(text: bytes) -> Any:
         ) from error
 
 
-def _merge(parts: list[KustomizedObject], part: KustomizedObject, change: Document) -> None:
+def _apply_merge_patch(parts: list[KustomizedObject], part: KustomizedObject, change: Document) -> None:
     if change.get("$patch") == "delete":
         parts.remove(part)
         return
     metadata = {key: value for key, value in (change.get("metadata") or {}).items() if key not in ("name", "namespace")}
-    kind = ALL.get(_kind(part.document))
+    kind = ALL.get(_api_version_and_kind(part.document))
     try:
         part.document = strategic_merge.merge(
             part.document, change | {"metadata": metadata}, kind.model if kind else None
         )
-        _lead(part.document, change)
+        _move_patched_items_first(part.document, change)
     except strategic_merge.PatchError as error:
         raise CommandError(f"patch of {part.kind} {part.name}: {error}") from error
 
 
-def _lead(document: Document, change: Document) -> None:
+def _move_patched_items_first(document: Document, change: Document) -> None:
     """Moves list items that the patch names to the front, as kustomize does. API servers keep the order."""
     for key, value in change.items():
         there = document.get(key)
         if isinstance(value, dict) and isinstance(there, dict):
-            _lead(there, value)
+            _move_patched_items_first(there, value)
         elif isinstance(value, list) and isinstance(there, list) and value:
             name = next(
                 (each for each in _MERGE_KEYS if all(isinstance(item, dict) and each in item for item in value)), ""
@@ -79,18 +85,21 @@ def _lead(document: Document, change: Document) -> None:
             document[key] = first + [item for item in there if not any(item is each for each in first)]
             for item in value if name else []:
                 if item[name] in by_key:
-                    _lead(by_key[item[name]], item)
+                    _move_patched_items_first(by_key[item[name]], item)
 
 
-def _kind(document: Document) -> tuple[str, str]:
+def _api_version_and_kind(document: Document) -> tuple[str, str]:
     return document["apiVersion"], document["kind"]
 
 
-def _is_named(part: KustomizedObject, change: Document) -> bool:
-    return _kind(part.document) == _kind(change) and change["metadata"]["name"] in part.names
+def _is_named_by_patch(part: KustomizedObject, change: Document) -> bool:
+    return (
+        _api_version_and_kind(part.document) == _api_version_and_kind(change)
+        and change["metadata"]["name"] in part.names
+    )
 
 
-def _is_target(part: KustomizedObject, target: Document) -> bool:
+def _matches_target(part: KustomizedObject, target: Document) -> bool:
     group, _, version = part.document["apiVersion"].rpartition("/")
     metadata = part.document["metadata"]
     own = {"group": {group}, "version": {version}, "kind": {part.kind}, "name": part.names}

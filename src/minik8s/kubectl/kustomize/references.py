@@ -21,7 +21,7 @@ _DIRECT = {"serviceAccountName": "ServiceAccount", "serviceName": "Service", "se
 _BY_KIND = ("roleRef", "scaleTargetRef", "subjects")
 
 
-def rename(parts: list[KustomizedObject], named: Callable[[KustomizedObject], str]) -> None:
+def rename_objects(parts: list[KustomizedObject], named: Callable[[KustomizedObject], str]) -> None:
     """Renames each object to the result of `named`, and updates all references."""
     new: dict[tuple[str, str], str] = {}
     for part in parts:
@@ -30,15 +30,15 @@ def rename(parts: list[KustomizedObject], named: Callable[[KustomizedObject], st
         part.document["metadata"]["name"] = name
         part.names.add(name)
     for part in parts:
-        for holder, key, kind in _references(part.document):
+        for holder, key, kind in _find_references(part.document):
             holder[key] = new.get((kind, holder[key]), holder[key])
 
 
-def _references(node: Any, above: str = "") -> Iterator[tuple[Document, str, str]]:
+def _find_references(node: Any, above: str = "") -> Iterator[tuple[Document, str, str]]:
     """Yields the references in a document: the containing object, the key of the name, and the kind it refers to."""
     if isinstance(node, list):
         for item in node:
-            yield from _references(item, above)
+            yield from _find_references(item, above)
         return
     if not isinstance(node, dict):
         return
@@ -55,4 +55,4 @@ def _references(node: Any, above: str = "") -> Iterator[tuple[Document, str, str
         if key in _DIRECT and isinstance(value, str) and above not in _WITHIN:
             yield node, key, _DIRECT[key]
         elif key != "metadata":
-            yield from _references(value, key)
+            yield from _find_references(value, key)

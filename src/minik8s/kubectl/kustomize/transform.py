@@ -23,29 +23,29 @@ def set_namespace(parts: list[KustomizedObject], namespace: str) -> None:
 
 def add_labels(parts: list[KustomizedObject], labels: Document, *, selectors: bool, templates: bool) -> None:
     for part in parts:
-        _add(part.document["metadata"], "labels", labels)
+        _merge_into_field(part.document["metadata"], "labels", labels)
         if selectors or templates:
-            for template in _templates(part.document):
-                _add(template.setdefault("metadata", {}), "labels", labels)
+            for template in _find_templates(part.document):
+                _merge_into_field(template.setdefault("metadata", {}), "labels", labels)
         spec = part.document.get("spec") or {}
         if selectors and part.kind in ("Service", "ReplicationController") and "selector" in spec:
-            _add(spec, "selector", labels)
+            _merge_into_field(spec, "selector", labels)
         elif selectors and isinstance(spec.get("selector"), dict):
-            _add(spec["selector"], "matchLabels", labels)
+            _merge_into_field(spec["selector"], "matchLabels", labels)
 
 
 def add_annotations(parts: list[KustomizedObject], annotations: Document) -> None:
     for part in parts:
-        _add(part.document["metadata"], "annotations", annotations)
-        for template in _templates(part.document):
-            _add(template.setdefault("metadata", {}), "annotations", annotations)
+        _merge_into_field(part.document["metadata"], "annotations", annotations)
+        for template in _find_templates(part.document):
+            _merge_into_field(template.setdefault("metadata", {}), "annotations", annotations)
 
 
 def set_images(parts: list[KustomizedObject], images: list[Document]) -> None:
     for part in parts:
-        for container in _containers(part.document):
+        for container in _find_containers(part.document):
             for image in images:
-                name, tag = _split(container.get("image", ""))
+                name, tag = _split_image_tag(container.get("image", ""))
                 if name != image["name"]:
                     continue
                 if image.get("digest"):
@@ -63,33 +63,33 @@ def set_replicas(parts: list[KustomizedObject], replicas: list[Document]) -> Non
                 part.document["spec"]["replicas"] = entry["count"]
 
 
-def _add(holder: Document, key: str, values: Document) -> None:
+def _merge_into_field(holder: Document, key: str, values: Document) -> None:
     if values:
         holder[key] = (holder.get(key) or {}) | values
 
 
-def _templates(document: Document) -> Iterator[Document]:
+def _find_templates(document: Document) -> Iterator[Document]:
     """Yields the pod templates and job templates of an object."""
     spec = document.get("spec") or {}
     for key in ("template", "jobTemplate"):
         if isinstance(spec.get(key), dict):
             yield spec[key]
-            yield from _templates(spec[key])
+            yield from _find_templates(spec[key])
 
 
-def _containers(node: Any) -> Iterator[Document]:
+def _find_containers(node: Any) -> Iterator[Document]:
     if isinstance(node, dict):
         for key, value in node.items():
             if key in ("containers", "initContainers") and isinstance(value, list):
                 yield from value
             else:
-                yield from _containers(value)
+                yield from _find_containers(value)
     elif isinstance(node, list):
         for item in node:
-            yield from _containers(item)
+            yield from _find_containers(item)
 
 
-def _split(image: str) -> tuple[str, str]:
+def _split_image_tag(image: str) -> tuple[str, str]:
     """Splits an image name from its tag or digest: `host:5000/a:1` → `host:5000/a`, `:1`."""
     name, at, digest = image.partition("@")
     if at:

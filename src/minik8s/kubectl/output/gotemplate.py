@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from minik8s.api.encoding.go_format import go_text
+from minik8s.api.encoding.go_format import format_go_value
 from minik8s.kubectl.connection.errors import CommandError
 
 _ACTION = re.compile(r"\{\{(- )?((?:\"(?:\\.|[^\"\\])*\"|`[^`]*`|(?!\}\}).)*?)( -)?\}\}", re.DOTALL)
@@ -21,13 +21,13 @@ _ESCAPES = {"n": "\n", "t": "\t", "r": "\r"}
 
 
 @dataclass
-class _Node:
+class _TemplateNode:
     """A part of a parsed template. `kind` is text, value, if, with or range."""
 
     kind: str
     value: Any = None
-    body: list["_Node"] = field(default_factory=list)
-    otherwise: list["_Node"] = field(default_factory=list)
+    body: list["_TemplateNode"] = field(default_factory=list)
+    otherwise: list["_TemplateNode"] = field(default_factory=list)
 
 
 class GoTemplate:
@@ -35,22 +35,22 @@ class GoTemplate:
 
     def __init__(self, text: str) -> None:
         self._text = text
-        self._parts = self._split(text)
-        self._nodes, end = self._block()
+        self._parts = self._split_text_and_actions(text)
+        self._nodes, end = self._parse_block()
         if end:
-            self._fail(f"unexpected {{{{{end}}}}}")
+            self._raise_parse_error(f"unexpected {{{{{end}}}}}")
 
     def render(self, document: Any) -> str:
         """Returns the text for one object. Raises CommandError."""
         try:
-            return self._render(self._nodes, document, {"$": document})
+            return self._render_nodes(self._nodes, document, {"$": document})
         except (TypeError, ValueError, LookupError) as error:
             raise CommandError(f"error executing template: {error}") from error
 
-    def _fail(self, why: str) -> None:
+    def _raise_parse_error(self, why: str) -> None:
         raise CommandError(f'error parsing template "{self._text}": template: output: {why}')
 
-    def _split(self, text: str) -> list[tuple[str, str]]:
+    def _split_text_and_actions(self, text: str) -> list[tuple[str, str]]:
         parts: list[tuple[str, str]] = []
         place, trims = 0, False
         for match in _ACTION.finditer(text):
@@ -62,108 +62,108 @@ class GoTemplate:
             place, trims = match.end(), bool(match[3])
         rest = text[place:]
         if "{{" in rest:
-            self._fail("unclosed action")
+            self._raise_parse_error("unclosed action")
         return [*parts, ("text", rest.lstrip() if trims else rest)]
 
-    def _block(self) -> tuple[list[_Node], str]:
+    def _parse_block(self) -> tuple[list[_TemplateNode], str]:
         """Parses nodes up to an `end` or `else`, which is returned as well."""
-        nodes: list[_Node] = []
+        nodes: list[_TemplateNode] = []
         while self._parts:
             kind, text = self._parts.pop(0)
             if kind == "text":
-                nodes.append(_Node("text", text))
+                nodes.append(_TemplateNode("text", text))
                 continue
-            word, rest = _first_word(text)
+            word, rest = _split_keyword(text)
             if word in ("end", "else"):
                 return nodes, text
             if word in ("if", "with", "range"):
-                nodes.append(self._branch(word, rest))
+                nodes.append(self._parse_branch(word, rest))
             else:
-                nodes.append(_Node("value", self._pieces(text)))
+                nodes.append(_TemplateNode("value", self._tokenize(text)))
         return nodes, ""
 
-    def _branch(self, kind: str, text: str) -> _Node:
-        node = _Node(kind, self._pieces(text))
-        node.body, end = self._block()
+    def _parse_branch(self, kind: str, text: str) -> _TemplateNode:
+        node = _TemplateNode(kind, self._tokenize(text))
+        node.body, end = self._parse_block()
         if end.startswith("else ") and end[5:].strip():
-            word, rest = _first_word(end[5:].strip())
-            node.otherwise = [self._branch(word, rest)]
+            word, rest = _split_keyword(end[5:].strip())
+            node.otherwise = [self._parse_branch(word, rest)]
         elif end == "else":
-            node.otherwise, end = self._block()
+            node.otherwise, end = self._parse_block()
         if not end:
-            self._fail("unexpected EOF")
+            self._raise_parse_error("unexpected EOF")
         return node
 
-    def _pieces(self, text: str) -> list[str]:
+    def _tokenize(self, text: str) -> list[str]:
         pieces, place = [], 0
         while text[place:].strip():
             match = _PIECE.match(text, place)
             if match is None:
-                self._fail(f"unexpected {text[place:]!r} in command")
+                self._raise_parse_error(f"unexpected {text[place:]!r} in command")
                 break
             pieces.append(match[1])
             place = match.end()
         return pieces
 
-    def _render(self, nodes: list[_Node], dot: Any, variables: dict[str, Any]) -> str:
+    def _render_nodes(self, nodes: list[_TemplateNode], dot: Any, variables: dict[str, Any]) -> str:
         text = ""
         for node in nodes:
             if node.kind == "text":
                 text += node.value
             elif node.kind == "value":
-                value, is_set = self._value(node.value, dot, variables)
-                text += "" if is_set else shown(value)
+                value, is_set = self._evaluate_action(node.value, dot, variables)
+                text += "" if is_set else format_as_go(value)
             elif node.kind == "range":
-                text += self._range(node, dot, variables)
+                text += self._render_range(node, dot, variables)
             else:
                 own = dict(variables)
-                value, _ = self._value(node.value, dot, own)
+                value, _ = self._evaluate_action(node.value, dot, own)
                 inner = value if node.kind == "with" and value else dot
-                text += self._render(node.body if value else node.otherwise, inner, own)
+                text += self._render_nodes(node.body if value else node.otherwise, inner, own)
         return text
 
-    def _range(self, node: _Node, dot: Any, variables: dict[str, Any]) -> str:
+    def _render_range(self, node: _TemplateNode, dot: Any, variables: dict[str, Any]) -> str:
         pieces, names = node.value, []
         if ":=" in pieces:
             place = pieces.index(":=")
             names, pieces = [name for name in pieces[:place] if name != ","], pieces[place + 1 :]
-        items, _ = self._value(pieces, dot, variables)
+        items, _ = self._evaluate_action(pieces, dot, variables)
         if isinstance(items, int) and not isinstance(items, bool):
             items = list(range(items))
         pairs = sorted(items.items()) if isinstance(items, dict) else list(enumerate(items or []))
         text = ""
         for key, value in pairs:
             own = dict(variables) | dict(zip(reversed(names), (value, key), strict=False))
-            text += self._render(node.body, value, own)
-        return text if pairs else self._render(node.otherwise, dot, variables)
+            text += self._render_nodes(node.body, value, own)
+        return text if pairs else self._render_nodes(node.otherwise, dot, variables)
 
-    def _value(self, pieces: list[str], dot: Any, variables: dict[str, Any]) -> tuple[Any, bool]:
+    def _evaluate_action(self, pieces: list[str], dot: Any, variables: dict[str, Any]) -> tuple[Any, bool]:
         """Evaluates a pipeline. Returns its value, and whether it only set a variable."""
         if len(pieces) > 2 and pieces[1] in (":=", "="):
-            variables[pieces[0]] = self._pipeline(pieces[2:], dot, variables)
+            variables[pieces[0]] = self._evaluate_pipeline(pieces[2:], dot, variables)
             return variables[pieces[0]], True
-        return self._pipeline(pieces, dot, variables), False
+        return self._evaluate_pipeline(pieces, dot, variables), False
 
-    def _pipeline(self, pieces: list[str], dot: Any, variables: dict[str, Any]) -> Any:
+    def _evaluate_pipeline(self, pieces: list[str], dot: Any, variables: dict[str, Any]) -> Any:
         value: Any = None
-        commands = _separated(pieces)
+        commands = _split_pipeline(pieces)
         for number, command in enumerate(commands):
             extra = [value] if number else []
-            value = self._call(command, extra, dot, variables)
+            value = self._evaluate_command(command, extra, dot, variables)
         return value
 
-    def _call(self, pieces: list[str], extra: list[Any], dot: Any, variables: dict[str, Any]) -> Any:
+    def _evaluate_command(self, pieces: list[str], extra: list[Any], dot: Any, variables: dict[str, Any]) -> Any:
         if not pieces:
-            self._fail("missing value for command")
+            self._raise_parse_error("missing value for command")
         name = pieces[0]
         if re.fullmatch(r"[a-zA-Z]\w*", name) and name not in ("true", "false", "nil"):
             if name not in _FUNCTIONS:
-                self._fail(f'function "{name}" not defined')
-            arguments = [*self._arguments(pieces[1:], dot, variables), *extra]
+                self._raise_parse_error(f'function "{name}" not defined')
+            arguments = [*self._evaluate_arguments(pieces[1:], dot, variables), *extra]
             return _FUNCTIONS[name](*arguments)
-        return self._arguments(pieces, dot, variables)[0]
+        return self._evaluate_arguments(pieces, dot, variables)[0]
 
-    def _arguments(self, pieces: list[str], dot: Any, variables: dict[str, Any]) -> list[Any]:
+    def _evaluate_arguments(self, pieces: list[str], dot: Any, variables: dict[str, Any]) -> list[Any]:
         values, place = [], 0
         while place < len(pieces):
             piece = pieces[place]
@@ -173,12 +173,12 @@ class GoTemplate:
                 while depth and place < len(pieces):
                     depth += {"(": 1, ")": -1}.get(pieces[place], 0)
                     place += 1
-                values.append(self._pipeline(pieces[start : place - 1], dot, variables))
+                values.append(self._evaluate_pipeline(pieces[start : place - 1], dot, variables))
             else:
-                values.append(self._operand(piece, dot, variables))
+                values.append(self._evaluate_operand(piece, dot, variables))
         return values
 
-    def _operand(self, piece: str, dot: Any, variables: dict[str, Any]) -> Any:
+    def _evaluate_operand(self, piece: str, dot: Any, variables: dict[str, Any]) -> Any:
         if piece.startswith('"'):
             return re.sub(r"\\(.)", lambda match: _ESCAPES.get(match[1], match[1]), piece[1:-1])
         if piece.startswith("`"):
@@ -188,7 +188,7 @@ class GoTemplate:
         if piece.startswith(("$", ".")):
             start, *names = piece.split(".")
             if start and start not in variables:
-                self._fail(f'undefined variable "{start}"')
+                self._raise_parse_error(f'undefined variable "{start}"')
             value = variables[start] if start else dot
             for name in filter(None, names):
                 value = value.get(name) if isinstance(value, dict) else None
@@ -196,14 +196,14 @@ class GoTemplate:
         return float(piece) if "." in piece else int(piece)
 
 
-def _first_word(text: str) -> tuple[str, str]:
+def _split_keyword(text: str) -> tuple[str, str]:
     """Splits off the keyword: `range .items` and `range.items` → `range`, `.items`."""
     word = re.match(r"[a-z]*", text)
     assert word is not None, "the pattern also matches an empty text"
     return word[0], text[word.end() :]
 
 
-def _separated(pieces: list[str]) -> list[list[str]]:
+def _split_pipeline(pieces: list[str]) -> list[list[str]]:
     """Splits a pipeline at its pipes, except for those in parentheses."""
     commands: list[list[str]] = [[]]
     depth = 0
@@ -216,9 +216,9 @@ def _separated(pieces: list[str]) -> list[list[str]]:
     return commands
 
 
-def shown(value: Any) -> str:
+def format_as_go(value: Any) -> str:
     """Formats a value like Go's %v: `map[a:b]`, `[x y]`, `<no value>`."""
-    return "<no value>" if value is None else go_text(value)
+    return "<no value>" if value is None else format_go_value(value)
 
 
 def _and(*values: Any) -> Any:
@@ -250,7 +250,7 @@ def _printf(form: str, *values: Any) -> str:
         if match[2] == "%":
             return "%"
         value = next(texts, f"%!{match[2]}(MISSING)")
-        text = json.dumps(value) if match[2] == "q" else shown(value)
+        text = json.dumps(value) if match[2] == "q" else format_as_go(value)
         return f"%{match[1]}s" % text
 
     return re.sub(r"%(-?\d{0,3})([a-z%])", format_value, form)
@@ -269,8 +269,8 @@ _FUNCTIONS: dict[str, Callable[..., Any]] = {
     "len": len,
     "index": _index,
     "exists": _exists,
-    "print": lambda *values: "".join(map(shown, values)),
-    "println": lambda *values: " ".join(map(shown, values)) + "\n",
+    "print": lambda *values: "".join(map(format_as_go, values)),
+    "println": lambda *values: " ".join(map(format_as_go, values)) + "\n",
     "printf": _printf,
     "base64decode": lambda text: base64.b64decode(text).decode(errors="replace"),
 }

@@ -21,7 +21,7 @@ def find_each(template: str, document: Any) -> list[list[Any]]:
 
 def render(template: str, document: Any) -> str:
     """Returns the text of the template for `document`. Raises CommandError."""
-    return "".join(" ".join(map(jsonpath.shown, values)) for values in find_each(template, document))
+    return "".join(" ".join(map(jsonpath.format_value, values)) for values in find_each(template, document))
 
 
 def find(path: str, document: Any) -> list[Any]:

@@ -4,25 +4,27 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from minik8s.api.encoding.go_format import go_json, go_text
-from minik8s.kit.data.text_files import as_utf8
-from minik8s.kubectl.connection.command_line import Flag, Flags
-from minik8s.kubectl.connection.errors import CommandError, quoted
+from minik8s.api.encoding.go_format import encode_go_json, format_go_value
+from minik8s.kit.data.text_encoding import as_utf8
+from minik8s.kubectl.connection.command_line import FlagDefinition, FlagValues
+from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.yaml_text import dump_yaml
 from minik8s.kubectl.output import jsonpath
-from minik8s.kubectl.output.tabwriter import align
+from minik8s.kubectl.output.tabwriter import align_columns
 from minik8s.kubectl.resource_arguments import ResourceArgument
 
 Document = dict[str, Any]
 Printer = Callable[[Document], str]
 
 OUTPUT = (
-    Flag("output", "o", help="Output format: json, yaml, name, jsonpath=…, go-template=…, custom-columns=…"),
-    Flag("template", help="Template string or path to template file to use when -o=go-template."),
-    Flag("show-managed-fields", kind="bool", help="Keep the managedFields when printing objects in JSON or YAML."),
-    Flag("allow-missing-template-keys", kind="bool", default=True, help="Ignore fields a template misses."),
+    FlagDefinition("output", "o", help="Output format: json, yaml, name, jsonpath=…, go-template=…, custom-columns=…"),
+    FlagDefinition("template", help="Template string or path to template file to use when -o=go-template."),
+    FlagDefinition(
+        "show-managed-fields", kind="bool", help="Keep the managedFields when printing objects in JSON or YAML."
+    ),
+    FlagDefinition("allow-missing-template-keys", kind="bool", default=True, help="Ignore fields a template misses."),
 )
-DRY_RUN = Flag("dry-run", default="none", bare="unchanged", help='Must be "none", "server", or "client".')
+DRY_RUN = FlagDefinition("dry-run", default="none", bare="unchanged", help='Must be "none", "server", or "client".')
 _FORMATS = (
     "custom-columns,custom-columns-file,go-template,go-template-file,json,jsonpath,jsonpath-as-json,jsonpath-file,"
     "name,template,templatefile,wide,yaml"
@@ -31,7 +33,7 @@ _FORMATS = (
 
 def to_json(document: Any) -> str:
     """Formats an object as indented JSON, like Go's encoder."""
-    return go_json(document, indent=4) + "\n"
+    return encode_go_json(document, indent=4) + "\n"
 
 
 def to_name(document: Document) -> str:
@@ -43,7 +45,7 @@ def to_name(document: Document) -> str:
     return f"{kind}/{document['metadata']['name']}\n"
 
 
-def printer(flags: Flags) -> Printer | None:
+def printer_for_flags(flags: FlagValues) -> Printer | None:
     """Returns the function that formats objects for -o; None without -o, and for `wide`. Raises CommandError."""
     form, equals, argument = flags.output.partition("=")
     if form in ("", "wide"):
@@ -54,7 +56,7 @@ def printer(flags: Flags) -> Printer | None:
     if form == "name":
         return to_name
     if form.endswith("-file") or form == "templatefile":
-        form, argument = form.removesuffix("-file").replace("templatefile", "template"), _read(argument)
+        form, argument = form.removesuffix("-file").replace("templatefile", "template"), _read_template_file(argument)
     elif not equals:
         argument = flags.template
     if form in ("jsonpath", "jsonpath-as-json", "go-template", "template", "custom-columns") and not argument:
@@ -62,7 +64,7 @@ def printer(flags: Flags) -> Printer | None:
         raise CommandError(f"{kind} format specified but no {kind} given")
     match form:
         case "jsonpath":
-            return lambda document: _render(argument, lambda: jsonpath.render(argument, document))
+            return lambda document: _render_template(argument, lambda: jsonpath.render(argument, document))
         case "jsonpath-as-json":
             return lambda document: "".join(map(to_json, jsonpath.find_each(argument, document)))
         case "go-template" | "template":
@@ -70,9 +72,9 @@ def printer(flags: Flags) -> Printer | None:
 
             return GoTemplate(argument).render
         case "custom-columns":
-            return _custom_columns(argument, with_headers=not vars(flags).get("no_headers"))
+            return _custom_columns_printer(argument, with_headers=not vars(flags).get("no_headers"))
     raise CommandError(
-        f"unable to match a printer suitable for the output format {quoted(form)}, allowed formats are: {_FORMATS}"
+        f"unable to match a printer suitable for the output format {go_quote(form)}, allowed formats are: {_FORMATS}"
     )
 
 
@@ -86,7 +88,7 @@ def without_managed_fields(document: Document) -> Document:
     return document | {"metadata": {key: value for key, value in metadata.items() if key != "managedFields"}}
 
 
-def dry_run(flags: Flags) -> str:
+def dry_run_strategy(flags: FlagValues) -> str:
     """Returns the value of --dry-run: none, client or server. Raises CommandError."""
     value: str = flags.dry_run
     if value not in ("none", "client", "server"):
@@ -97,15 +99,15 @@ def dry_run(flags: Flags) -> str:
 class ObjectPrinter:
     """Prints the result of a change for each object, in the format of -o and with a note for --dry-run."""
 
-    def __init__(self, flags: Flags) -> None:
-        self._printer = printer(flags) if vars(flags).get("output") else None
+    def __init__(self, flags: FlagValues) -> None:
+        self._printer = printer_for_flags(flags) if vars(flags).get("output") else None
         self._is_yaml = vars(flags).get("output") == "yaml"
         self._suffix = {"client": " (dry run)", "server": " (server dry run)"}.get(
-            dry_run(flags) if "dry_run" in vars(flags) else "none", ""
+            dry_run_strategy(flags) if "dry_run" in vars(flags) else "none", ""
         )
         self._count = 0
 
-    def join(self, items: list[ResourceArgument]) -> None:
+    def print_as_list(self, items: list[ResourceArgument]) -> None:
         """Prints complete objects as `apply` does: several objects are one List."""
         assert self._printer is not None, "join is only called if is_joined"
         documents = [item.document for item in items]
@@ -114,35 +116,35 @@ class ObjectPrinter:
             print(self._printer(documents[0] if len(documents) == 1 else listed), end="")
 
     @property
-    def is_joined(self) -> bool:
+    def prints_whole_objects(self) -> bool:
         """Whether complete objects are printed."""
         return self._printer is not None and self._printer is not to_name
 
-    def tell(self, item: ResourceArgument, operation: str) -> None:
+    def print_result(self, item: ResourceArgument, operation: str) -> None:
         """Prints `deployment.apps/web created`, or the complete object."""
         self._count += 1
         if self._printer is None:
-            print(f"{item.label} {operation}{self._suffix}")
+            print(f"{item.qualified_name} {operation}{self._suffix}")
             return
         if self._is_yaml and self._count > 1:
             print("---")
         print(self._printer(item.document), end="")
 
 
-def _render(template: str, render: Callable[[], str]) -> str:
+def _render_template(template: str, render: Callable[[], str]) -> str:
     try:
         return render()
     except CommandError as failure:
         if str(failure).startswith("error parsing"):
             raise
         raise CommandError(
-            f"error executing jsonpath {quoted(template)}: Error executing template: {failure}"
+            f"error executing jsonpath {go_quote(template)}: Error executing template: {failure}"
         ) from failure
 
 
-def _custom_columns(specification: str, *, with_headers: bool) -> Printer:
+def _custom_columns_printer(specification: str, *, with_headers: bool) -> Printer:
     columns = []
-    for part in specification.split(",") if "\n" not in specification else _from_lines(specification):
+    for part in specification.split(",") if "\n" not in specification else _parse_columns_file(specification):
         name, colon, path = part.partition(":")
         if not colon:
             raise CommandError(f"unexpected custom-columns spec: {part}, expected <header>:<json-path-expr>")
@@ -150,24 +152,24 @@ def _custom_columns(specification: str, *, with_headers: bool) -> Printer:
 
     def cell(path: str, document: Document) -> str:
         values = jsonpath.find(path, document)
-        return ",".join(go_text(value) for value in values) if values else "<none>"
+        return ",".join(format_go_value(value) for value in values) if values else "<none>"
 
     def render(document: Document) -> str:
         items = document["items"] if document.get("kind", "").endswith("List") else [document]
         lines = ["\t".join(name for name, _ in columns)] if with_headers else []
         lines += ["\t".join(cell(path, item) for _, path in columns) for item in items]
-        return align("\n".join([*lines, ""]))
+        return align_columns("\n".join([*lines, ""]))
 
     return render
 
 
-def _from_lines(text: str) -> list[str]:
+def _parse_columns_file(text: str) -> list[str]:
     """Parses a file with custom columns: headers on the first line, paths on the second."""
     headers, _, paths = text.strip().partition("\n")
     return [f"{name}:{path}" for name, path in zip(headers.split(), paths.split(), strict=False)]
 
 
-def _read(path: str) -> str:
+def _read_template_file(path: str) -> str:
     try:
         return as_utf8(Path(path).read_bytes()).decode(errors="replace").replace("\r\n", "\n")
     except OSError as error:

@@ -4,26 +4,26 @@ from functools import cmp_to_key
 from typing import Any
 
 from minik8s.api.syntax.quantity import parse
-from minik8s.kubectl.connection.errors import CommandError, quoted
+from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.output import jsonpath
 
 Document = dict[str, Any]
 
 
-def by(path: str, documents: list[Document]) -> list[int]:
+def sorted_indices(path: str, documents: list[Document]) -> list[int]:
     """Returns the indices of `documents` in sorted order. Raises CommandError if no document has the field."""
     values = [next(iter(jsonpath.find(path, document)), None) for document in documents]
     if documents and all(value is None for value in values):
-        raise CommandError(f"couldn't find any field with path {quoted(path)} in the list of objects")
-    key = cmp_to_key(_compare)
+        raise CommandError(f"couldn't find any field with path {go_quote(path)} in the list of objects")
+    key = cmp_to_key(_compare_values)
     return sorted(range(len(documents)), key=lambda place: key(values[place]))
 
 
-def _compare(left: Any, right: Any) -> int:
+def _compare_values(left: Any, right: Any) -> int:
     if left is None or right is None:
         return (left is not None) - (right is not None)
     if isinstance(left, str) and isinstance(right, str):
-        amounts = _amount(left), _amount(right)
+        amounts = _parse_quantity(left), _parse_quantity(right)
         if None not in amounts:
             left, right = amounts
     try:
@@ -32,7 +32,7 @@ def _compare(left: Any, right: Any) -> int:
         return 0
 
 
-def _amount(text: str) -> Any:
+def _parse_quantity(text: str) -> Any:
     try:
         return parse(text)
     except ValueError:

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from minik8s.kubectl.connection.command_line import Flags
-from minik8s.kubectl.output.tabwriter import align
+from minik8s.kubectl.connection.command_line import FlagValues
+from minik8s.kubectl.output.tabwriter import align_columns
 
 Document = dict[str, Any]
 
@@ -11,39 +11,41 @@ Document = dict[str, Any]
 class TableWriter:
     """Formats table rows of one kind. It keeps the column widths for rows that a watch adds later."""
 
-    def __init__(self, flags: Flags, *, with_namespace: bool, kind: str = "") -> None:
+    def __init__(self, flags: FlagValues, *, with_namespace: bool, kind: str = "") -> None:
         self._flags, self._with_namespace, self._kind = flags, with_namespace, kind
         self._labels: list[str] = flags.label_columns
         self._definitions: list[Document] = []
         self._widths: list[int] = []
         self._has_header = flags.no_headers
 
-    def text(self, table: Document, event: str = "") -> str:
+    def format_table(self, table: Document, event: str = "") -> str:
         """Formats the rows of `table`, with the headers before the first row."""
         self._definitions = table.get("columnDefinitions") or self._definitions
         rows = table.get("rows") or []
         if not rows:
             return ""
-        lines = [] if self._has_header else [self._header()]
+        lines = [] if self._has_header else [self._format_header()]
         self._has_header = True
-        lines += [self._row(row, event) for row in rows]
-        return align("\n".join([*lines, ""]), remembered=self._widths)
+        lines += [self._format_row(row, event) for row in rows]
+        return align_columns("\n".join([*lines, ""]), remembered=self._widths)
 
-    def _places(self) -> list[int]:
+    def _visible_column_indices(self) -> list[int]:
         is_wide = self._flags.output == "wide"
         return [place for place, each in enumerate(self._definitions) if is_wide or not each.get("priority")]
 
-    def _header(self) -> str:
-        names = [self._definitions[place]["name"].upper() for place in self._places()]
+    def _format_header(self) -> str:
+        names = [self._definitions[place]["name"].upper() for place in self._visible_column_indices()]
         names = (["NAMESPACE"] if self._with_namespace else []) + names
         names = (["EVENT"] if self._flags.output_watch_events else []) + names
         names += [label.rpartition("/")[2].upper() for label in self._labels]
         return "\t".join(names + (["LABELS"] if self._flags.show_labels else []))
 
-    def _row(self, row: Document, event: str) -> str:
+    def _format_row(self, row: Document, event: str) -> str:
         metadata = (row.get("object") or {}).get("metadata") or {}
         labels = metadata.get("labels") or {}
-        cells = [_cell(row["cells"][place]) for place in self._places() if place < len(row["cells"])]
+        cells = [
+            _format_cell(row["cells"][place]) for place in self._visible_column_indices() if place < len(row["cells"])
+        ]
         if self._kind and cells:
             cells[0] = f"{self._kind}/{cells[0]}"
         cells = ([metadata.get("namespace", "")] if self._with_namespace else []) + cells
@@ -54,7 +56,7 @@ class TableWriter:
         return "\t".join(cells)
 
 
-def _cell(value: Any) -> str:
+def _format_cell(value: Any) -> str:
     if value is None:
         return ""
     text = str(value).lower() if isinstance(value, bool) else str(value)

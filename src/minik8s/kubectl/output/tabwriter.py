@@ -1,7 +1,7 @@
 """Aligns tab-separated text in columns, like Go's tabwriter: a column spans consecutive lines."""
 
 
-def align(text: str, *, width_min: int = 6, padding: int = 3, remembered: list[int] | None = None) -> str:
+def align_columns(text: str, *, width_min: int = 6, padding: int = 3, remembered: list[int] | None = None) -> str:
     """Returns `text` with aligned columns.
 
     `remembered` keeps the widths of the columns between calls, for tables that get more rows later.
@@ -9,18 +9,18 @@ def align(text: str, *, width_min: int = 6, padding: int = 3, remembered: list[i
     # Escape sequences in objects must not control the user's terminal.
     lines = [line.split("\t") for line in text.replace("\x1b", "^[").split("\n")]
     shown: list[str] = []
-    _block(lines, [], width_min, padding, remembered, shown)
+    _align_block(lines, [], width_min, padding, remembered, shown)
     return "\n".join(shown)
 
 
-def _block(
+def _align_block(
     lines: list[list[str]], widths: list[int], width_min: int, padding: int, kept: list[int] | None, shown: list[str]
 ) -> None:
     """Formats lines whose first len(widths) columns already have a width."""
     column, place = len(widths), 0
     while place < len(lines):
         if column >= len(lines[place]) - 1:
-            shown.append(_line(lines[place], widths))
+            shown.append(_pad_cells(lines[place], widths))
             place += 1
             continue
         end = place
@@ -30,9 +30,9 @@ def _block(
         if kept is not None:
             kept.extend([0] * (column + 1 - len(kept)))
             width = kept[column] = max(width, kept[column])
-        _block(lines[place:end], [*widths, width], width_min, padding, kept, shown)
+        _align_block(lines[place:end], [*widths, width], width_min, padding, kept, shown)
         place = end
 
 
-def _line(cells: list[str], widths: list[int]) -> str:
+def _pad_cells(cells: list[str], widths: list[int]) -> str:
     return "".join(cell.ljust(width) for cell, width in zip(cells, widths, strict=False)) + cells[-1]

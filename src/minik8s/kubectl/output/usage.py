@@ -3,12 +3,12 @@
 import textwrap
 from collections.abc import Iterable
 
-from minik8s.kubectl.connection.command_line import CommandSpec, Flag
+from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition
 
 _WIDTH = 110
 
 
-def overview(commands: Iterable[tuple[str, str]]) -> str:
+def format_command_list(commands: Iterable[tuple[str, str]]) -> str:
     """Returns the list of all commands."""
     lines = ["kubectl controls a Kubernetes cluster: minik8s' own, or any other.", "", "Commands:"]
     lines += [f"  {name:15} {short}" for name, short in commands]
@@ -22,7 +22,7 @@ def overview(commands: Iterable[tuple[str, str]]) -> str:
     return "\n".join([*lines, ""])
 
 
-def page(command: CommandSpec, names: list[str], short: str) -> str:
+def format_command_help(command: CommandSpec, names: list[str], short: str) -> str:
     """Returns the help text of one command."""
     lines = [f"{command.short or short}.", ""]
     if command.examples:
@@ -30,24 +30,24 @@ def page(command: CommandSpec, names: list[str], short: str) -> str:
     if command.commands:
         lines += ["Available Commands:", *(f"  {each.name:15} {each.short}" for each in command.commands), ""]
     if command.flags:
-        lines += ["Options:", *options(command.flags), ""]
+        lines += ["Options:", *format_flags(command.flags), ""]
     parents = "".join(f" {name}" for name in names[:-1])
     lines += ["Usage:", f"  kubectl{parents} {command.usage} [options]", ""]
     return "\n".join([*lines, 'Use "kubectl options" for a list of global command-line options.', ""])
 
 
-def options(flags: Iterable[Flag]) -> list[str]:
+def format_flags(flags: Iterable[FlagDefinition]) -> list[str]:
     """Returns the list of flags, each with its default and description."""
     lines = []
     for flag in sorted(flags, key=lambda flag: flag.name):
         short = f"-{flag.short}, " if flag.short else ""
-        lines.append(f"    {short}--{flag.name}={_default(flag)}:")
+        lines.append(f"    {short}--{flag.name}={_format_default(flag)}:")
         lines += textwrap.wrap(flag.help, _WIDTH, initial_indent=" " * 8, subsequent_indent=" " * 8)
     return lines
 
 
-def _default(flag: Flag) -> str:
-    value = flag.initial()
+def _format_default(flag: FlagDefinition) -> str:
+    value = flag.default_value()
     if isinstance(value, bool):
         return str(value).lower()
     if flag.kind == "duration":

@@ -49,23 +49,25 @@ class ControllerService:
         )
 
     def CreateVolume(self, request: csi.CreateVolumeRequest) -> csi.CreateVolumeResponse:
-        require(name=request.name, volume_capabilities=request.volume_capabilities)
-        if why := misfit(request.volume_capabilities):
+        require_fields(name=request.name, volume_capabilities=request.volume_capabilities)
+        if why := capabilities_error(request.volume_capabilities):
             raise CsiError("INVALID_ARGUMENT", why)
-        source, content, least_bytes = self._source(request.volume_content_source)
-        id_ = self._volumes.id_for(request.name)
+        source, content, least_bytes = self._resolve_content_source(request.volume_content_source)
+        id_ = self._volumes.id_for_name(request.name)
         about = self._volumes.get(id_)
         if about is None:
-            size_bytes = size_of(request.capacity_range, least_bytes)
+            size_bytes = disk_size_bytes(request.capacity_range, least_bytes)
             about = StoredVolume(id_, request.name, size_bytes, source)
-            self._volumes.make(about, content)
-        elif about.source != source or not is_within(about.size_bytes, request.capacity_range):
+            self._volumes.create(about, content)
+        elif about.source != source or not is_within_range(about.size_bytes, request.capacity_range):
             raise CsiError("ALREADY_EXISTS", f"volume {request.name} exists with a different size or source")
-        return csi.CreateVolumeResponse(volume=self._volume(about))
+        return csi.CreateVolumeResponse(volume=self._volume_message(about))
 
     def DeleteVolume(self, request: csi.DeleteVolumeRequest) -> csi.DeleteVolumeResponse:
-        require(volume_id=request.volume_id)
-        if self._volumes.get(request.volume_id) and loop_devices.find(self._volumes.disk(request.volume_id)):
+        require_fields(volume_id=request.volume_id)
+        if self._volumes.get(request.volume_id) and loop_devices.find_device(
+            self._volumes.disk_path(request.volume_id)
+        ):
             raise CsiError("FAILED_PRECONDITION", f"volume {request.volume_id} is in use on this machine")
         self._volumes.delete(request.volume_id)
         return csi.DeleteVolumeResponse()
@@ -73,16 +75,16 @@ class ControllerService:
     def ValidateVolumeCapabilities(
         self, request: csi.ValidateVolumeCapabilitiesRequest
     ) -> csi.ValidateVolumeCapabilitiesResponse:
-        require(volume_id=request.volume_id, volume_capabilities=request.volume_capabilities)
+        require_fields(volume_id=request.volume_id, volume_capabilities=request.volume_capabilities)
         self._find_volume(request.volume_id)
-        if why := misfit(request.volume_capabilities):
+        if why := capabilities_error(request.volume_capabilities):
             return csi.ValidateVolumeCapabilitiesResponse(message=why)
         return csi.ValidateVolumeCapabilitiesResponse(confirmed={"volume_capabilities": request.volume_capabilities})
 
     def ListVolumes(self, request: csi.ListVolumesRequest) -> csi.ListVolumesResponse:
-        volumes, token = page(self._volumes.list(), request.starting_token, request.max_entries)
+        volumes, token = paginate_volumes(self._volumes.list(), request.starting_token, request.max_entries)
         return csi.ListVolumesResponse(
-            entries=[{"volume": self._volume(volume)} for volume in volumes], next_token=token
+            entries=[{"volume": self._volume_message(volume)} for volume in volumes], next_token=token
         )
 
     def GetCapacity(self, request: csi.GetCapacityRequest) -> csi.GetCapacityResponse:
@@ -90,32 +92,32 @@ class ControllerService:
             self._topology["segments"].get(key, value) != value
             for key, value in request.accessible_topology.segments.items()
         )
-        if is_elsewhere or misfit(request.volume_capabilities):
+        if is_elsewhere or capabilities_error(request.volume_capabilities):
             return csi.GetCapacityResponse(available_capacity=0)
         return csi.GetCapacityResponse(available_capacity=self._volumes.free_bytes())
 
     def ControllerExpandVolume(self, request: csi.ControllerExpandVolumeRequest) -> csi.ControllerExpandVolumeResponse:
-        require(volume_id=request.volume_id, capacity_range=request.HasField("capacity_range"))
+        require_fields(volume_id=request.volume_id, capacity_range=request.HasField("capacity_range"))
         about = self._find_volume(request.volume_id)
-        size_bytes = size_of(request.capacity_range, about.size_bytes)
+        size_bytes = disk_size_bytes(request.capacity_range, about.size_bytes)
         if size_bytes > about.size_bytes:
             self._volumes.grow(about, size_bytes)
         return csi.ControllerExpandVolumeResponse(capacity_bytes=size_bytes, node_expansion_required=True)
 
     def CreateSnapshot(self, request: csi.CreateSnapshotRequest) -> csi.CreateSnapshotResponse:
-        require(name=request.name, source_volume_id=request.source_volume_id)
-        id_, source = self._snapshots.id_for(request.name), f"volumes/{request.source_volume_id}"
+        require_fields(name=request.name, source_volume_id=request.source_volume_id)
+        id_, source = self._snapshots.id_for_name(request.name), f"volumes/{request.source_volume_id}"
         about = self._snapshots.get(id_)
         if about is None:
             volume = self._find_volume(request.source_volume_id)
             about = StoredVolume(id_, request.name, volume.size_bytes, source, int(self._clock.now_s()))
-            self._snapshots.make(about, self._volumes.disk(volume.id))
+            self._snapshots.create(about, self._volumes.disk_path(volume.id))
         elif about.source != source:
             raise CsiError("ALREADY_EXISTS", f"snapshot {request.name} exists with a different source volume")
-        return csi.CreateSnapshotResponse(snapshot=_snapshot(about))
+        return csi.CreateSnapshotResponse(snapshot=_snapshot_message(about))
 
     def DeleteSnapshot(self, request: csi.DeleteSnapshotRequest) -> csi.DeleteSnapshotResponse:
-        require(snapshot_id=request.snapshot_id)
+        require_fields(snapshot_id=request.snapshot_id)
         self._snapshots.delete(request.snapshot_id)
         return csi.DeleteSnapshotResponse()
 
@@ -126,9 +128,9 @@ class ControllerService:
             if request.snapshot_id in ("", snapshot.id)
             and (not request.source_volume_id or snapshot.source == f"volumes/{request.source_volume_id}")
         ]
-        snapshots, token = page(matching, request.starting_token, request.max_entries)
+        snapshots, token = paginate_volumes(matching, request.starting_token, request.max_entries)
         return csi.ListSnapshotsResponse(
-            entries=[{"snapshot": _snapshot(snapshot)} for snapshot in snapshots], next_token=token
+            entries=[{"snapshot": _snapshot_message(snapshot)} for snapshot in snapshots], next_token=token
         )
 
     def _find_volume(self, id_: str) -> StoredVolume:
@@ -136,7 +138,7 @@ class ControllerService:
             return volume
         raise CsiError("NOT_FOUND", f"there is no volume {id_}")
 
-    def _source(self, content_source: csi.VolumeContentSource) -> tuple[str, Path | None, int]:
+    def _resolve_content_source(self, content_source: csi.VolumeContentSource) -> tuple[str, Path | None, int]:
         """Returns the source of a new volume: its name, its disk, and the size of that."""
         kind = content_source.WhichOneof("type")
         if kind is None:
@@ -145,9 +147,9 @@ class ControllerService:
         id_ = content_source.snapshot.snapshot_id if kind == "snapshot" else content_source.volume.volume_id
         if (original := shelf.get(id_)) is None:
             raise CsiError("NOT_FOUND", f"there is no {kind} {id_} to copy from")
-        return f"{kind}s/{id_}", shelf.disk(id_), original.size_bytes
+        return f"{kind}s/{id_}", shelf.disk_path(id_), original.size_bytes
 
-    def _volume(self, about: StoredVolume) -> csi.Volume:
+    def _volume_message(self, about: StoredVolume) -> csi.Volume:
         volume = csi.Volume(volume_id=about.id, capacity_bytes=about.size_bytes, accessible_topology=[self._topology])
         kind, _, id_ = about.source.partition("/")
         if kind == "snapshots":
@@ -157,14 +159,14 @@ class ControllerService:
         return volume
 
 
-def require(**fields: Any) -> None:
+def require_fields(**fields: Any) -> None:
     """Raises CsiError if one of these fields is missing in a request."""
     for name, value in fields.items():
         if not value:
             raise CsiError("INVALID_ARGUMENT", f"{name} is required")
 
 
-def misfit(capabilities: Iterable[csi.VolumeCapability]) -> str:
+def capabilities_error(capabilities: Iterable[csi.VolumeCapability]) -> str:
     """Returns why volumes of this driver do not have these capabilities; "" if they have."""
     for capability in capabilities:
         if capability.mount.fs_type not in ("", "ext4"):
@@ -172,14 +174,14 @@ def misfit(capabilities: Iterable[csi.VolumeCapability]) -> str:
     return ""
 
 
-def size_of(capacity_range: csi.CapacityRange, least_bytes: int = 0) -> int:
+def disk_size_bytes(capacity_range: csi.CapacityRange, least_bytes: int = 0) -> int:
     """Returns the size of a new disk in bytes. Raises CsiError."""
     wish_bytes = (
         capacity_range.required_bytes or least_bytes or min(_SIZE_BYTES, capacity_range.limit_bytes or _SIZE_BYTES)
     )
     size_bytes = max(wish_bytes, least_bytes)
     size_bytes = max(SIZE_BYTES_MIN, -(-size_bytes // _BLOCK_BYTES) * _BLOCK_BYTES)
-    if not is_within(size_bytes, capacity_range):
+    if not is_within_range(size_bytes, capacity_range):
         raise CsiError(
             "OUT_OF_RANGE",
             f"no disk size fits between {capacity_range.required_bytes} and {capacity_range.limit_bytes} bytes",
@@ -187,12 +189,12 @@ def size_of(capacity_range: csi.CapacityRange, least_bytes: int = 0) -> int:
     return size_bytes
 
 
-def is_within(size_bytes: int, capacity_range: csi.CapacityRange) -> bool:
+def is_within_range(size_bytes: int, capacity_range: csi.CapacityRange) -> bool:
     """Returns whether a size is within the requested range."""
     return capacity_range.required_bytes <= size_bytes <= (capacity_range.limit_bytes or size_bytes)
 
 
-def page(volumes: Sequence[StoredVolume], token: str, count: int) -> tuple[Sequence[StoredVolume], str]:
+def paginate_volumes(volumes: Sequence[StoredVolume], token: str, count: int) -> tuple[Sequence[StoredVolume], str]:
     """Returns at most `count` volumes (0: all) after the one in the token, which may be deleted, and the next token."""
     if token and not token.startswith(_AFTER):
         raise CsiError("ABORTED", f"starting_token {token} is not valid")
@@ -201,7 +203,7 @@ def page(volumes: Sequence[StoredVolume], token: str, count: int) -> tuple[Seque
     return chosen, f"{_AFTER}{chosen[-1].id}" if len(chosen) < len(rest) else ""
 
 
-def _snapshot(about: StoredVolume) -> csi.Snapshot:
+def _snapshot_message(about: StoredVolume) -> csi.Snapshot:
     return csi.Snapshot(
         snapshot_id=about.id,
         source_volume_id=about.source.partition("/")[2],

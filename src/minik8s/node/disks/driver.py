@@ -18,7 +18,7 @@ from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.node.disks.controller import ControllerService
-from minik8s.node.disks.driver_socket import socket_in
+from minik8s.node.disks.driver_socket import driver_socket_path
 from minik8s.node.disks.identity import NAME, IdentityService
 from minik8s.node.disks.node import NodeService
 from minik8s.node.disks.server import serving
@@ -31,7 +31,7 @@ MACHINE = "topology.disks.minik8s.io/machine"
 """The node label with the name of the machine, which determines the volumes that a node can access."""
 
 
-class Registrar(msgspec.Struct, frozen=True):
+class RegistrationService(msgspec.Struct, frozen=True):
     """The registration service, by which a kubelet registers the driver. `on_registered` is called when it has."""
 
     on_registered: Callable[[], object] = lambda: None
@@ -51,7 +51,7 @@ class Registrar(msgspec.Struct, frozen=True):
 
 
 @dataclass(slots=True)
-class Disks:
+class DisksDriver:
     """The component that serves the CSI driver. `kubelets` are the root directories of kubelets, by node name."""
 
     root: Path
@@ -84,14 +84,14 @@ class Disks:
                 on_registered = functools.partial(loop.call_soon_threadsafe, self._registered[node].set)
                 own = {
                     "csi.v1.Node": NodeService(self.root, node, topology),
-                    "pluginregistration.Registration": Registrar(on_registered),
+                    "pluginregistration.Registration": RegistrationService(on_registered),
                 }
                 services = shared | own
-                await stack.enter_async_context(serving(socket_in(kubelet), services))
+                await stack.enter_async_context(serving(driver_socket_path(kubelet), services))
             self._is_serving = True
             await asyncio.Event().wait()
 
-    async def known(self) -> None:
+    async def wait_until_registered(self) -> None:
         """Waits until all kubelets have registered the driver, so that the API knows which nodes can access its
         volumes.
         """

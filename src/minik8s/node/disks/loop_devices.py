@@ -29,7 +29,7 @@ _TIMEOUT_S = 3600.0
 _FROZEN = 'at=$1; shift; fsfreeze --freeze "$at" || exit; "$@"; code=$?; fsfreeze --unfreeze "$at"; exit $code'
 
 
-def fault(root: Path) -> str:
+def support_error(root: Path) -> str:
     """Returns why this machine cannot use disks below `root`; "" if it can. It mounts one as a test, which takes a
     moment.
     """
@@ -55,20 +55,22 @@ def fault(root: Path) -> str:
     return ""
 
 
-def find(disk: Path) -> str:
+def find_device(disk: Path) -> str:
     """Returns the loop device of a file; "" if it has none."""
-    return _run("losetup", "--noheadings", "--output", "NAME", "--associated", str(disk)).split("\n", 1)[0].strip()
+    return (
+        _run_program("losetup", "--noheadings", "--output", "NAME", "--associated", str(disk)).split("\n", 1)[0].strip()
+    )
 
 
 def attach(disk: Path) -> str:
     """Attaches a file to a loop device, if it has none yet, and returns the device."""
-    if device := find(disk):
+    if device := find_device(disk):
         return device
-    _ensure_free()
-    return _run("losetup", "--find", "--show", str(disk)).strip()
+    _ensure_free_device()
+    return _run_program("losetup", "--find", "--show", str(disk)).strip()
 
 
-def _ensure_free() -> None:
+def _ensure_free_device() -> None:
     """Creates the device file of the next loop device: in a container nothing else creates it."""
     with open(_CONTROL, "rb") as control:  # noqa: PTH123
         number = fcntl.ioctl(control, _GET_FREE)
@@ -78,11 +80,11 @@ def _ensure_free() -> None:
 
 def detach(disk: Path) -> None:
     """Detaches a file from its loop device, if it has one."""
-    if device := find(disk):
-        _run("losetup", "--detach", device)
+    if device := find_device(disk):
+        _run_program("losetup", "--detach", device)
 
 
-def release(root: Path) -> None:
+def detach_all(root: Path) -> None:
     """Detaches all files below `root`: block volumes, which are not detached by unmounting, and those left after
     errors.
     """
@@ -90,7 +92,7 @@ def release(root: Path) -> None:
     for note in Path("/sys/block").glob("loop*/loop/backing_file"):
         with suppress(FileNotFoundError):  # detached meanwhile
             if Path(note.read_text()).is_relative_to(root):
-                _run("losetup", "--detach", f"/dev/{note.parts[3]}")
+                _run_program("losetup", "--detach", f"/dev/{note.parts[3]}")
 
 
 def mount(device: str, place: Path, options: Iterable[str] = ()) -> None:
@@ -98,15 +100,17 @@ def mount(device: str, place: Path, options: Iterable[str] = ()) -> None:
 
     A new file system is empty, and writable for all users: database servers refuse a directory with `lost+found`.
     """
-    has_bytes, device_bytes, was_mounted = _look(device)
+    has_bytes, device_bytes, was_mounted = _inspect_device(device)
     if not has_bytes:
-        _run("mkfs.ext4", "-q", "-E", "nodiscard,lazy_itable_init=1,lazy_journal_init=1,root_owner=0:0", device)
+        _run_program("mkfs.ext4", "-q", "-E", "nodiscard,lazy_itable_init=1,lazy_journal_init=1,root_owner=0:0", device)
     elif has_bytes < device_bytes:
         # In containers a mounted file system cannot be resized, so it grows before it is mounted for the next pod.
-        _run("e2fsck", "-f", "-p", device, good=(0, 1))
-        _run("resize2fs", device, timeout_s=None)
-    _run("mount", "-t", "ext4", "-o", ",".join([_OPTIONS, *options]), device, str(place))
-    _run("losetup", "--detach", device)  # The kernel detaches it after the last unmount, whichever process does that.
+        _run_program("e2fsck", "-f", "-p", device, good=(0, 1))
+        _run_program("resize2fs", device, timeout_s=None)
+    _run_program("mount", "-t", "ext4", "-o", ",".join([_OPTIONS, *options]), device, str(place))
+    _run_program(
+        "losetup", "--detach", device
+    )  # The kernel detaches it after the last unmount, whichever process does that.
     if not was_mounted:
         place.chmod(0o777)
     with suppress(OSError):  # e2fsck creates it again when needed.
@@ -115,24 +119,24 @@ def mount(device: str, place: Path, options: Iterable[str] = ()) -> None:
 
 def grow(disk: Path, place: Path) -> None:
     """Grows a device, and the file system that is mounted at `place`, if there is one, to the size of the file."""
-    if device := find(disk):
-        _run("losetup", "--set-capacity", device)
+    if device := find_device(disk):
+        _run_program("losetup", "--set-capacity", device)
         if place.is_dir():
-            _run("resize2fs", device, timeout_s=None)
+            _run_program("resize2fs", device, timeout_s=None)
 
 
-def copy(disk: Path, target: Path) -> None:
+def snapshot_disk(disk: Path, target: Path) -> None:
     """Copies a disk as a consistent snapshot: pods that write to its file system wait until the copy is complete."""
     command = ["cp", "--reflink=auto", "--sparse=always", str(disk), str(target)]
-    if device := find(disk):
-        if place := next((place for place in places_of(device) if place.is_dir()), None):
+    if device := find_device(disk):
+        if place := next((place for place in mount_points_of(device) if place.is_dir()), None):
             command = ["sh", "-c", _FROZEN, "sh", str(place), *command]
         else:
-            _run("sync", device)  # Data that pods wrote to the device may not be in the file yet.
-    _run(*command, timeout_s=None)
+            _run_program("sync", device)  # Data that pods wrote to the device may not be in the file yet.
+    _run_program(*command, timeout_s=None)
 
 
-def places_of(device: str) -> set[Path]:
+def mount_points_of(device: str) -> set[Path]:
     """Returns the paths at which a device's file system, or its device file, is mounted."""
     number = os.stat(device).st_rdev  # noqa: PTH116
     own, places = f"{os.major(number)}:{os.minor(number)}", set()
@@ -143,7 +147,7 @@ def places_of(device: str) -> set[Path]:
     return places
 
 
-def _look(device: str) -> tuple[int, int, bool]:
+def _inspect_device(device: str) -> tuple[int, int, bool]:
     """Returns the size of a device's ext4 file system (0: none), the size of the device, and whether it was ever
     mounted.
 
@@ -159,9 +163,9 @@ def _look(device: str) -> tuple[int, int, bool]:
     return blocks << 10 + exponent, size_bytes, any(head[44:48])  # when it was last mounted
 
 
-def _run(*command: str, good: Container[int] = (0,), timeout_s: float | None = _TIMEOUT_S) -> str:
+def _run_program(*command: str, good: Container[int] = (0,), timeout_s: float | None = _TIMEOUT_S) -> str:
     """Runs a program, and returns its output. Raises OSError.
 
     `timeout_s` is None for commands that must not be interrupted, or may take any time.
     """
-    return subprocess_limits.output(*command, good=good, timeout_s=timeout_s)
+    return subprocess_limits.check_output(*command, good=good, timeout_s=timeout_s)

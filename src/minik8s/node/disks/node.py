@@ -12,7 +12,7 @@ from pathlib import Path
 
 from minik8s.kit.linux import kernel
 from minik8s.node.disks import loop_devices
-from minik8s.node.disks.controller import misfit, require
+from minik8s.node.disks.controller import capabilities_error, require_fields
 from minik8s.node.disks.errors import CsiError
 from minik8s.node.disks.volume_store import VolumeStore
 from minik8s.wire.csi import csi_pb2 as csi
@@ -44,13 +44,13 @@ class NodeService:
         return csi.NodeGetInfoResponse(node_id=self._name, accessible_topology={"segments": self._topology})
 
     def NodeStageVolume(self, request: csi.NodeStageVolumeRequest) -> csi.NodeStageVolumeResponse:
-        require(
+        require_fields(
             volume_id=request.volume_id,
             staging_target_path=request.staging_target_path,
             volume_capability=request.HasField("volume_capability"),
         )
-        disk = self._disk(request.volume_id)
-        if why := misfit([request.volume_capability]):
+        disk = self._disk_path(request.volume_id)
+        if why := capabilities_error([request.volume_capability]):
             raise CsiError("INVALID_ARGUMENT", why)
         staging = Path(request.staging_target_path)
         with _STAGING:
@@ -60,25 +60,27 @@ class NodeService:
         return csi.NodeStageVolumeResponse()
 
     def NodePublishVolume(self, request: csi.NodePublishVolumeRequest) -> csi.NodePublishVolumeResponse:
-        require(
+        require_fields(
             volume_id=request.volume_id,
             target_path=request.target_path,
             volume_capability=request.HasField("volume_capability"),
         )
-        disk, target = self._disk(request.volume_id), Path(request.target_path)
+        disk, target = self._disk_path(request.volume_id), Path(request.target_path)
         is_block = request.volume_capability.WhichOneof("access_type") == "block"
         if not is_block and not (request.staging_target_path and kernel.is_mounted(Path(request.staging_target_path))):
             raise CsiError("FAILED_PRECONDITION", "the volume is not staged")
         if not kernel.is_mounted(target):
-            self._publish(request, disk, target, is_block=is_block)
+            self._publish_volume(request, disk, target, is_block=is_block)
         if request.readonly:
             kernel.mount("none", target, flags=kernel.MS_BIND | _REMOUNT | _READ_ONLY)
         return csi.NodePublishVolumeResponse()
 
-    def _publish(self, request: csi.NodePublishVolumeRequest, disk: Path, target: Path, *, is_block: bool) -> None:
+    def _publish_volume(
+        self, request: csi.NodePublishVolumeRequest, disk: Path, target: Path, *, is_block: bool
+    ) -> None:
         device = loop_devices.attach(disk)
         is_alone = request.volume_capability.access_mode.mode == _Mode.SINGLE_NODE_SINGLE_WRITER
-        if is_alone and loop_devices.places_of(device) - {Path(request.staging_target_path)}:
+        if is_alone and loop_devices.mount_points_of(device) - {Path(request.staging_target_path)}:
             raise CsiError("FAILED_PRECONDITION", "the volume can be used by one pod only, and another pod uses it")
         if is_block:
             target.touch(0o600)
@@ -87,7 +89,7 @@ class NodeService:
         kernel.mount(device if is_block else request.staging_target_path, target, flags=kernel.MS_BIND)
 
     def NodeUnpublishVolume(self, request: csi.NodeUnpublishVolumeRequest) -> csi.NodeUnpublishVolumeResponse:
-        require(volume_id=request.volume_id, target_path=request.target_path)
+        require_fields(volume_id=request.volume_id, target_path=request.target_path)
         target = Path(request.target_path)
         kernel.unmount(target)
         if target.is_dir():
@@ -97,27 +99,27 @@ class NodeService:
         return csi.NodeUnpublishVolumeResponse()
 
     def NodeUnstageVolume(self, request: csi.NodeUnstageVolumeRequest) -> csi.NodeUnstageVolumeResponse:
-        require(volume_id=request.volume_id, staging_target_path=request.staging_target_path)
+        require_fields(volume_id=request.volume_id, staging_target_path=request.staging_target_path)
         # Waits until everything is written: the volume may be mounted on another node next.
         kernel.unmount(Path(request.staging_target_path), is_patient=False)
         if self._volumes.get(request.volume_id):
-            disk = self._volumes.disk(request.volume_id)
+            disk = self._volumes.disk_path(request.volume_id)
             with _STAGING:
                 # Pods of another node of this machine may use it: after detaching, their device could become another
                 # disk.
-                if (device := loop_devices.find(disk)) and not loop_devices.places_of(device):
+                if (device := loop_devices.find_device(disk)) and not loop_devices.mount_points_of(device):
                     loop_devices.detach(disk)
         return csi.NodeUnstageVolumeResponse()
 
     def NodeExpandVolume(self, request: csi.NodeExpandVolumeRequest) -> csi.NodeExpandVolumeResponse:
-        require(volume_id=request.volume_id, volume_path=request.volume_path)
-        disk = self._disk(request.volume_id)
+        require_fields(volume_id=request.volume_id, volume_path=request.volume_path)
+        disk = self._disk_path(request.volume_id)
         loop_devices.grow(disk, Path(request.volume_path))
         return csi.NodeExpandVolumeResponse(capacity_bytes=disk.stat().st_size)
 
     def NodeGetVolumeStats(self, request: csi.NodeGetVolumeStatsRequest) -> csi.NodeGetVolumeStatsResponse:
-        require(volume_id=request.volume_id, volume_path=request.volume_path)
-        disk, place = self._disk(request.volume_id), Path(request.volume_path)
+        require_fields(volume_id=request.volume_id, volume_path=request.volume_path)
+        disk, place = self._disk_path(request.volume_id), Path(request.volume_path)
         if not kernel.is_mounted(place):
             raise CsiError("NOT_FOUND", f"volume {request.volume_id} is not mounted at {place}")
         if place.is_block_device():
@@ -137,7 +139,7 @@ class NodeService:
         }
         return csi.NodeGetVolumeStatsResponse(usage=[room, files | {"unit": "INODES"}])
 
-    def _disk(self, id_: str) -> Path:
+    def _disk_path(self, id_: str) -> Path:
         if self._volumes.get(id_) is None:
             raise CsiError("NOT_FOUND", f"there is no volume {id_}")
-        return self._volumes.disk(id_)
+        return self._volumes.disk_path(id_)

@@ -12,10 +12,10 @@ from typing import Any
 
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rpc.methods import Method
-from minik8s.kit.rpc.protobuf import path_of, resolving, unary
+from minik8s.kit.rpc.protobuf_calls import method_path, method_resolver, unary_method
 from minik8s.kit.rpc.server import RpcServer
 from minik8s.kit.rpc.status import RpcError, StatusCode
-from minik8s.kit.time.shielded import shielded
+from minik8s.kit.time.shielded_wait import await_shielded
 from minik8s.node.disks.errors import CsiError
 from minik8s.wire.csi import csi_pb2, registration_pb2
 from minik8s.wire.devices import dra_pb2
@@ -27,16 +27,16 @@ log = get_logger(__name__)
 async def serving(socket: Path, services: Mapping[str, object]) -> AsyncIterator[None]:
     """Serves at `socket`, which other users must not be able to open. Missing methods return UNIMPLEMENTED."""
     socket.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
-    methods = dict(entry for name, service in services.items() for entry in _methods(name, service))
-    server = RpcServer(resolving(methods))
-    await server.listen_at(socket)
+    methods = dict(entry for name, service in services.items() for entry in _service_methods(name, service))
+    server = RpcServer(method_resolver(methods))
+    await server.listen_unix(socket)
     try:
         yield
     finally:
         await server.stop(0)
 
 
-def _methods(name: str, service: object) -> Iterator[tuple[str, Method]]:
+def _service_methods(name: str, service: object) -> Iterator[tuple[str, Method]]:
     files = (csi_pb2.DESCRIPTOR, registration_pb2.DESCRIPTOR, dra_pb2.DESCRIPTOR)
     protocol = next(
         service_type
@@ -47,17 +47,17 @@ def _methods(name: str, service: object) -> Iterator[tuple[str, Method]]:
     lock = asyncio.Lock()
     for method in protocol.methods:
         if hasattr(service, method.name):
-            yield path_of(method), unary(method, _answering(getattr(service, method.name), lock))
+            yield method_path(method), unary_method(method, _wrap_blocking_method(getattr(service, method.name), lock))
 
 
-def _answering(method: Callable[[Any], Any], lock: asyncio.Lock) -> Callable[[Any], Any]:
+def _wrap_blocking_method(method: Callable[[Any], Any], lock: asyncio.Lock) -> Callable[[Any], Any]:
     async def run(request: Any) -> Any:
         async with lock:
             return await asyncio.to_thread(method, request)
 
     async def answer(request: Any) -> Any:
         try:
-            return await shielded(asyncio.ensure_future(run(request)))
+            return await await_shielded(asyncio.ensure_future(run(request)))
         except CsiError as refusal:
             raise RpcError(StatusCode[refusal.code], refusal.message) from refusal
         except OSError as error:

@@ -41,14 +41,14 @@ class VolumeStore:
         self._root = root / kind
         self._prefix = kind[:4]
 
-    def id_for(self, name: str) -> str:
+    def id_for_name(self, name: str) -> str:
         """Returns the id of the volume with that name, whether or not it exists."""
         return f"{self._prefix}-{sha256(name.encode()).hexdigest()[:32]}"
 
     def get(self, id_: str) -> StoredVolume | None:
         """Returns the volume with that id; None if there is none, even if the id is malformed."""
         try:
-            return StoredVolume(**json.loads((self._place(id_) / "about.json").read_text()))
+            return StoredVolume(**json.loads((self._volume_directory(id_) / "about.json").read_text()))
         except (FileNotFoundError, NotADirectoryError):
             return None
 
@@ -57,22 +57,22 @@ class VolumeStore:
         ids = sorted(path.name for path in self._root.iterdir()) if self._root.exists() else []
         return [volume for id_ in ids if not id_.startswith(".") and (volume := self.get(id_))]
 
-    def disk(self, id_: str) -> Path:
+    def disk_path(self, id_: str) -> Path:
         """Returns the file that contains the disk."""
-        return self._place(id_) / _DISK
+        return self._volume_directory(id_) / _DISK
 
-    def make(self, about: StoredVolume, content: Path | None = None) -> None:
+    def create(self, about: StoredVolume, content: Path | None = None) -> None:
         """Creates a volume, with a copy of the disk `content` or empty. Its file uses space only as it is written."""
-        place, scratch = self._place(about.id), self._root / f".{about.id}"
+        place, scratch = self._volume_directory(about.id), self._root / f".{about.id}"
         shutil.rmtree(scratch, ignore_errors=True)
         scratch.mkdir(parents=True, mode=0o700)
         disk = scratch / _DISK
         try:
             if content:
-                loop_devices.copy(content, disk)
+                loop_devices.snapshot_disk(content, disk)
             disk.touch(0o600)
             os.truncate(disk, about.size_bytes)
-            _write(scratch / "about.json", about)
+            _write_metadata(scratch / "about.json", about)
             scratch.rename(place)
         except OSError:
             shutil.rmtree(scratch, ignore_errors=True)  # A partial copy would keep a full disk full.
@@ -80,16 +80,16 @@ class VolumeStore:
 
     def grow(self, about: StoredVolume, size_bytes: int) -> None:
         """Grows a disk to this size. The caller has to resize its device."""
-        disk = self.disk(about.id)
+        disk = self.disk_path(about.id)
         # An earlier attempt may have grown the file before it failed, and pods may have written there.
         os.truncate(disk, max(size_bytes, disk.stat().st_size))
-        scratch = self._place(about.id) / ".about.json"
-        _write(scratch, replace(about, size_bytes=size_bytes))
-        scratch.replace(self._place(about.id) / "about.json")
+        scratch = self._volume_directory(about.id) / ".about.json"
+        _write_metadata(scratch, replace(about, size_bytes=size_bytes))
+        scratch.replace(self._volume_directory(about.id) / "about.json")
 
     def delete(self, id_: str) -> None:
         """Deletes a volume, if it exists."""
-        place = self._place(id_)
+        place = self._volume_directory(id_)
         if place.exists():
             scratch = self._root / f".gone-{id_}"
             place.rename(scratch)
@@ -101,12 +101,12 @@ class VolumeStore:
         file_system = os.statvfs(self._root)
         return file_system.f_bavail * file_system.f_frsize
 
-    def _place(self, id_: str) -> Path:
+    def _volume_directory(self, id_: str) -> Path:
         # Ids come from PersistentVolumes, which users write: they must not lead to other directories.
         return self._root / (id_ if id_.isascii() and id_.replace("-", "").isalnum() else "no-such-id")
 
 
-def _write(file: Path, about: StoredVolume) -> None:
+def _write_metadata(file: Path, about: StoredVolume) -> None:
     """Writes the file and syncs it to disk: otherwise it could be empty after a power failure."""
     with file.open("w") as target:
         target.write(json.dumps(asdict(about)))
@@ -137,10 +137,10 @@ def consistent_copy(file: Path) -> Iterator[Path]:
         copy = Path(f"/proc/{os.getpid()}/fd/{target.fileno()}")
         is_used = None
         while is_used != (
-            is_used := bool(loop_devices.find(file))
+            is_used := bool(loop_devices.find_device(file))
         ):  # A pod may have started to write during the first copy.
             try:
-                loop_devices.copy(file, copy)
+                loop_devices.snapshot_disk(file, copy)
             except OSError:
                 file.stat()  # Raises FileNotFoundError if the volume was deleted meanwhile.
                 raise

@@ -19,12 +19,12 @@ from minik8s.client.informer import Informer
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
 from minik8s.kit.time.clock import Clock
-from minik8s.node.dns.directory import Directory, PodsMode
-from minik8s.node.dns.exchange import ServerAddress
 from minik8s.node.dns.handlers import HANDLERS, HandlerContext
+from minik8s.node.dns.name_lookup import NameDirectory, PodsMode
 from minik8s.node.dns.records import ClusterRecords
 from minik8s.node.dns.resolver import Resolver
 from minik8s.node.dns.server import DnsServer
+from minik8s.node.dns.upstream_query import ServerAddress
 
 
 class Config(DataclassCompatible, msgspec.Struct, frozen=True):
@@ -37,7 +37,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     servers: tuple[ServerAddress, ...] = ()  # for names outside the cluster
 
 
-class Dns:
+class DnsComponent:
     """One instance of the DNS server. Any number may run, as they share no state."""
 
     name = "dns"
@@ -51,7 +51,7 @@ class Dns:
         self._informers: list[Informer[Any]] = [services, slices, namespaces]
         if config.pods == "verified":
             self._informers.append(pods)
-        directory = Directory(services.store, slices.store, namespaces.store, pods.store, config.pods)
+        directory = NameDirectory(services.store, slices.store, namespaces.store, pods.store, config.pods)
         records = ClusterRecords(directory, config.domain, config.ttl_s)
         context = HandlerContext(records, config.servers, clock, rng, self.registry)
         handlers = [make(context) for make in HANDLERS]
@@ -65,7 +65,7 @@ class Dns:
         """Serves until cancelled. Raises StartError."""
         async with asyncio.TaskGroup() as group:
             for informer in self._informers:
-                informer.add_handler(self._changed)
+                informer.add_handler(self._on_object_changed)
                 group.create_task(informer.run())
             # With incomplete data names would seem not to exist, and clients cache that for a while.
             for informer in self._informers:
@@ -73,5 +73,5 @@ class Dns:
             group.create_task(self._resolver.run())
             group.create_task(self._server.run())
 
-    def _changed(self, type_: str, old: Any, new: Any) -> None:
-        self._resolver.forget()
+    def _on_object_changed(self, type_: str, old: Any, new: Any) -> None:
+        self._resolver.clear_cache()

@@ -43,7 +43,7 @@ class Query(msgspec.Struct, frozen=True):
         return int.from_bytes(self.data[:2], "big")
 
 
-def read(data: bytes, *, is_tcp: bool) -> Query:
+def parse_query(data: bytes, *, is_tcp: bool) -> Query:
     """Parses a query. Raises MessageError."""
     if len(data) < HEADER_BYTES:
         raise MessageError(None)
@@ -51,20 +51,20 @@ def read(data: bytes, *, is_tcp: bool) -> Query:
     if flags & _IS_REPLY:
         raise MessageError(None)  # Responding to responses could cause an endless loop.
     if flags >> 11 & 0xF != OPCODE.QUERY:
-        raise MessageError(_refuse(data, RCODE.NOTIMP))
+        raise MessageError(_error_response(data, RCODE.NOTIMP))
     if questions != 1 or answers or authorities > 1 or extras > 2:
-        raise MessageError(_refuse(data, RCODE.FORMERR))
+        raise MessageError(_error_response(data, RCODE.FORMERR))
     buffer = DNSBuffer(data)
     buffer.offset = HEADER_BYTES
     try:
         name = buffer.decode_name()
         type_, class_ = buffer.unpack("!HH")
     except (EndOfBytes, RecursionError) as error:  # RecursionError: compression pointers in a circle.
-        raise MessageError(_refuse(data, RCODE.FORMERR)) from error
+        raise MessageError(_error_response(data, RCODE.FORMERR)) from error
     if len(name) > _NAME_BYTES_MAX or any(len(label) > 63 for label in name.label):
-        raise MessageError(_refuse(data, RCODE.FORMERR))
+        raise MessageError(_error_response(data, RCODE.FORMERR))
     if class_ != _INTERNET:
-        raise MessageError(_refuse(data, RCODE.REFUSED))
+        raise MessageError(_error_response(data, RCODE.REFUSED))
     query = Query(data, name, type_, TCP_BYTES_MAX if is_tcp else _UDP_BYTES, is_tcp)
     # The record OPT contains the client's maximum size; no other additional record is used.
     if authorities or data[buffer.offset : buffer.offset + 3] != b"\0\0\x29" or buffer.remaining() < 11:
@@ -73,22 +73,22 @@ def read(data: bytes, *, is_tcp: bool) -> Query:
     size_max = TCP_BYTES_MAX if is_tcp else max(_UDP_BYTES, min(size, UDP_BYTES_MAX))
     query = Query(data, name, type_, size_max, is_tcp, has_edns=True)
     if version:
-        raise MessageError(_pack(query, RecordSet(), EDNS0(ext_rcode=1, udp_len=UDP_BYTES_MAX)))
+        raise MessageError(_pack_response(query, RecordSet(), EDNS0(ext_rcode=1, udp_len=UDP_BYTES_MAX)))
     return query
 
 
-def write(query: Query, answer: RecordSet, *, why: tuple[int, str] | None = None) -> bytes:
+def encode_response(query: Query, answer: RecordSet, *, why: tuple[int, str] | None = None) -> bytes:
     """Returns the response, truncated to the client's maximum size. `why` is the code and text of an extended error."""
     options = [EDNSOption(_EXTENDED_ERROR, why[0].to_bytes(2, "big") + why[1].encode())] if why else []
-    return _pack(query, answer, EDNS0(udp_len=UDP_BYTES_MAX, opts=options) if query.has_edns else None)
+    return _pack_response(query, answer, EDNS0(udp_len=UDP_BYTES_MAX, opts=options) if query.has_edns else None)
 
 
-def is_cut(data: bytes) -> bool:
+def is_truncated(data: bytes) -> bool:
     """Returns whether a response was truncated, so that the query should be repeated over TCP."""
     return data[2] & 0x02 != 0
 
 
-def records(data: bytes) -> list[RR]:
+def answer_records(data: bytes) -> list[RR]:
     """Returns the answer records in another server's response; none if it cannot be parsed."""
     try:
         message = DNSRecord.parse(data)
@@ -98,12 +98,12 @@ def records(data: bytes) -> list[RR]:
     return list(message.rr)
 
 
-def ask(id_: int, name: DNSLabel, type_: int) -> bytes:
+def encode_query(id_: int, name: DNSLabel, type_: int) -> bytes:
     """Returns a new query."""
     return bytes(DNSRecord(DNSHeader(id=id_, rd=1), q=DNSQuestion(name, type_)).pack())
 
 
-def _pack(query: Query, answer: RecordSet, edns: RR | None) -> bytes:
+def _pack_response(query: Query, answer: RecordSet, edns: RR | None) -> bytes:
     is_known = answer.rcode in (RCODE.NOERROR, RCODE.NXDOMAIN)
     header = DNSHeader(id=query.id, qr=1, aa=is_known, ra=1, rd=query.data[2] & 1, rcode=answer.rcode)
     own = [edns] if edns else []
@@ -122,6 +122,6 @@ def _pack(query: Query, answer: RecordSet, edns: RR | None) -> bytes:
     return data
 
 
-def _refuse(data: bytes, rcode: int) -> bytes:
+def _error_response(data: bytes, rcode: int) -> bytes:
     flags = _IS_REPLY | int.from_bytes(data[2:4], "big") & (0x7800 | _IS_RECURSIVE) | rcode
     return data[:2] + struct.pack("!5H", flags, 0, 0, 0, 0)

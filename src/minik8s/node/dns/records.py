@@ -9,8 +9,8 @@ from collections.abc import Sequence
 import msgspec
 from dnslib import AAAA, CNAME, NS, PTR, QTYPE, RCODE, RR, SOA, SRV, TXT, A, DNSLabel
 
-from minik8s.node.dns.directory import Directory, DnsTarget
-from minik8s.node.dns.names import parse, reverse_address
+from minik8s.node.dns.name_lookup import DnsTarget, NameDirectory
+from minik8s.node.dns.name_parsing import parse, reverse_address
 
 SCHEMA_VERSION = "1.1.0"
 _SCHEMA_TTL_S = 28800
@@ -34,42 +34,46 @@ class RecordSet(msgspec.Struct, frozen=True):
 class ClusterRecords(msgspec.Struct, frozen=True):
     """The DNS zone of the cluster. `service` is the DNS server's own Service, as namespace/name."""
 
-    directory: Directory
+    directory: NameDirectory
     domain: str
     ttl_s: int
     service: str = "kube-system/kube-dns"
 
-    def answer(self, name: DNSLabel, type_: int) -> RecordSet | None:
+    def look_up(self, name: DNSLabel, type_: int) -> RecordSet | None:
         """Returns the records for a name; None if the name is not in the cluster's zone."""
         labels = [label.decode().lower() for label in name.label]
-        if not self._is_ours(labels):
+        if not self._is_in_zone(labels):
             address = reverse_address(labels) if type_ == QTYPE.PTR else None
-            owners = self.directory.names_of(address) if address else []
-            return RecordSet(records=[self._rr(name, PTR(self._name(owner))) for owner in owners]) if owners else None
-        return self._of_zone(name, labels, type_)
+            owners = self.directory.names_of_address(address) if address else []
+            return (
+                RecordSet(records=[self._build_record(name, PTR(self._qualified_name(owner))) for owner in owners])
+                if owners
+                else None
+            )
+        return self._zone_records(name, labels, type_)
 
-    def _of_zone(self, name: DNSLabel, labels: list[str], type_: int) -> RecordSet:
-        below = self._below(labels)
+    def _zone_records(self, name: DNSLabel, labels: list[str], type_: int) -> RecordSet:
+        below = self._labels_below_zone(labels)
         if type_ in (QTYPE.AXFR, QTYPE.IXFR):
             return RecordSet(RCODE.REFUSED)
         if below == ["dns-version"]:
-            version = [self._rr(name, TXT(SCHEMA_VERSION), _SCHEMA_TTL_S)]
-            return RecordSet(records=version) if type_ == QTYPE.TXT else self._nothing(name)
+            version = [self._build_record(name, TXT(SCHEMA_VERSION), _SCHEMA_TTL_S)]
+            return RecordSet(records=version) if type_ == QTYPE.TXT else self._negative_answer(name)
         if not below and type_ == QTYPE.SOA:
-            return RecordSet(records=[self._soa(name)])
+            return RecordSet(records=[self._soa_record(name)])
         if not below and type_ == QTYPE.NS:
-            servers = self._servers()
-            owner = self._name(servers[0].owner) if servers else self._name("ns.dns")
-            return RecordSet(records=[self._rr(name, NS(owner))], extras=self._addresses_of(servers))
-        targets = self._find(labels)
+            servers = self._nameserver_targets()
+            owner = self._qualified_name(servers[0].owner) if servers else self._qualified_name("ns.dns")
+            return RecordSet(records=[self._build_record(name, NS(owner))], extras=self._additional_records(servers))
+        targets = self._find_targets(labels)
         if targets is None:
-            return self._nothing(name, RCODE.NXDOMAIN)
+            return self._negative_answer(name, RCODE.NXDOMAIN)
         if type_ == QTYPE.SRV:
-            records, extras = self._ports(name, targets), self._addresses_of(targets)
-            return RecordSet(records=records, extras=extras) if records else self._nothing(name)
-        return self._follow(name, targets, type_)
+            records, extras = self._srv_records(name, targets), self._additional_records(targets)
+            return RecordSet(records=records, extras=extras) if records else self._negative_answer(name)
+        return self._follow_aliases(name, targets, type_)
 
-    def _follow(self, name: DNSLabel, targets: list[DnsTarget], type_: int) -> RecordSet:
+    def _follow_aliases(self, name: DNSLabel, targets: list[DnsTarget], type_: int) -> RecordSet:
         """Returns the addresses of a name, with the aliases that lead to them.
 
         As with CoreDNS, an alias without any address is left out.
@@ -77,67 +81,71 @@ class ClusterRecords(msgspec.Struct, frozen=True):
         original_name, records = name, []
         while targets and not targets[0].owner:
             alias = DNSLabel(targets[0].host.encode())
-            records.append(self._rr(name, CNAME(alias)))
+            records.append(self._build_record(name, CNAME(alias)))
             labels = targets[0].host.split(".")
             if type_ == QTYPE.CNAME:
                 return RecordSet(records=records)
             if len(records) == _ALIASES_MAX:
-                return self._nothing(original_name)
-            if not self._is_ours(labels):
+                return self._negative_answer(original_name)
+            if not self._is_in_zone(labels):
                 return RecordSet(records=records, elsewhere=alias)
-            name, targets = alias, self._find(labels) or []
-        values = [_address(target) for target in dict.fromkeys(target.host for target in targets)]
-        addresses = [self._rr(name, data) for data in values if QTYPE.get(type_) == type(data).__name__]
-        return RecordSet(records=[*records, *addresses]) if addresses else self._nothing(original_name)
+            name, targets = alias, self._find_targets(labels) or []
+        values = [_address_record_data(target) for target in dict.fromkeys(target.host for target in targets)]
+        addresses = [self._build_record(name, data) for data in values if QTYPE.get(type_) == type(data).__name__]
+        return RecordSet(records=[*records, *addresses]) if addresses else self._negative_answer(original_name)
 
-    def _find(self, labels: list[str]) -> list[DnsTarget] | None:
-        below = self._below(labels)
+    def _find_targets(self, labels: list[str]) -> list[DnsTarget] | None:
+        below = self._labels_below_zone(labels)
         if below == ["ns", "dns"]:
-            return self._servers()
+            return self._nameserver_targets()
         query = parse(below)
-        return self.directory.find(query) if query else None
+        return self.directory.find_targets(query) if query else None
 
-    def _servers(self) -> list[DnsTarget]:
+    def _nameserver_targets(self) -> list[DnsTarget]:
         """Returns the addresses of the DNS Service."""
         namespace, _, name = self.service.partition("/")
         query = parse([name, namespace, "svc"])
-        return (self.directory.find(query) if query else None) or []
+        return (self.directory.find_targets(query) if query else None) or []
 
-    def _ports(self, name: DNSLabel, targets: list[DnsTarget]) -> list[RR]:
+    def _srv_records(self, name: DNSLabel, targets: list[DnsTarget]) -> list[RR]:
         weight = max(1, 100 // len(targets)) if targets else 0
         ports = dict.fromkeys((target.port, target.owner) for target in targets if target.owner and target.port)
-        return [self._rr(name, SRV(0, weight, port, self._name(owner))) for port, owner in ports]
+        return [self._build_record(name, SRV(0, weight, port, self._qualified_name(owner))) for port, owner in ports]
 
-    def _addresses_of(self, targets: list[DnsTarget]) -> list[RR]:
+    def _additional_records(self, targets: list[DnsTarget]) -> list[RR]:
         """Returns the addresses of names in other records, which saves clients the next query."""
         addresses = dict.fromkeys((target.owner, target.host) for target in targets if target.owner)
-        return [self._rr(self._name(owner), _address(host)) for owner, host in addresses]
+        return [
+            self._build_record(self._qualified_name(owner), _address_record_data(host)) for owner, host in addresses
+        ]
 
-    def _nothing(self, name: DNSLabel, rcode: int = RCODE.NOERROR) -> RecordSet:
-        return RecordSet(rcode, authority=[self._soa(DNSLabel(name.label[-len(self._zone) :]))])
+    def _negative_answer(self, name: DNSLabel, rcode: int = RCODE.NOERROR) -> RecordSet:
+        return RecordSet(rcode, authority=[self._soa_record(DNSLabel(name.label[-len(self._zone_labels) :]))])
 
-    def _soa(self, zone: DNSLabel) -> RR:
+    def _soa_record(self, zone: DNSLabel) -> RR:
         revision = max(store.revision for store in (self.directory.services, self.directory.slices))
         times = (revision % 2**32, *_SOA_TIMES_S, self.ttl_s)
-        return self._rr(zone, SOA(self._name("ns.dns"), self._name("hostmaster"), times), min(300, self.ttl_s))
+        return self._build_record(
+            zone, SOA(self._qualified_name("ns.dns"), self._qualified_name("hostmaster"), times), min(300, self.ttl_s)
+        )
 
-    def _rr(self, name: DNSLabel, data: object, ttl_s: int | None = None) -> RR:
+    def _build_record(self, name: DNSLabel, data: object, ttl_s: int | None = None) -> RR:
         return RR(name, getattr(QTYPE, type(data).__name__), rdata=data, ttl=self.ttl_s if ttl_s is None else ttl_s)
 
-    def _name(self, owner: str) -> DNSLabel:
+    def _qualified_name(self, owner: str) -> DNSLabel:
         return DNSLabel(f"{owner}.{self.domain}".encode())
 
     @property
-    def _zone(self) -> list[str]:
+    def _zone_labels(self) -> list[str]:
         return self.domain.split(".")
 
-    def _is_ours(self, labels: list[str]) -> bool:
-        return labels[-len(self._zone) :] == self._zone
+    def _is_in_zone(self, labels: list[str]) -> bool:
+        return labels[-len(self._zone_labels) :] == self._zone_labels
 
-    def _below(self, labels: list[str]) -> list[str]:
-        return labels[: -len(self._zone)]
+    def _labels_below_zone(self, labels: list[str]) -> list[str]:
+        return labels[: -len(self._zone_labels)]
 
 
-def _address(host: str) -> A | AAAA:
+def _address_record_data(host: str) -> A | AAAA:
     packed = tuple(ipaddress.ip_address(host).packed)
     return A(packed) if len(packed) == 4 else AAAA(packed)

@@ -27,7 +27,7 @@ _QUESTION_BYTES_MAX = 512  # of queries whose responses are cached
 _TYPES = {"A", "AAAA", "MX", "SOA", "CNAME", "PTR", "TXT", "NS", "SRV", "DS", "DNSKEY", "AXFR", "IXFR", "ANY", "HTTPS"}
 
 
-class _Ready(NamedTuple):
+class _CachedResponse(NamedTuple):
     """A cached response, and its metrics."""
 
     reply: bytes  # without the id
@@ -46,7 +46,7 @@ class Resolver:
     ) -> None:
         self._handlers = handlers
         self._clock = clock
-        self._ready: BoundedCache[tuple[bool, bytes], _Ready] = BoundedCache(READY_MAX)
+        self._ready: BoundedCache[tuple[bool, bytes], _CachedResponse] = BoundedCache(READY_MAX)
         self._age = 0  # incremented when the cluster changes
         server = {"server": f"dns://{where}", "zone": ".", "view": ""}
         names = list(server)
@@ -59,12 +59,12 @@ class Resolver:
         self._server = tuple(server.values())
         self._family = "2" if where.startswith("[") else "1"
 
-    def forget(self) -> None:
+    def clear_cache(self) -> None:
         """Clears the cache, after the cluster has changed."""
         self._ready.clear()
         self._age += 1
 
-    def ready(self, data: bytes, *, is_tcp: bool) -> bytes | None:
+    def cached_response(self, data: bytes, *, is_tcp: bool) -> bytes | None:
         """Returns the cached response, if there is one."""
         begun_s = self._clock.monotonic_s()
         if cached := self._ready.get((is_tcp, data[2:])):
@@ -78,16 +78,16 @@ class Resolver:
         """Returns the response; None if the query gets none."""
         begun_s, age = self._clock.monotonic_s(), self._age
         try:
-            query = messages.read(data, is_tcp=is_tcp)
+            query = messages.parse_query(data, is_tcp=is_tcp)
         except messages.MessageError as refusal:
             if refusal.reply:
                 self._responses.labels(*self._server, RCODE.get(refusal.reply[3] & 0xF), "").inc()
             return refusal.reply
         try:
-            reply = await self._resolve_from(query, 0)
+            reply = await self._run_handlers_from(query, 0)
         except Exception:  # As with CoreDNS, an internal error fails one query and not the server.
             log.error("cannot answer a query", name=str(query.name), type=query.type, exc_info=True)
-            reply = DnsReply(messages.write(query, RecordSet(RCODE.SERVFAIL)), "")
+            reply = DnsReply(messages.encode_response(query, RecordSet(RCODE.SERVFAIL)), "")
         type_ = QTYPE.get(query.type)
         proto = "tcp" if is_tcp else "udp"
         requests = self._requests.labels(*self._server, proto, self._family, type_ if type_ in _TYPES else "other")
@@ -96,7 +96,7 @@ class Resolver:
         responses.inc()
         self._seconds.observe(self._clock.monotonic_s() - begun_s)
         if reply.is_lasting and age == self._age and len(data) <= _QUESTION_BYTES_MAX:
-            self._ready.put((is_tcp, data[2:]), _Ready(reply.data[2:], requests, responses))
+            self._ready.put((is_tcp, data[2:]), _CachedResponse(reply.data[2:], requests, responses))
         return reply.data
 
     async def run(self) -> None:
@@ -105,8 +105,10 @@ class Resolver:
             for handler in self._handlers:
                 group.create_task(handler.run())
 
-    async def _resolve_from(self, query: Query, place: int) -> DnsReply:
+    async def _run_handlers_from(self, query: Query, place: int) -> DnsReply:
         """Returns the response of the handlers from index `place` on."""
         if place == len(self._handlers):
-            return DnsReply(messages.write(query, RecordSet(RCODE.REFUSED)), "")
-        return await self._handlers[place].handle(query, lambda next_query: self._resolve_from(next_query, place + 1))
+            return DnsReply(messages.encode_response(query, RecordSet(RCODE.REFUSED)), "")
+        return await self._handlers[place].handle(
+            query, lambda next_query: self._run_handlers_from(next_query, place + 1)
+        )

@@ -4,10 +4,10 @@ import asyncio
 import os
 from typing import Any, cast
 
-from minik8s.kit.net.bytestream import send
+from minik8s.kit.net.bytestream import write_and_drain
 from minik8s.kit.process.run import StartError
-from minik8s.node.dns.exchange import ServerAddress
 from minik8s.node.dns.resolver import Resolver
+from minik8s.node.dns.upstream_query import ServerAddress
 
 CONNECTIONS_MAX = 1000  # over TCP; more are closed at once
 IDLE_S = 8.0  # how long a connection may be idle, or block while writing, as with CoreDNS
@@ -28,10 +28,11 @@ class DnsServer:
         async with asyncio.TaskGroup() as group:
             try:
                 tcp = await asyncio.start_server(
-                    lambda reader, writer: group.create_task(self._connected(reader, writer)), *self._address
+                    lambda reader, writer: group.create_task(self._handle_tcp_connection(reader, writer)),
+                    *self._address,
                 )
                 udp, _ = await loop.create_datagram_endpoint(
-                    lambda: _Datagrams(self._resolver, group), local_addr=self._address
+                    lambda: _UdpServerProtocol(self._resolver, group), local_addr=self._address
                 )
             except OSError as error:
                 hint = " (a port below 1024 needs root)" if isinstance(error, PermissionError) else ""
@@ -44,29 +45,29 @@ class DnsServer:
                 udp.close()
                 tcp.close()
 
-    async def _connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _handle_tcp_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._connections += 1
         try:
             if self._connections <= CONNECTIONS_MAX:
-                await self._serve(reader, writer)
+                await self._serve_tcp_queries(reader, writer)
         except (OSError, asyncio.IncompleteReadError):
             pass  # closed by the client, or idle
         finally:
             self._connections -= 1
             writer.close()
 
-    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve_tcp_queries(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while True:
             async with asyncio.timeout(IDLE_S):
                 data = await reader.readexactly(int.from_bytes(await reader.readexactly(2), "big"))
-            reply = self._resolver.ready(data, is_tcp=True) or await self._resolver.resolve(data, is_tcp=True)
+            reply = self._resolver.cached_response(data, is_tcp=True) or await self._resolver.resolve(data, is_tcp=True)
             if reply is None:
                 return
             async with asyncio.timeout(IDLE_S):
-                await send(writer, len(reply).to_bytes(2, "big") + reply)
+                await write_and_drain(writer, len(reply).to_bytes(2, "big") + reply)
 
 
-class _Datagrams(asyncio.DatagramProtocol):
+class _UdpServerProtocol(asyncio.DatagramProtocol):
     """Receives DNS queries on the server's UDP socket, and sends the responses."""
 
     def __init__(self, resolver: Resolver, group: asyncio.TaskGroup) -> None:
@@ -77,12 +78,12 @@ class _Datagrams(asyncio.DatagramProtocol):
         self._transport = cast(asyncio.DatagramTransport, transport)
 
     def datagram_received(self, data: bytes, client: tuple[Any, ...]) -> None:
-        if reply := self._resolver.ready(data, is_tcp=False):
+        if reply := self._resolver.cached_response(data, is_tcp=False):
             self._transport.sendto(reply, client)
         else:
-            self._group.create_task(self._resolve(data, client))
+            self._group.create_task(self._resolve_and_reply(data, client))
 
-    async def _resolve(self, data: bytes, client: tuple[Any, ...]) -> None:
+    async def _resolve_and_reply(self, data: bytes, client: tuple[Any, ...]) -> None:
         reply = await self._resolver.resolve(data, is_tcp=False)
         if reply and not self._transport.is_closing():
             self._transport.sendto(reply, client)

@@ -35,8 +35,8 @@ from minik8s.node.ingress.ingresses.status_writer import IngressStatusWriter
 from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
 from minik8s.node.ingress.reverse_proxy.certificates import HostCertificates
 from minik8s.node.ingress.reverse_proxy.external_names import ExternalNameResolver
-from minik8s.node.ingress.reverse_proxy.server import listening
-from minik8s.node.ingress.reverse_proxy.upstream import Upstream
+from minik8s.node.ingress.reverse_proxy.server import serve_on_ports
+from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 
 
 class Config(DataclassCompatible, msgspec.Struct, frozen=True):
@@ -90,13 +90,15 @@ class IngressController:
             self._secrets,
         ]
         self._events = EventRecorder(client, "ingress-controller", clock=clock)
-        self._reporter = IngressStatusWriter(client, self._ingresses, self._events, _address(config), rng=rng)
+        self._reporter = IngressStatusWriter(
+            client, self._ingresses, self._events, _load_balancer_ingress(config), rng=rng
+        )
         self._table = RoutingTable()
-        self._certificates = HostCertificates(lambda host: self._table.secret(host))
-        self._upstream = Upstream(ExternalNameResolver(clock))
+        self._certificates = HostCertificates(lambda host: self._table.tls_secret_for(host))
+        self._upstream = UpstreamClient(ExternalNameResolver(clock))
         self._proxy = ReverseProxy(lambda: self._table, self._upstream, https_port=config.https_port)
         self._dirty = asyncio.Event()
-        self._gateways = _gateways(config, client, self._upstream, self._dirty.set, clock=clock, rng=rng)
+        self._gateways = _make_gateway_controller(config, client, self._upstream, self._dirty.set, clock=clock, rng=rng)
         self._requests = Counter(
             "ingress_controller_requests", "Requests by status.", ["status"], registry=self.registry
         )
@@ -113,56 +115,56 @@ class IngressController:
     async def run(self) -> None:
         """Serves until cancelled. Raises StartError if the address cannot be used."""
         for informer in self._informers:
-            informer.add_handler(self._changed)
+            informer.add_handler(self._on_object_changed)
         config = self._config
         listeners = {config.http_port: None, config.https_port: self._certificates.context}
         async with contextlib.aclosing(self._upstream), asyncio.TaskGroup() as group:
             for informer in self._informers:
                 group.create_task(informer.run())
             group.create_task(self._events.run())
-            group.create_task(self._election.run(self._report) if self._election else self._report())
+            group.create_task(self._election.run(self._write_statuses) if self._election else self._write_statuses())
             # With incomplete data, existing hosts and paths would return 404.
             for informer in self._informers:
                 await informer.synced.wait()
-            self._sync()
+            self._sync_routing_table()
             if self._gateways:
-                group.create_task(self._gateways.run(self._certificates, self._observe))
-            async with listening(self._serve, config.ip, listeners):
+                group.create_task(self._gateways.run(self._certificates, self._count_response))
+            async with serve_on_ports(self._serve_request, config.ip, listeners):
                 while True:
                     await self._dirty.wait()
                     await sleep(config.batch_s)
-                    self._sync()
+                    self._sync_routing_table()
 
-    def _changed(self, type_: str, old: Any, new: Any) -> None:
+    def _on_object_changed(self, type_: str, old: Any, new: Any) -> None:
         self._dirty.set()
 
-    def _sync(self) -> None:
+    def _sync_routing_table(self) -> None:
         self._dirty.clear()
         served = served_ingresses(self._ingresses.items.values(), self._classes.items.values())
         backends = IngressBackends(self._services.items.values(), self._slices.items.values())
         certificates = self._certificates.update(self._secrets.items)
         self._table = render(served, backends, certificates=certificates)
-        self._reporter.show(served, self._table.errors)
+        self._reporter.set_served_ingresses(served, self._table.errors)
         if self._gateways:
             self._gateways.sync(backends, certificates)
 
-    async def _report(self) -> None:
+    async def _write_statuses(self) -> None:
         """Writes statuses until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._reporter.run())
             if self._gateways:
                 group.create_task(self._gateways.write_statuses())
 
-    async def _serve(self, client: ClientRequest) -> ProxyResponse:
+    async def _serve_request(self, client: ClientRequest) -> ProxyResponse:
         response = await self._proxy.serve(client)
-        self._observe(response)
+        self._count_response(response)
         return response
 
-    def _observe(self, response: ProxyResponse) -> None:
+    def _count_response(self, response: ProxyResponse) -> None:
         self._requests.labels(str(response.status)).inc()
 
 
-def _gateways(config: Config, client: Client, *shared: Any, **sources: Any) -> GatewayController | None:
+def _make_gateway_controller(config: Config, client: Client, *shared: Any, **sources: Any) -> GatewayController | None:
     if not config.gateway_cidr:
         return None
     if config.gate:
@@ -170,6 +172,6 @@ def _gateways(config: Config, client: Client, *shared: Any, **sources: Any) -> G
     return GatewayController(client, IPv4Network(config.gateway_cidr), *shared, nginx=config.nginx, **sources)
 
 
-def _address(config: Config) -> IngressLoadBalancerIngress:
+def _load_balancer_ingress(config: Config) -> IngressLoadBalancerIngress:
     ports = [IngressPortStatus(port=port, protocol="TCP") for port in (config.http_port, config.https_port)]
     return IngressLoadBalancerIngress(ip=config.ip, ports=ports)

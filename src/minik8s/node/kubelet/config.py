@@ -8,11 +8,11 @@ import msgspec
 from minik8s.client.certificates import CertificateSpec
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
-from minik8s.node.kubelet.images.image_gc import ImagePolicy
+from minik8s.node.kubelet.images.image_gc import ImageGcPolicy
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
-from minik8s.node.kubelet.logs.log_rotation import LogPolicy
+from minik8s.node.kubelet.logs.log_rotation import LogRotationPolicy
 from minik8s.node.kubelet.node.heartbeat import LEASE_DURATION_S
-from minik8s.node.kubelet.node.node import HostFacts
+from minik8s.node.kubelet.node.node_object import StaticNodeInfo
 from minik8s.node.kubelet.pod_eviction.eviction_manager import EvictionPolicy
 from minik8s.node.kubelet.pods.cgroups import Driver
 from minik8s.node.kubelet.pods.host_component import Follow
@@ -22,15 +22,15 @@ from minik8s.node.kubelet.spec.dns import ClusterDns
 class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     """The configuration of a kubelet."""
 
-    machine: HostFacts
+    machine: StaticNodeInfo
     root: Path  # volumes and logs of pods
     runtime_endpoint: str  # unix:///path
     identity: Identity  # of the HTTPS server, with the CA that signs client certificates
     crash_loop: CrashLoopPolicy = CrashLoopPolicy()
     dns: ClusterDns = ClusterDns()
     eviction: EvictionPolicy = EvictionPolicy()
-    images: ImagePolicy = ImagePolicy()
-    logs: LogPolicy = LogPolicy()
+    images: ImageGcPolicy = ImageGcPolicy()
+    logs: LogRotationPolicy = LogRotationPolicy()
     sync_s: float = 60.0  # interval at which running pods are synced, for changes that a node cannot watch
     manifests: Path | None = None  # the directory of static pods
     components: Follow | None = None  # components of the cluster that the node shows as pods

@@ -31,29 +31,29 @@ from minik8s.kit.crypto.tls import server_context
 from minik8s.kit.process import subprocess_limits
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.run import StartError
-from minik8s.kit.rpc.protobuf import Connection
+from minik8s.kit.rpc.protobuf_calls import ProtobufRpcConnection
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.config import Config
-from minik8s.node.kubelet.host_parts import HostParts
-from minik8s.node.kubelet.node.certificates import Rotation
-from minik8s.node.kubelet.node.heartbeat import Heartbeat
-from minik8s.node.kubelet.parts import NodeParts, PartsContext
+from minik8s.node.kubelet.host_subsystems import HostSubsystems
+from minik8s.node.kubelet.node.certificates import CertificateRotation
+from minik8s.node.kubelet.node.heartbeat import NodeHeartbeatSender
 from minik8s.node.kubelet.pod_admission.pod_admission import PodAdmission
 from minik8s.node.kubelet.pod_eviction import pressure
-from minik8s.node.kubelet.pods.component_pods import ComponentPods
-from minik8s.node.kubelet.pods.manifest import mirrored
-from minik8s.node.kubelet.pods.mirrors import MirrorReporter, Mirrors
+from minik8s.node.kubelet.pods.component_pods import ComponentStaticPods
+from minik8s.node.kubelet.pods.mirrors import MirrorPodManager, MirrorPodStatusReporter
 from minik8s.node.kubelet.pods.pod_worker import RUNTIME_RETRY_S, PodWorker
-from minik8s.node.kubelet.pods.static_pods import StaticPods
+from minik8s.node.kubelet.pods.static_pod_manifest import mirrored_pod_uid
+from minik8s.node.kubelet.pods.static_pods import StaticPodSource
 from minik8s.node.kubelet.pods.status_manager import StatusManager, StatusReporter
-from minik8s.node.kubelet.probes.handlers import Handlers
+from minik8s.node.kubelet.probes.handlers import HandlerRunner
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
-from minik8s.node.kubelet.runtime.pleg import PodLifecycleEvents
-from minik8s.node.kubelet.server.access import KubeletAuthorizer
-from minik8s.node.kubelet.server.http import KubeletHttp
+from minik8s.node.kubelet.runtime.pleg import PodLifecycleEventGenerator
+from minik8s.node.kubelet.server.authorization import KubeletAuthorizer
+from minik8s.node.kubelet.server.http import KubeletHttpServer
 from minik8s.node.kubelet.server.metrics import KubeletMetrics
-from minik8s.node.kubelet.server.stats import KubeletStats
-from minik8s.node.kubelet.simulated_parts import SimulatedParts
+from minik8s.node.kubelet.server.stats import KubeletStatsHandler
+from minik8s.node.kubelet.simulated_subsystems import SimulatedSubsystems
+from minik8s.node.kubelet.subsystems import KubeletSubsystems, SubsystemContext
 from minik8s.node.kubelet.volumes.csi.csi_node import CsiNodeWriter
 
 
@@ -69,11 +69,12 @@ class Kubelet:
         *,
         clock: Clock,
         rng: random.Random,
-        connection: Connection | None = None,  # to a runtime in this process; None: it is at `runtime_endpoint`
+        connection: ProtobufRpcConnection
+        | None = None,  # to a runtime in this process; None: it is at `runtime_endpoint`
     ) -> None:
         self.registry = CollectorRegistry()
         self._config = config
-        reserved = pressure.reserved(config.machine.capacity, config.eviction.thresholds)
+        reserved = pressure.eviction_reservation(config.machine.capacity, config.eviction.thresholds)
         machine = self._machine = replace(config.machine, reserved=reserved)
         name = machine.name
         self._client = client
@@ -81,15 +82,15 @@ class Kubelet:
         self._rng = rng
         self._workers: dict[str, PodWorker] = {}
         self._meters = KubeletMetrics(self.registry, name, clock)
-        self._cri = CriClient(config.runtime_endpoint, self._meters.called, connection)
-        self._handlers = Handlers(self._cri)
+        self._cri = CriClient(config.runtime_endpoint, self._meters.record_runtime_call, connection)
+        self._handlers = HandlerRunner(self._cri)
         self._announcer = CsiNodeWriter(client, name, rng)
         self._about = Node(apiVersion="v1", kind="Node", metadata=ObjectMeta(name=name, uid=name))  # as in events
         parts = self._parts = self._choose_parts()
         self._pods = Informer(client, parts.pod_kind, field_selector=f"spec.nodeName={name}", clock=clock, rng=rng)
         self._node = Informer(client, NODES, field_selector=f"metadata.name={name}", clock=clock, rng=rng)
         node = functools.partial(self._node.get, name)
-        self._heartbeat = Heartbeat(
+        self._heartbeat = NodeHeartbeatSender(
             machine,
             plugins=parts.launcher.plugins,
             lease_duration_s=config.lease_duration_s,
@@ -97,8 +98,8 @@ class Kubelet:
             client=client,
             cri=self._cri,
             node=node,
-            on_ready=self._runtime_ready,
-            pressures=parts.pressures,
+            on_ready=self._on_runtime_ready,
+            pressures=parts.pressure_conditions,
             clock=clock,
             rng=rng,
         )
@@ -107,25 +108,27 @@ class Kubelet:
             client,
             self._workers,
             node=node,
-            pressures=parts.pressures,
+            pressures=parts.pressure_conditions,
             has_group_policies=parts.has_group_policies,
             allowed_sysctls=config.allowed_sysctls,
             has_apparmor=parts.has_apparmor,
         )
-        self._statics = StaticPods(config.manifests, name, on_change=self._static_changed, clock=clock)
-        self._components = ComponentPods(config.components, node=name, ips=machine.ips)
+        self._statics = StaticPodSource(config.manifests, name, on_change=self._on_static_pod_changed, clock=clock)
+        self._components = ComponentStaticPods(config.components, node=name, ips=machine.ips)
         statics = ChainMap(self._statics.pods, self._components.pods)
-        self._mirrors = Mirrors(client, statics=statics, listed=self._pods.items, node=node, rng=rng)
-        self._rotations = [Rotation(file, wish, client, clock=clock, rng=rng) for file, wish in config.rotated.items()]
+        self._mirrors = MirrorPodManager(client, statics=statics, listed=self._pods.items, node=node, rng=rng)
+        self._rotations = [
+            CertificateRotation(file, wish, client, clock=clock, rng=rng) for file, wish in config.rotated.items()
+        ]
         self._group: asyncio.TaskGroup | None = None
         self._knows_pods = False
-        self._meters.count_running(
+        self._meters.add_running_gauges(
             pods=lambda: len(self._workers),
             containers=lambda: sum(worker.running_containers for worker in self._workers.values()),
         )
 
-    def _choose_parts(self) -> NodeParts:
-        context = PartsContext(
+    def _choose_parts(self) -> KubeletSubsystems:
+        context = SubsystemContext(
             config=self._config,
             machine=self._machine,
             node=self._about,
@@ -133,14 +136,14 @@ class Kubelet:
             cri=self._cri,
             announcer=self._announcer,
             workers=self._workers,
-            wake=self._runtime_changed,
+            wake=self._on_runtime_event,
             runtime=lambda: self._heartbeat.runtime,
             cgroup_driver=lambda: self._heartbeat.cgroup_driver or self._config.cgroup_driver,
-            admitted=lambda: self._admission.inside(),
+            admitted=lambda: self._admission.admitted_pods(),
             clock=self._clock,
             rng=self._rng,
         )
-        return SimulatedParts(context) if self._config.has_fake_runtime else HostParts(context)
+        return SimulatedSubsystems(context) if self._config.has_fake_runtime else HostSubsystems(context)
 
     def checks(self) -> Mapping[str, Check]:
         return {
@@ -151,24 +154,24 @@ class Kubelet:
     async def run(self) -> None:
         """Runs this node's pods until cancelled. Raises StartError."""
         for rotation in self._rotations:
-            await rotation.ensure()
-        context = await asyncio.to_thread(self._prepare)
+            await rotation.ensure_certificate()
+        context = await asyncio.to_thread(self._prepare_to_run)
         machine, drivers = self._machine, self._parts.launcher.drivers
-        http = KubeletHttp(
+        http = KubeletHttpServer(
             cri=self._cri,
-            find=lambda namespace, name: self._find(f"{namespace}/{name}"),
-            pods=self._own_pods,
+            find=lambda namespace, name: self._find_pod(f"{namespace}/{name}"),
+            pods=self._managed_pods,
             component_logs=self._components.logs,
             access=KubeletAuthorizer(DelegatingAuthorizer(self._client, clock=self._clock), machine.name),
-            stats=KubeletStats(
+            stats=KubeletStatsHandler(
                 self._cri,
                 node_name=machine.name,
                 root=self._config.root,
                 registry=self.registry,
                 clock=self._clock,
-                volumes=drivers.stats if drivers else None,
+                volumes=drivers.volume_stats if drivers else None,
                 components=self._components.usage,
-                probes=lambda: [(each.pod, each.probe_checks) for each in self._workers.values() if each.pod],
+                probes=lambda: [(each.pod, each.probe_counts) for each in self._workers.values() if each.pod],
             ),
             clock=self._clock,
         )
@@ -176,29 +179,29 @@ class Kubelet:
         try:
             async with asyncio.TaskGroup() as group:
                 self._group = group
-                self._pods.add_handler(self._pod_changed)
-                self._node.add_handler(self._announcer.follow)
-                self._node.add_handler(self._heartbeat.follow)
-                self._node.add_handler(self._node_changed)
+                self._pods.add_handler(self._on_pod_changed)
+                self._node.add_handler(self._announcer.on_node_changed)
+                self._node.add_handler(self._heartbeat.on_node_changed)
+                self._node.add_handler(self._on_node_changed)
                 for part in (self._parts, self._pods, self._node, self._heartbeat, self._statics, self._announcer):
                     group.create_task(part.run())
-                group.create_task(PodLifecycleEvents(self._cri, self._runtime_changed).run())
-                group.create_task(self._meet_api())
+                group.create_task(PodLifecycleEventGenerator(self._cri, self._on_runtime_event).run())
+                group.create_task(self._sync_with_api_pods())
                 group.create_task(self._components.run(self._mirrors))
                 for rotation in self._rotations:
                     group.create_task(rotation.run())
         finally:
-            subprocess_limits.end_all()
+            subprocess_limits.end_all_commands()
             await runner.cleanup()
             await self._handlers.close()
             await self._cri.close()
 
-    async def stand_by(self) -> None:
+    async def keep_node_alive(self) -> None:
         """Keeps a node that has run before from being marked as lost, until cancelled. Call it before `run`."""
         if self._config.root.exists():
             await self._heartbeat.keep_former_lease()
 
-    def _prepare(self) -> ssl.SSLContext:
+    def _prepare_to_run(self) -> ssl.SSLContext:
         config = self._config
         try:
             for directory in filter(None, (config.root, config.manifests)):
@@ -214,66 +217,66 @@ class Kubelet:
                 f"(--tls-cert-file, --tls-private-key-file, --client-ca-file): {error}"
             ) from error
 
-    async def _meet_api(self) -> None:
+    async def _sync_with_api_pods(self) -> None:
         """Ends pods that should not be here, once the API's pods are known, and creates mirror pods of static pods."""
         await self._statics.loaded.wait()
         await self._pods.synced.wait()
         self._knows_pods = True
         # Pods may have been deleted while the kubelet was down: their volumes must be unmounted.
-        for uid in await self._parts.earlier_pods():
-            self._runtime_changed(uid)
+        for uid in await self._parts.recovered_pod_uids():
+            self._on_runtime_event(uid)
         while True:
             try:
-                for uid in await self._cri.pods():
-                    self._runtime_changed(uid)
+                for uid in await self._cri.pod_views():
+                    self._on_runtime_event(uid)
                 break
             except CriError:
                 await asyncio.sleep(RUNTIME_RETRY_S)
         await self._mirrors.run()
 
-    def _own_pods(self) -> list[Pod]:
+    def _managed_pods(self) -> list[Pod]:
         """Returns all pods of this node that the kubelet runs, without mirror pods."""
-        return [*self._statics.pods.values(), *(pod for pod in self._pods.items.values() if not mirrored(pod))]
+        return [*self._statics.pods.values(), *(pod for pod in self._pods.items.values() if not mirrored_pod_uid(pod))]
 
-    def _find(self, key: str) -> Pod | None:
+    def _find_pod(self, key: str) -> Pod | None:
         """Returns a pod of this node: the static pod rather than its mirror."""
         return self._statics.get(key) or self._components.get(key) or self._pods.get(key)
 
-    def _pod_changed(self, type_: str, old: Pod | None, new: Pod) -> None:
+    def _on_pod_changed(self, type_: str, old: Pod | None, new: Pod) -> None:
         assert new.metadata is not None and new.metadata.uid is not None
         uid = new.metadata.uid
-        if mirrored(new):
-            self._statics.seen(new)
-            self._mirrors.poke()
+        if mirrored_pod_uid(new):
+            self._statics.adopt_mirror_status(new)
+            self._mirrors.wake()
         elif type_ == "DELETED":
             if worker := self._workers.get(uid):
                 worker.update(None)
         else:
-            self._worker(uid).update(self._parts.to_run(new))
+            self._ensure_worker(uid).update(self._parts.effective_pod(new))
 
-    def _node_changed(self, type_: str, old: Node | None, new: Node) -> None:
+    def _on_node_changed(self, type_: str, old: Node | None, new: Node) -> None:
         if type_ == "ADDED":
-            self._mirrors.poke()  # Mirror pods belong to the Node, so they are created after it.
+            self._mirrors.wake()  # Mirror pods belong to the Node, so they are created after it.
 
-    def _static_changed(self, pod: Pod) -> None:
+    def _on_static_pod_changed(self, pod: Pod) -> None:
         assert pod.metadata is not None and pod.metadata.uid is not None
-        self._worker(pod.metadata.uid).update(pod)
+        self._ensure_worker(pod.metadata.uid).update(pod)
 
-    def _runtime_changed(self, uid: str, at_s: float = math.inf) -> None:
+    def _on_runtime_event(self, uid: str, at_s: float = math.inf) -> None:
         # A pod that should not be here gets a worker, too, which ends it.
         if uid in self._workers or self._knows_pods:
-            self._worker(uid).poke(at_s)
+            self._ensure_worker(uid).wake(at_s)
 
-    def _runtime_ready(self) -> None:
+    def _on_runtime_ready(self) -> None:
         for reason, message in self._heartbeat.runtime.warnings:
             self._parts.events.event(self._about, WARNING, reason, message)
-        self._poke_all()
+        self._wake_all_workers()
 
-    def _poke_all(self) -> None:
+    def _wake_all_workers(self) -> None:
         for worker in self._workers.values():
-            worker.poke()
+            worker.wake()
 
-    def _worker(self, uid: str) -> PodWorker:
+    def _ensure_worker(self, uid: str) -> PodWorker:
         if worker := self._workers.get(uid):
             return worker
         worker = self._workers[uid] = PodWorker(
@@ -285,30 +288,30 @@ class Kubelet:
             clock=self._clock,
             runtime_name=lambda: self._heartbeat.runtime_name,
             network_is_ready=lambda: not self._heartbeat.problems,
-            make_reporter=self._reporter,
+            make_reporter=self._make_status_reporter,
             admit=self._admission.admit,
-            room=self._admission.room,
+            room=self._admission.resize_shortage,
         )
         assert self._group is not None
         self._group.create_task(self._run_worker(worker))
         return worker
 
-    def _reporter(self, pod: Pod) -> StatusReporter:
+    def _make_status_reporter(self, pod: Pod) -> StatusReporter:
         assert pod.metadata is not None
         if (uid := pod.metadata.uid or "") in self._statics.pods:
-            return self._meters.watch(pod, MirrorReporter(self._mirrors, uid))
-        return self._meters.watch(pod, StatusManager(self._client, pod, rng=self._rng))
+            return self._meters.instrument_reporter(pod, MirrorPodStatusReporter(self._mirrors, uid))
+        return self._meters.instrument_reporter(pod, StatusManager(self._client, pod, rng=self._rng))
 
     async def _run_worker(self, worker: PodWorker) -> None:
         await self._heartbeat.met.wait()  # How pods are created depends on the runtime's features.
         if worker.uid not in self._statics.pods:
-            await self._parts.know_services()
+            await self._parts.wait_for_services()
         try:
             await worker.run()
         finally:
             self._workers.pop(worker.uid, None)
             if worker.uid in self._statics.pods:
-                self._statics.ended(worker.uid)
-                self._mirrors.forget(worker.uid)
-        if pod := worker.returned:
-            self._worker(worker.uid).update(pod)
+                self._statics.forget_pod(worker.uid)
+                self._mirrors.forget_pod(worker.uid)
+        if pod := worker.reappeared_pod:
+            self._ensure_worker(worker.uid).update(pod)

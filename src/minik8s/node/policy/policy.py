@@ -18,10 +18,10 @@ from minik8s.client.informer import Informer
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.program import run
 from minik8s.kit.process.run import StartError
+from minik8s.kit.process.run_command import run
 from minik8s.kit.time.clock import Clock
-from minik8s.node.policy.allowances import PolicyPeers, addresses_of
+from minik8s.node.policy.allowed_traffic import PolicyPeerResolver, pod_addresses
 from minik8s.node.policy.nft import render
 
 log = get_logger(__name__)
@@ -38,7 +38,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     batch_s: float = 0.005  # changes within this time are processed together
 
 
-class PolicyAgent:
+class NetworkPolicyAgent:
     """Enforces NetworkPolicies for the pods of one node."""
 
     name = "policy"
@@ -51,7 +51,7 @@ class PolicyAgent:
         self._namespaces = Informer(client, NAMESPACES, clock=clock, rng=rng)
         self._informers = (self._policies, self._pods, self._namespaces)
         self._policies.add_index("namespace", lambda policy: [policy.metadata.namespace])
-        self._peers = PolicyPeers((), {})  # of the last rules
+        self._peers = PolicyPeerResolver((), {})  # of the last rules
         self._dirty = asyncio.Event()
         self._loaded = ""
         self._syncs = Histogram("minik8s_policy_sync_seconds", "Time to load all rules.", registry=self.registry)
@@ -65,39 +65,39 @@ class PolicyAgent:
             raise StartError("nft is not installed: install nftables")
         async with asyncio.TaskGroup() as group:
             for informer in self._informers:
-                informer.add_handler(self._pod_changed if informer is self._pods else self._changed)
+                informer.add_handler(self._on_pod_changed if informer is self._pods else self._mark_dirty)
                 group.create_task(informer.run())
             for informer in self._informers:
                 await informer.synced.wait()
             while True:
                 self._dirty.clear()
-                await self._sync()
+                await self._sync_rules()
                 await self._dirty.wait()
                 await sleep(self._config.batch_s)
 
-    def _changed(self, *_: Any) -> None:
+    def _mark_dirty(self, *_: Any) -> None:
         self._dirty.set()
 
-    def _pod_changed(self, type_: str, old: Any, new: Any) -> None:
+    def _on_pod_changed(self, type_: str, old: Any, new: Any) -> None:
         """Ignores changes that rules do not depend on: most changes of a status, and all of most pods."""
-        if type_ == "MODIFIED" and _rule_parts(old) == _rule_parts(new):
+        if type_ == "MODIFIED" and _rule_relevant_fields(old) == _rule_relevant_fields(new):
             return
         if self._can_be_in_rules(new) or (old is not None and self._can_be_in_rules(old)):
             self._dirty.set()
 
     def _can_be_in_rules(self, pod: Pod) -> bool:
-        if not addresses_of(pod):
+        if not pod_addresses(pod):
             return False
         if pod.spec.nodeName == self._config.node and self._policies.store.indexed("namespace", pod.metadata.namespace):
             return True
         return self._peers.is_peer(pod)
 
-    async def _sync(self) -> None:
+    async def _sync_rules(self) -> None:
         labels = {
             name: (namespace.metadata and namespace.metadata.labels) or {}
             for name, namespace in self._namespaces.items.items()
         }
-        cluster = self._peers = PolicyPeers(self._pods.items.values(), labels)
+        cluster = self._peers = PolicyPeerResolver(self._pods.items.values(), labels)
         config = self._config
         policies = self._policies.items.values()
         script = render(cluster, policies, config.node, config.dns_ip, has_ipv6=config.has_ipv6)
@@ -113,6 +113,6 @@ class PolicyAgent:
         await sleep(RETRY_S)
 
 
-def _rule_parts(pod: Pod) -> tuple[Any, ...]:
+def _rule_relevant_fields(pod: Pod) -> tuple[Any, ...]:
     """The parts of a pod that rules depend on. Its ports cannot change."""
-    return addresses_of(pod), pod.metadata.labels, pod.spec and pod.spec.nodeName
+    return pod_addresses(pod), pod.metadata.labels, pod.spec and pod.spec.nodeName

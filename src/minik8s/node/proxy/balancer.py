@@ -31,7 +31,7 @@ class EndpointBalancer:
         self.rule = rule
         self._shunned = {endpoint: until for endpoint, until in self._shunned.items() if endpoint in rule.endpoints}
 
-    def candidates(self, client_ip: str) -> Iterator[ServiceEndpoint]:
+    def candidate_endpoints(self, client_ip: str) -> Iterator[ServiceEndpoint]:
         """Yields the endpoints to try, the best first; none for clients that may not connect."""
         if self.rule.sources and not any(ip_address(client_ip) in network for network in self.rule.sources):
             return
@@ -48,12 +48,12 @@ class EndpointBalancer:
         ordered.sort(key=lambda endpoint: self._shunned.get(endpoint, 0.0) > now_s)
         yield from ordered
 
-    def connected(self, client_ip: str, endpoint: ServiceEndpoint) -> None:
+    def record_success(self, client_ip: str, endpoint: ServiceEndpoint) -> None:
         """Records a successful connection."""
         self._shunned.pop(endpoint, None)
         if self.rule.affinity_s:
             self._clients.put(client_ip, (endpoint, self._clock.monotonic_s()))
 
-    def refused(self, endpoint: ServiceEndpoint) -> None:
+    def record_failure(self, endpoint: ServiceEndpoint) -> None:
         """Records a failed connection."""
         self._shunned[endpoint] = self._clock.monotonic_s() + SHUN_S

@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterator, Mapping
 
 from minik8s.node.proxy.endpoints import ServiceEndpoint
-from minik8s.node.proxy.rules import Frontend, Rules
+from minik8s.node.proxy.rules import Rules, ServiceFrontend
 
 LIST = {
     "UDP": ("conntrack", "-L", "-f", "ipv4", "-p", "udp"),
@@ -30,12 +30,12 @@ With the kernel's own 60 s for CLOSE_WAIT, a client that waits long for a respon
 _ADDRESSES = re.compile(r"\b(src|dst|sport|dport)=(\S+)")
 
 
-def stale_flows(
+def stale_flow_deletions(
     listed: str, rules: Rules, protocol: str = "UDP", *, lists: Mapping[str, tuple[str, ...]] = LIST
 ) -> Iterator[tuple[str, ...]]:
     """Yields the commands that delete stale flows. `listed` is the output of the protocol's command in `lists`."""
     program, _, *which = lists[protocol]
-    for frontend, server in dict.fromkeys(_flows(listed, protocol)):
+    for frontend, server in dict.fromkeys(_parse_flows(listed, protocol)):
         rule = rules.get(frontend)
         if rule and server not in rule.endpoints and server not in rule.for_pods:
             yield (
@@ -45,10 +45,10 @@ def stale_flows(
             )
 
 
-def _flows(listed: str, protocol: str) -> Iterator[tuple[Frontend, ServiceEndpoint]]:
+def _parse_flows(listed: str, protocol: str) -> Iterator[tuple[ServiceFrontend, ServiceEndpoint]]:
     """Yields the Service address to which each client sends, and the endpoint that responds."""
     for line in listed.splitlines():
         fields = _ADDRESSES.findall(line)
         if [name for name, _ in fields] == ["src", "dst", "sport", "dport"] * 2:
             values = [value for _, value in fields]
-            yield Frontend(values[1], int(values[3]), protocol), ServiceEndpoint(values[4], int(values[6]))
+            yield ServiceFrontend(values[1], int(values[3]), protocol), ServiceEndpoint(values[4], int(values[6]))

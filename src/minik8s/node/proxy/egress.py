@@ -12,17 +12,17 @@ from contextlib import suppress
 
 from prometheus_client import CollectorRegistry, Counter
 
-from minik8s.kit.net.relay import RelayConnection, join, parse_sockaddr
+from minik8s.kit.net.relay import RelayConnection, join_connections, parse_sockaddr
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rootless.socket_broker import SocketBroker
 from minik8s.kit.time.clock import Clock
 from minik8s.node.proxy.balancer import EndpointBalancer
-from minik8s.node.proxy.datagrams import DatagramServer, UdpFlows
 from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.rules import FrontendRule
 from minik8s.node.proxy.sockets import OWN_NETWORK, Address
-from minik8s.node.proxy.udp_catch_all import UdpCatchAll
+from minik8s.node.proxy.udp_catch_all import UdpEgressForwarder
+from minik8s.node.proxy.udp_forwarding import UdpFlows, UdpServiceForwarder
 from minik8s.node.proxy.userspace_uplink import UserspaceUplink
 
 log = get_logger(__name__)
@@ -32,7 +32,7 @@ _DNS_PORT, _LOOK_EVERY_S = 53, 5.0
 _SO_ORIGINAL_DST = 80  # <linux/netfilter_ipv4.h>: the original destination of a redirected connection
 
 
-class Egress:
+class EgressRelay:
     """Relays outgoing connections of a rootless cluster, which are redirected to `port`, to their destination.
 
     `gate` opens sockets outside; `way` is the faster uplink.
@@ -57,24 +57,24 @@ class Egress:
         address = ("0.0.0.0", self._port)  # noqa: S104 (of a network that only this cluster uses)
         flows = UdpFlows(clock=self._clock)
         nowhere = EndpointBalancer(FrontendRule("names", ()), clock=self._clock)
-        names = DatagramServer(OWN_NETWORK.listen(socket.SOCK_DGRAM, address), nowhere, flows, self._gate)
-        catch_all = UdpCatchAll(flows, self._gate, clock=self._clock)
+        names = UdpServiceForwarder(OWN_NETWORK.listen(socket.SOCK_DGRAM, address), nowhere, flows, self._gate)
+        catch_all = UdpEgressForwarder(flows, self._gate, clock=self._clock)
         try:
             async with asyncio.TaskGroup() as self._tasks:
                 self._tasks.create_task(flows.run())
                 listener = OWN_NETWORK.listen(socket.SOCK_STREAM, address)
                 listener.setblocking(False)
                 loop = asyncio.get_running_loop()
-                self._server = await loop.create_server(lambda: _Client(self), sock=listener)
+                self._server = await loop.create_server(lambda: _RelayedClient(self), sock=listener)
                 log.info("relaying connections to the outside", port=self._port)
-                self._tasks.create_task(self._way.follow())
+                self._tasks.create_task(self._way.supervise_program())
                 while True:
                     names.update(
                         FrontendRule(
                             "names", tuple(ServiceEndpoint(server, _DNS_PORT) for server in self._nameservers())
                         )
                     )
-                    catch_all.forget()
+                    catch_all.close_unused_servers()
                     await sleep(_LOOK_EVERY_S)
         finally:
             names.close()
@@ -84,27 +84,27 @@ class Egress:
         """Returns the machine's IPv4 name servers. They may change when the machine changes its network."""
         return [server for server in self._gate.nameservers() if ":" not in server]
 
-    def accept(self, client: "_Client") -> None:
+    def accept(self, client: "_RelayedClient") -> None:
         """Connects a new client to its original destination."""
         assert self._tasks is not None
-        self._tasks.create_task(self._serve(client))
+        self._tasks.create_task(self._relay_client(client))
 
-    async def _serve(self, client: "_Client") -> None:
+    async def _relay_client(self, client: "_RelayedClient") -> None:
         assert client.transport is not None
         connection = client.transport.get_extra_info("socket")
         with suppress(OSError):  # TimeoutError is one
             target = parse_sockaddr(connection.getsockopt(socket.SOL_IP, _SO_ORIGINAL_DST, 16))
             if target != connection.getsockname():  # A connection to the relay itself would be relayed to itself.
-                join(client, await self._connect(target))
+                join_connections(client, await self._connect_to_target(target))
                 self._connections.labels("relayed").inc()
                 return
         self._connections.labels("refused").inc()
         client.reset()
 
-    async def _connect(self, target: Address) -> RelayConnection:
+    async def _connect_to_target(self, target: Address) -> RelayConnection:
         """Raises OSError."""
         loop = asyncio.get_running_loop()
-        connection = self._gate.make(socket.SOCK_STREAM)
+        connection = self._gate.create_socket(socket.SOCK_STREAM)
         try:
             connection.setblocking(False)
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
@@ -116,10 +116,10 @@ class Egress:
         return side
 
 
-class _Client(RelayConnection):
+class _RelayedClient(RelayConnection):
     """The client's side of a relayed connection."""
 
-    def __init__(self, egress: Egress) -> None:
+    def __init__(self, egress: EgressRelay) -> None:
         super().__init__()
         self._egress = egress
 

@@ -12,7 +12,7 @@ import msgspec
 
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.kit.net.canonical_address import canonical_address
-from minik8s.node.proxy.traffic_policy import HostNodes, TrafficPolicyView
+from minik8s.node.proxy.traffic_policy import LocalNodesAndZones, ProxyNodeSets
 
 SERVICE_NAME = "kubernetes.io/service-name"
 
@@ -24,7 +24,7 @@ class ServiceEndpoint(msgspec.Struct, frozen=True, order=True):
     port: int
 
     def __str__(self) -> str:
-        return with_port(self.ip, self.port)
+        return join_host_port(self.ip, self.port)
 
 
 class SliceEndpoint(msgspec.Struct, frozen=True):
@@ -38,7 +38,7 @@ class SliceEndpoint(msgspec.Struct, frozen=True):
     for_zones: frozenset[str]
 
 
-def with_port(ip: str, port: int) -> str:
+def join_host_port(ip: str, port: int) -> str:
     """Returns address and port as in a URL, with brackets around an IPv6 address."""
     return f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"
 
@@ -56,18 +56,18 @@ def slices_by_service(slices: Iterable[EndpointSlice]) -> Mapping[tuple[str, str
     return slices_of
 
 
-def candidates_of(slices: Iterable[EndpointSlice], port_name: str, protocol: str) -> Sequence[SliceEndpoint]:
+def endpoints_of_port(slices: Iterable[EndpointSlice], port_name: str, protocol: str) -> Sequence[SliceEndpoint]:
     """Returns all endpoints of one port of a Service."""
     return [
         candidate
         for endpoint_slice in slices
         for port in endpoint_slice.ports or ()
         if (port.name or "") == port_name and (port.protocol or "TCP") == protocol and port.port
-        for candidate in _candidates(endpoint_slice, port.port)
+        for candidate in _slice_endpoints(endpoint_slice, port.port)
     ]
 
 
-def answering(candidates: Sequence[SliceEndpoint], host: HostNodes) -> Sequence[SliceEndpoint]:
+def on_responsive_nodes(candidates: Sequence[SliceEndpoint], host: ProxyNodeSets) -> Sequence[SliceEndpoint]:
     """Returns the endpoints on nodes that respond.
 
     If none of them is ready, those on returning nodes are added, and then all others.
@@ -79,8 +79,8 @@ def answering(candidates: Sequence[SliceEndpoint], host: HostNodes) -> Sequence[
     return candidates
 
 
-def choose(
-    candidates: Sequence[SliceEndpoint], place: TrafficPolicyView, *, policy: str | None
+def select_endpoints(
+    candidates: Sequence[SliceEndpoint], place: LocalNodesAndZones, *, policy: str | None
 ) -> tuple[ServiceEndpoint, ...]:
     """Returns the endpoints for connections from `place`, sorted and without duplicates.
 
@@ -90,13 +90,13 @@ def choose(
         candidates = [candidate for candidate in candidates if candidate.node in place.nodes]
     ready = [candidate for candidate in candidates if candidate.is_ready]
     if policy != "Local":
-        ready = _near(ready, place)
+        ready = _filter_by_topology_hints(ready, place)
     return tuple(
         sorted({candidate.endpoint for candidate in ready or candidates if candidate.is_ready or candidate.is_ending})
     )
 
 
-def _near(ready: list[SliceEndpoint], place: TrafficPolicyView) -> list[SliceEndpoint]:
+def _filter_by_topology_hints(ready: list[SliceEndpoint], place: LocalNodesAndZones) -> list[SliceEndpoint]:
     """Returns the endpoints whose hints match the location. Hints are used only if every endpoint has some, and any
     matches.
     """
@@ -115,7 +115,7 @@ def _near(ready: list[SliceEndpoint], place: TrafficPolicyView) -> list[SliceEnd
     return ready
 
 
-def _candidates(endpoint_slice: EndpointSlice, port: int) -> Iterator[SliceEndpoint]:
+def _slice_endpoints(endpoint_slice: EndpointSlice, port: int) -> Iterator[SliceEndpoint]:
     for endpoint in endpoint_slice.endpoints or ():
         conditions, hints = endpoint.conditions, endpoint.hints
         yield SliceEndpoint(

@@ -19,7 +19,7 @@ class HealthServer:
     async def start(cls, listener: socket.socket, rule: FrontendRule) -> "HealthServer":
         """Returns a server that is listening."""
         server = cls(rule)
-        handler = web.Server(server._answer, access_log=None)
+        handler = web.Server(server._serve_health_check, access_log=None)
         server._server = await asyncio.get_running_loop().create_server(handler, sock=listener)
         return server
 
@@ -31,7 +31,7 @@ class HealthServer:
         if self._server:
             self._server.close()
 
-    async def _answer(self, request: web.BaseRequest) -> web.Response:
+    async def _serve_health_check(self, request: web.BaseRequest) -> web.Response:
         namespace, _, name = self._rule.service.partition("/")
         count = len({endpoint.ip for endpoint in self._rule.endpoints})
         body = {"service": {"namespace": namespace, "name": name}, "localEndpoints": count, "serviceProxyHealthy": True}

@@ -53,17 +53,17 @@ class ProxyHttpServer:
         self._find_node = find_node
         self._clock = clock
         self._updated = timestamp(clock)
-        public = [web.get("/healthz", self._healthz), web.get("/livez", self._livez)]
-        own = [web.get("/proxyMode", self._proxy_mode), *health.routes({}, registry)]
+        public = [web.get("/healthz", self._serve_healthz), web.get("/livez", self._serve_livez)]
+        own = [web.get("/proxyMode", self._serve_proxy_mode), *health.health_routes({}, registry)]
         self._sites = ((health_address, public), (metrics_address, own))
 
     async def run(self) -> None:
         """Serves until cancelled."""
         async with asyncio.TaskGroup() as group:
             for address, routes in self._sites:
-                group.create_task(self._serve(address, routes))
+                group.create_task(self._serve_routes(address, routes))
 
-    async def _serve(self, address: Address, routes: list[web.RouteDef]) -> None:
+    async def _serve_routes(self, address: Address, routes: list[web.RouteDef]) -> None:
         app = web.Application()
         app.add_routes(routes)
         runner = web.AppRunner(app, access_log=None)
@@ -71,7 +71,7 @@ class ProxyHttpServer:
         try:
             is_logged = False
             # Another proxy in this network may use the port.
-            while (error := await _listen(runner, address)) is not None:
+            while (error := await _try_listen(runner, address)) is not None:
                 if not is_logged:
                     log.warning("cannot listen on the port yet; retrying", address=address, error=error.strerror)
                 is_logged = True
@@ -80,14 +80,14 @@ class ProxyHttpServer:
         finally:
             await runner.cleanup()
 
-    async def _healthz(self, request: web.Request) -> web.Response:
+    async def _serve_healthz(self, request: web.Request) -> web.Response:
         is_eligible = is_eligible_node(self._find_node())
-        return self._answer(is_eligible, {"nodeEligible": is_eligible})
+        return self._health_response(is_eligible, {"nodeEligible": is_eligible})
 
-    async def _livez(self, request: web.Request) -> web.Response:
-        return self._answer(True, {})
+    async def _serve_livez(self, request: web.Request) -> web.Response:
+        return self._health_response(True, {})
 
-    def _answer(self, is_eligible: bool, more: dict[str, Any]) -> web.Response:
+    def _health_response(self, is_eligible: bool, more: dict[str, Any]) -> web.Response:
         now, is_healthy = timestamp(self._clock), self._delay_s() < _LATE_S
         if is_healthy:
             self._updated = now
@@ -95,11 +95,11 @@ class ProxyHttpServer:
         body = state | {"currentTime": now, "status": {"IPv4": state}} | more
         return web.json_response(body, status=200 if is_healthy and is_eligible else 503, headers=_PLAIN)
 
-    async def _proxy_mode(self, request: web.Request) -> web.Response:
+    async def _serve_proxy_mode(self, request: web.Request) -> web.Response:
         return web.Response(text=self._mode, headers=_PLAIN)
 
 
-async def _listen(runner: web.AppRunner, address: Address) -> OSError | None:
+async def _try_listen(runner: web.AppRunner, address: Address) -> OSError | None:
     """Listens on an address. Returns the error if that fails."""
     site = web.TCPSite(runner, *address)
     try:

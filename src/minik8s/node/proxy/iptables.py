@@ -20,7 +20,7 @@ import msgspec
 
 from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.packet_rules import PacketSource, ipv4_rules, packet_rules
-from minik8s.node.proxy.rules import Frontend, FrontendRule, Rules
+from minik8s.node.proxy.rules import FrontendRule, Rules, ServiceFrontend
 
 SHOW = ("iptables-save",)
 LOAD = ("iptables-restore", "-w", "5", "--noflush")
@@ -61,37 +61,37 @@ def render(rules: Rules, cluster_cidr: str) -> IptablesRuleset:
         if not rule.is_external:
             cluster_ips[frontend.ip] = None
         if not rule.endpoints and not rule.for_pods:
-            refused.append(f"{here} -m conntrack --ctstate NEW {_rejected(protocol)}")
+            refused.append(f"{here} -m conntrack --ctstate NEW {_reject_target(protocol)}")
             continue
-        chain = _name("TO", frontend)
-        nat[chain] = tuple(_chain(frontend, rule, cluster_cidr))
+        chain = _hashed_chain_name("TO", frontend)
+        nat[chain] = tuple(_frontend_chain_rules(frontend, rule, cluster_cidr))
         nat |= {
-            _end(frontend, rule, endpoint): tuple(_end_chain(frontend, rule, endpoint))
-            for endpoint in _everywhere(rule)
+            _endpoint_chain_name(frontend, rule, endpoint): tuple(_endpoint_chain_rules(frontend, rule, endpoint))
+            for endpoint in _all_endpoints(rule)
         }
-        services += [f"{source}{here} -j {chain}" for source in _sources(rule)]
+        services += [f"{source}{here} -j {chain}" for source in _source_range_matches(rule)]
         if rule.sources or not rule.endpoints:
             refused.append(f"{here} -j DROP")  # Only connections that were not redirected reach this rule.
     for ip in cluster_ips:
-        refused += [f"-d {ip}/32 -p tcp -m conntrack --ctstate NEW {_rejected('tcp')}"]
-        refused += [f"-d {ip}/32 -m conntrack --ctstate NEW {_rejected('')}"]
+        refused += [f"-d {ip}/32 -p tcp -m conntrack --ctstate NEW {_reject_target('tcp')}"]
+        refused += [f"-d {ip}/32 -m conntrack --ctstate NEW {_reject_target('')}"]
     return IptablesRuleset({"nat": nat | {"KUBE-SERVICES": services}, "filter": {"KUBE-REFUSE": refused}})
 
 
-def script(old: IptablesRuleset | None, new: IptablesRuleset, shown: str = "") -> str:
+def update_script(old: IptablesRuleset | None, new: IptablesRuleset, shown: str = "") -> str:
     """Returns the input of LOAD that replaces `old` by `new`. Each table is changed atomically.
 
     With `old` None, the chains to replace are found in `shown`, the output of SHOW. The kernel does not report a flush,
     so everything is written again if nothing refers to the chains any more.
     """
     lines: list[str] = []
-    if any(_missing_hooks(shown, table) for table in new.tables):
+    if any(_missing_jump_rules(shown, table) for table in new.tables):
         old = None
     for table, chains in new.tables.items():
         there: Chains = old.tables.get(table, {}) if old else dict.fromkeys(_own_chains(shown, table), ("?",))
         changed = [name for name, chain in chains.items() if chain != there.get(name)]
         gone = [name for name in there if name not in chains]
-        hooks = _missing_hooks(shown, table) if old is None else []
+        hooks = _missing_jump_rules(shown, table) if old is None else []
         if changed or gone or hooks:
             lines += [f"*{table}", *(f":{name} - [0:0]" for name in (*changed, *gone))]
             lines += [f"-A {name} {rule}" for name in changed for rule in chains[name]]
@@ -99,14 +99,14 @@ def script(old: IptablesRuleset | None, new: IptablesRuleset, shown: str = "") -
     return "".join(f"{line}\n" for line in lines)
 
 
-def cleaning(shown: str) -> str:
+def cleanup_script(shown: str) -> str:
     """Returns the input of LOAD that removes all rules of this module, from `shown`, the output of SHOW.
 
     Other programs have chains of the same names, but no KUBE-REFUSE.
     """
     lines: list[str] = []
     for table, hooks in _HOOKS.items() if "KUBE-REFUSE" in _own_chains(shown, "filter") else ():
-        chains, there = _own_chains(shown, table), _table(shown, table)
+        chains, there = _own_chains(shown, table), _table_lines(shown, table)
         jumps = [f"{hook} -j {chain}" for chain, places in hooks.items() for hook in places]
         lines += [f"*{table}", *(f":{name} - [0:0]" for name in chains)]
         lines += [*(f"-D {jump}" for jump in jumps if f"-A {jump}" in there), *(f"-X {name}" for name in chains)]
@@ -114,7 +114,7 @@ def cleaning(shown: str) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
-def _chain(frontend: Frontend, rule: FrontendRule, cluster_cidr: str) -> Iterator[str]:
+def _frontend_chain_rules(frontend: ServiceFrontend, rule: FrontendRule, cluster_cidr: str) -> Iterator[str]:
     clients = {
         PacketSource.ALL: "",
         PacketSource.PODS: f"-s {cluster_cidr} ",
@@ -125,14 +125,14 @@ def _chain(frontend: Frontend, rule: FrontendRule, cluster_cidr: str) -> Iterato
         if packets.endpoints is None:
             yield f"{clients[packets.source]}{_MASQUERADE}"
         else:
-            yield from _choices(frontend, rule, packets.endpoints, clients[packets.source])
+            yield from _endpoint_choice_rules(frontend, rule, packets.endpoints, clients[packets.source])
 
 
-def _choices(
-    frontend: Frontend, rule: FrontendRule, endpoints: Sequence[ServiceEndpoint], whose: str = ""
+def _endpoint_choice_rules(
+    frontend: ServiceFrontend, rule: FrontendRule, endpoints: Sequence[ServiceEndpoint], whose: str = ""
 ) -> Iterator[str]:
     """Yields the rules that choose an endpoint: the client's last one, or a random one."""
-    ends = [_end(frontend, rule, endpoint) for endpoint in endpoints]
+    ends = [_endpoint_chain_name(frontend, rule, endpoint) for endpoint in endpoints]
     if rule.affinity_s:
         for end in ends:
             yield f"{whose}-m recent --name {end} --rcheck --seconds {rule.affinity_s} --reap -j {end}"
@@ -141,17 +141,17 @@ def _choices(
         yield f"{whose}{chance}-j {end}"
 
 
-def _end_chain(frontend: Frontend, rule: FrontendRule, endpoint: ServiceEndpoint) -> Iterator[str]:
+def _endpoint_chain_rules(frontend: ServiceFrontend, rule: FrontendRule, endpoint: ServiceEndpoint) -> Iterator[str]:
     yield f"-s {endpoint.ip}/32 {_MASQUERADE}"  # A pod that connects to itself through its own Service.
-    noted = f"-m recent --name {_end(frontend, rule, endpoint)} --set " if rule.affinity_s else ""
+    noted = f"-m recent --name {_endpoint_chain_name(frontend, rule, endpoint)} --set " if rule.affinity_s else ""
     yield f"{noted}-p {frontend.protocol.lower()} -j DNAT --to-destination {endpoint}"
 
 
-def _everywhere(rule: FrontendRule) -> dict[ServiceEndpoint, None]:
+def _all_endpoints(rule: FrontendRule) -> dict[ServiceEndpoint, None]:
     return dict.fromkeys((*rule.endpoints, *rule.for_pods))
 
 
-def _sources(rule: FrontendRule) -> list[str]:
+def _source_range_matches(rule: FrontendRule) -> list[str]:
     """Returns conditions for the allowed sources, of which one must match. IPv6 ranges are ignored."""
     if not rule.sources:
         return [""]
@@ -161,31 +161,31 @@ def _sources(rule: FrontendRule) -> list[str]:
     ]
 
 
-def _rejected(protocol: str) -> str:
+def _reject_target(protocol: str) -> str:
     return "-j REJECT --reject-with tcp-reset" if protocol == "tcp" else "-j REJECT"
 
 
-def _end(frontend: Frontend, rule: FrontendRule, endpoint: ServiceEndpoint) -> str:
-    return _name("END", (frontend, rule.affinity_s, endpoint))
+def _endpoint_chain_name(frontend: ServiceFrontend, rule: FrontendRule, endpoint: ServiceEndpoint) -> str:
+    return _hashed_chain_name("END", (frontend, rule.affinity_s, endpoint))
 
 
-def _name(kind: str, what: object) -> str:
+def _hashed_chain_name(kind: str, what: object) -> str:
     """Returns a hashed name that is short enough for a chain."""
     return f"KUBE-{kind}-{b32encode(hashlib.sha256(str(what).encode()).digest())[:16].decode()}"
 
 
-def _table(shown: str, table: str) -> list[str]:
+def _table_lines(shown: str, table: str) -> list[str]:
     """Returns the lines of one table."""
     _, _, rest = shown.partition(f"*{table}\n")
     return rest.partition("COMMIT\n")[0].splitlines()
 
 
 def _own_chains(shown: str, table: str) -> list[str]:
-    return [match[1] for line in _table(shown, table) if (match := _OWN.match(line))]
+    return [match[1] for line in _table_lines(shown, table) if (match := _OWN.match(line))]
 
 
-def _missing_hooks(shown: str, table: str) -> list[str]:
-    there = _table(shown, table)
+def _missing_jump_rules(shown: str, table: str) -> list[str]:
+    there = _table_lines(shown, table)
     return [
         f"-I {hook} 1 -j {chain}"
         for chain, hooks in _HOOKS[table].items()

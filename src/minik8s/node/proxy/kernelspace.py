@@ -12,10 +12,10 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.program import run
 from minik8s.kit.process.run import StartError
+from minik8s.kit.process.run_command import run
 from minik8s.node.proxy import conntrack, iptables, nft
-from minik8s.node.proxy.nft_changes import NftChanges
+from minik8s.node.proxy.nft_changes import IncrementalNftRenderer
 from minik8s.node.proxy.rules import HEALTH, FrontendRule, Rules
 from minik8s.node.proxy.userspace import UserspaceProxy
 
@@ -41,7 +41,7 @@ class KernelProxy:
         self._waiting_since_s: float | None = None
         self._is_impatient = False
         self._changed = asyncio.Event()
-        self._forget_loaded()
+        self._force_full_sync()
 
     def apply(self, rules: Rules) -> None:
         """Sets the rules to load. If they change again soon, intermediate ones may be skipped."""
@@ -51,7 +51,7 @@ class KernelProxy:
         self._health.apply({frontend: rule for frontend, rule in rules.items() if frontend.protocol == HEALTH})
         self._changed.set()
 
-    def delay_s(self) -> float:
+    def sync_delay_s(self) -> float:
         """Returns how long the kernel has not had the current rules; 0 if it has them."""
         since_s = self._waiting_since_s
         return 0.0 if since_s is None else asyncio.get_running_loop().time() - since_s
@@ -70,9 +70,9 @@ class KernelProxy:
             log.warning("conntrack is not installed: UDP clients may use removed endpoints for a while")
         async with asyncio.TaskGroup() as group:
             group.create_task(self._health.run())
-            await self._follow()
+            await self._run_sync_loop()
 
-    async def _follow(self) -> None:
+    async def _run_sync_loop(self) -> None:
         words, is_loaded = self._words, False
         flows: Rules = {}
         is_alone = is_impatient = False
@@ -82,7 +82,7 @@ class KernelProxy:
             assert self._desired is not None, "apply sets both"
             rules, begun_s = self._desired, asyncio.get_running_loop().time()
             is_impatient, self._is_impatient = is_impatient or self._is_impatient, False
-            if script := await self._script(rules):
+            if script := await self._update_script(rules):
                 code, output = await run(*words.LOAD, stdin=script)
                 if code != 0:
                     log.error("the kernel rejected the rules; loading all of them again", error=output[:2000])
@@ -90,56 +90,56 @@ class KernelProxy:
                     if not is_loaded:
                         await sleep(RETRY_S)
                     is_loaded = False
-                    self._forget_loaded()
+                    self._force_full_sync()
                     continue
                 is_loaded = True
                 if not is_alone:
-                    await _clean([backend for backend in BACKENDS.values() if backend != words])
-                    _set_timeouts()
+                    await _clean_up_other_modes([backend for backend in BACKENDS.values() if backend != words])
+                    _set_conntrack_timeouts()
                     is_alone = True
             self._waiting_since_s = None if self._desired is rules else begun_s  # Newer rules arrived meanwhile.
             udp = {frontend: rule for frontend, rule in rules.items() if frontend.protocol == "UDP"}
             if udp != flows:
-                await self._forget_flows({frontend: FrontendRule("", ()) for frontend in flows} | udp, "UDP")
+                await self._delete_stale_flows({frontend: FrontendRule("", ()) for frontend in flows} | udp, "UDP")
                 flows = udp
             if is_impatient:
-                await self._forget_flows(rules, "TCP")
+                await self._delete_stale_flows(rules, "TCP")
                 is_impatient = False
 
-    def _forget_loaded(self) -> None:
+    def _force_full_sync(self) -> None:
         """Makes the next script replace all rules."""
-        self._nft_changes = NftChanges(self._cluster_cidr)
+        self._nft_changes = IncrementalNftRenderer(self._cluster_cidr)
         self._iptables_rules: iptables.IptablesRuleset | None = None
 
-    async def _script(self, rules: Rules) -> str:
+    async def _update_script(self, rules: Rules) -> str:
         """Returns the script that changes the rules of the previous one to these; "" if they are the same."""
         if self._words is nft:
-            return self._nft_changes.script(rules)
+            return self._nft_changes.update_script(rules)
         old, self._iptables_rules = self._iptables_rules, iptables.render(rules, self._cluster_cidr)
         if old == self._iptables_rules:
             return ""
         _, shown = await run(*iptables.SHOW)
-        return iptables.script(old, self._iptables_rules, shown)
+        return iptables.update_script(old, self._iptables_rules, shown)
 
-    async def _forget_flows(self, rules: Rules, protocol: str) -> None:
+    async def _delete_stale_flows(self, rules: Rules, protocol: str) -> None:
         if not shutil.which("conntrack"):
             return
         for lists in (conntrack.LIST, conntrack.LIST_IPV6) if "," in self._cluster_cidr else (conntrack.LIST,):
             _, listed = await run(*lists[protocol])
-            for command in conntrack.stale_flows(listed, rules, protocol, lists=lists):
+            for command in conntrack.stale_flow_deletions(listed, rules, protocol, lists=lists):
                 await run(*command)
 
 
-async def _clean(backends: Iterable[Any]) -> None:
+async def _clean_up_other_modes(backends: Iterable[Any]) -> None:
     """Removes the rules of a proxy with another mode: they would not be updated any more, and might take precedence."""
     for words in backends:
         if shutil.which(words.LOAD[0]):
             _, shown = await run(*words.SHOW) if words.SHOW else (0, "")
-            if script := words.cleaning(shown):
+            if script := words.cleanup_script(shown):
                 await run(*words.LOAD, stdin=script)
 
 
-def _set_timeouts() -> None:
+def _set_conntrack_timeouts() -> None:
     """Sets the connection tracking timeouts to kube-proxy's. Loading rules has loaded the kernel module for it."""
     for path, seconds in conntrack.TIMEOUTS.items():
         try:

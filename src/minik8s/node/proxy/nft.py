@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.packet_rules import PacketSource, packet_rules, rules_of_family
-from minik8s.node.proxy.rules import Frontend, FrontendRule, Rules
+from minik8s.node.proxy.rules import FrontendRule, Rules, ServiceFrontend
 
 SHOW = ()  # After a start the whole table is replaced, whatever it contains.
 LOAD = ("nft", "-f", "-")
@@ -73,11 +73,11 @@ def render(rules: Rules, cluster_cidr: str) -> NftRuleset:
     """Returns the ruleset. `cluster_cidr` contains the addresses of all pods: a range of IPv4, and maybe one of IPv6
     after a comma."""
     ipv4, _, ipv6 = cluster_cidr.partition(",")
-    ruleset = _render(rules, ipv4, TABLE)
-    return replace(ruleset, ipv6=_render(rules, ipv6, TABLE_IPV6)) if ipv6 else ruleset
+    ruleset = _render_table(rules, ipv4, TABLE)
+    return replace(ruleset, ipv6=_render_table(rules, ipv6, TABLE_IPV6)) if ipv6 else ruleset
 
 
-def _render(rules: Rules, cluster_cidr: str, table: str) -> NftRuleset:
+def _render_table(rules: Rules, cluster_cidr: str, table: str) -> NftRuleset:
     chains: dict[str, Sequence[str]] = {}
     affinities: dict[str, int] = {}
     services: dict[str, str] = {}
@@ -92,31 +92,32 @@ def _render(rules: Rules, cluster_cidr: str, table: str) -> NftRuleset:
         if not everywhere:
             refused[key] = ""
             continue
-        chain = f"to-{_name(frontend)}"
-        chains[chain] = tuple(_chain(frontend, rule, cluster_cidr))
+        chain = f"to-{_frontend_name(frontend)}"
+        chains[chain] = tuple(_frontend_chain_rules(frontend, rule, cluster_cidr))
         services[key] = f"goto {chain}"
         hairpins |= {f"{endpoint.ip} . {endpoint.ip}": "" for endpoint in everywhere}
         if rule.affinity_s:
-            affinities |= {_clients(frontend, rule, endpoint): rule.affinity_s for endpoint in everywhere}
+            affinities |= {_affinity_set_name(frontend, rule, endpoint): rule.affinity_s for endpoint in everywhere}
     elements = {"services": services, "refused": refused, "cluster-ips": cluster_ips, "hairpins": hairpins}
     return NftRuleset(chains, affinities, elements, table)
 
 
-def script(old: NftRuleset | None, new: NftRuleset, shown: str = "") -> str:
+def update_script(old: NftRuleset | None, new: NftRuleset, shown: str = "") -> str:
     """Returns the input of LOAD that replaces `old` by `new`, atomically. With `old` None the whole table is
     replaced.
     """
     if old and (old.ipv6 is None) == (new.ipv6 is None):
-        lines = [*_commands(old, new), *(_commands(old.ipv6, new.ipv6) if old.ipv6 and new.ipv6 else ())]
+        lines = [*_update_commands(old, new), *(_update_commands(old.ipv6, new.ipv6) if old.ipv6 and new.ipv6 else ())]
         return "".join(f"{line}\n" for line in lines)
     return "".join(
-        _frame(each.table) + "".join(f"{line}\n" for line in _commands(NftRuleset(table=each.table), each))
+        _table_skeleton(each.table)
+        + "".join(f"{line}\n" for line in _update_commands(NftRuleset(table=each.table), each))
         for each in (new, new.ipv6)
         if each
     )
 
 
-def _frame(table: str) -> str:
+def _table_skeleton(table: str) -> str:
     return _FRAME.format(ip=table.split()[0], address=_address_type(table))
 
 
@@ -124,16 +125,16 @@ def _address_type(table: str) -> str:
     return "ipv6_addr" if table == TABLE_IPV6 else "ipv4_addr"
 
 
-def cleaning(shown: str = "") -> str:
+def cleanup_script(shown: str = "") -> str:
     """Returns the input of LOAD that removes the whole table."""
     return f"add table {TABLE}\ndelete table {TABLE}\n"
 
 
-def _commands(old: NftRuleset, new: NftRuleset) -> Iterator[str]:
+def _update_commands(old: NftRuleset, new: NftRuleset) -> Iterator[str]:
     """Yields commands in an order in which nothing is used before it exists, or deleted while it is used."""
     for name, elements in old.elements.items():
         if gone := elements.items() - new.elements.get(name, {}).items():
-            yield f"delete element {new.table} {name} {_braced(gone)}"
+            yield f"delete element {new.table} {name} {_format_elements(gone)}"
     for name, timeout_s in new.affinities.items():
         if name not in old.affinities:
             kind = f"type {_address_type(new.table)}; flags dynamic,timeout; timeout {timeout_s}s;"
@@ -144,12 +145,12 @@ def _commands(old: NftRuleset, new: NftRuleset) -> Iterator[str]:
             yield from (f"add rule {new.table} {name} {rule}" for rule in chain)
     for name, elements in new.elements.items():
         if more := elements.items() - old.elements.get(name, {}).items():
-            yield f"add element {new.table} {name} {_braced(more)}"
+            yield f"add element {new.table} {name} {_format_elements(more)}"
     yield from (f"delete chain {new.table} {name}" for name in old.chains if name not in new.chains)
     yield from (f"delete set {new.table} {name}" for name in old.affinities if name not in new.affinities)
 
 
-def _chain(frontend: Frontend, rule: FrontendRule, cluster_cidr: str) -> Iterator[str]:
+def _frontend_chain_rules(frontend: ServiceFrontend, rule: FrontendRule, cluster_cidr: str) -> Iterator[str]:
     ip, nobody = ("ip6", "::/128") if ":" in frontend.ip else ("ip", "0.0.0.0/32")
     if rule.sources:
         own: list[Any] = [source for source in rule.sources if (source.version == 6) == (ip == "ip6")]
@@ -167,12 +168,14 @@ def _chain(frontend: Frontend, rule: FrontendRule, cluster_cidr: str) -> Iterato
             yield f"{clients[packets.source]}{MASQUERADE}"
         else:
             yield from (
-                _choices(frontend, rule, packets.endpoints, clients[packets.source]) if packets.endpoints else ("drop",)
+                _endpoint_choice_rules(frontend, rule, packets.endpoints, clients[packets.source])
+                if packets.endpoints
+                else ("drop",)
             )
 
 
-def _choices(
-    frontend: Frontend, rule: FrontendRule, endpoints: Sequence[ServiceEndpoint], whose: str = ""
+def _endpoint_choice_rules(
+    frontend: ServiceFrontend, rule: FrontendRule, endpoints: Sequence[ServiceEndpoint], whose: str = ""
 ) -> Iterator[str]:
     """Yields the rules that choose an endpoint: the client's last one, or a random one."""
     count, protocol = len(endpoints), f"meta l4proto {frontend.protocol.lower()}"
@@ -181,26 +184,26 @@ def _choices(
         numbered = ", ".join(f"{number} : {endpoint.ip} . {endpoint.port}" for number, endpoint in enumerate(endpoints))
         yield f"{whose}{protocol} dnat {ip} to numgen random mod {count} map {{ {numbered} }}"
         return
-    leads = {_clients(frontend, rule, endpoint): f"{protocol} dnat to {endpoint}" for endpoint in endpoints}
+    leads = {_affinity_set_name(frontend, rule, endpoint): f"{protocol} dnat to {endpoint}" for endpoint in endpoints}
     for clients, lead in leads.items():
         yield f"{whose}{ip} saddr @{clients} update @{clients} {{ {ip} saddr }} {lead}"
     for number, (clients, lead) in enumerate(leads.items()):
         yield f"{whose}numgen random mod {count - number} 0 update @{clients} {{ {ip} saddr }} {lead}"
 
 
-def _clients(frontend: Frontend, rule: FrontendRule, endpoint: ServiceEndpoint) -> str:
+def _affinity_set_name(frontend: ServiceFrontend, rule: FrontendRule, endpoint: ServiceEndpoint) -> str:
     """Returns the name of the set with an endpoint's clients. It contains the timeout, which cannot be changed."""
-    return f"affinity-{rule.affinity_s}s-{_name(frontend)}-{_word(endpoint.ip)}-{endpoint.port}"
+    return f"affinity-{rule.affinity_s}s-{_frontend_name(frontend)}-{_address_in_name(endpoint.ip)}-{endpoint.port}"
 
 
-def _name(frontend: Frontend) -> str:
-    return f"{_word(frontend.ip)}-{frontend.port}-{frontend.protocol.lower()}"
+def _frontend_name(frontend: ServiceFrontend) -> str:
+    return f"{_address_in_name(frontend.ip)}-{frontend.port}-{frontend.protocol.lower()}"
 
 
-def _word(ip: str) -> str:
+def _address_in_name(ip: str) -> str:
     """Returns an address as a part of a name, in which nftables allows no colons."""
     return ip.replace(":", "_")
 
 
-def _braced(elements: set[tuple[str, str]]) -> str:
+def _format_elements(elements: set[tuple[str, str]]) -> str:
     return f"{{ {', '.join(f'{key} : {target}' if target else key for key, target in sorted(elements))} }}"

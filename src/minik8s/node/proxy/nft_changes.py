@@ -13,7 +13,7 @@ _SHARED_SETS = ("cluster-ips", "hairpins")
 _Element = tuple[str, str, str]  # table, set, key
 
 
-class NftChanges:
+class IncrementalNftRenderer:
     """Returns the scripts that take the kernel from one set of rules to the next. Each of them must be loaded."""
 
     def __init__(self, cluster_cidr: str) -> None:
@@ -21,33 +21,33 @@ class NftChanges:
         self._rules: Rules | None = None
         self._users: Counter[_Element] = Counter()  # how many frontends need an element; never 0
 
-    def script(self, rules: Rules) -> str:
+    def update_script(self, rules: Rules) -> str:
         """Returns the input of `nft.LOAD`; "" if nothing has changed. The first script replaces the whole table."""
         is_first, before, self._rules = self._rules is None, self._rules or {}, rules
         added = {key: rule for key, rule in rules.items() if (old := before.get(key)) is not rule and old != rule}
         removed = {key: rule for key, rule in before.items() if key in added or key not in rules}
-        wanted, unwanted = self._elements(added), self._elements(removed)
+        wanted, unwanted = self._shared_set_elements(added), self._shared_set_elements(removed)
         new = {element for element in wanted if element not in self._users}
         self._users.update(wanted)
         self._users.subtract(unwanted)
         gone = {element for element in unwanted if not self._users[element]}
         for element in gone:
             del self._users[element]
-        old_rules = None if is_first else _with_only(nft.render(removed, self._cluster_cidr), gone)
-        return nft.script(old_rules, _with_only(nft.render(added, self._cluster_cidr), new))
+        old_rules = None if is_first else _with_only_elements(nft.render(removed, self._cluster_cidr), gone)
+        return nft.update_script(old_rules, _with_only_elements(nft.render(added, self._cluster_cidr), new))
 
-    def _elements(self, rules: Rules) -> list[_Element]:
+    def _shared_set_elements(self, rules: Rules) -> list[_Element]:
         """Returns the elements of shared sets, once for each frontend that needs them."""
         rulesets = [nft.render({frontend: rule}, self._cluster_cidr) for frontend, rule in rules.items()]
         tables = [table for ruleset in rulesets for table in (ruleset, ruleset.ipv6) if table]
         return [(table.table, name, key) for table in tables for name in _SHARED_SETS for key in table.elements[name]]
 
 
-def _with_only(ruleset: nft.NftRuleset, elements: set[_Element]) -> nft.NftRuleset:
+def _with_only_elements(ruleset: nft.NftRuleset, elements: set[_Element]) -> nft.NftRuleset:
     """Returns the ruleset with no other elements in the shared sets."""
     shared = {
         name: {key: "" for key in ruleset.elements[name] if (ruleset.table, name, key) in elements}
         for name in _SHARED_SETS
     }
-    ipv6 = ruleset.ipv6 and _with_only(ruleset.ipv6, elements)
+    ipv6 = ruleset.ipv6 and _with_only_elements(ruleset.ipv6, elements)
     return replace(ruleset, elements={**ruleset.elements, **shared}, ipv6=ipv6)

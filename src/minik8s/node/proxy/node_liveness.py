@@ -29,7 +29,7 @@ _SOL_RAW, _ICMP_FILTER = 255, 1
 _ALL_BUT_REPLIES = struct.pack("=I", 0xFFFFFFFF ^ (1 << _REPLY))
 
 
-class MissedPings:
+class MissedPingCounter:
     """Counts the pings in a row to which nodes have not responded. Pure."""
 
     def __init__(self) -> None:
@@ -43,7 +43,7 @@ class MissedPings:
         """Forgets a node, as if it had never responded."""
         self._missed.pop(ip, None)
 
-    def next(self, ips: Collection[str]) -> frozenset[str]:
+    def record_ping(self, ips: Collection[str]) -> frozenset[str]:
         """Counts a new ping to `ips`, and returns the silent nodes.
 
         A node that has never responded is not silent: a firewall may block pings.
@@ -52,7 +52,7 @@ class MissedPings:
         return frozenset(ip for ip, missed in self._missed.items() if missed > MISSES)
 
 
-class NodeLiveness:
+class NodeLivenessMonitor:
     """Checks the nodes given by `set_nodes`, and calls `on_change` with the silent and the returning nodes.
 
     A node that responds again stays silent until its kubelet listens, and is returning until that has listened for a
@@ -70,7 +70,7 @@ class NodeLiveness:
     ) -> None:
         self._on_change = on_change
         self._every_s, self._settles_s = every_s, settles_s
-        self._missed_pings = MissedPings()
+        self._missed_pings = MissedPingCounter()
         self._kubelets: Mapping[str, int] = {}
         self._attended: dict[str, asyncio.Task[None]] = {}
         self._returning: dict[str, asyncio.Task[None]] = {}
@@ -97,7 +97,7 @@ class NodeLiveness:
         loop = asyncio.get_running_loop()
         with line:
             line.setsockopt(_SOL_RAW, _ICMP_FILTER, _ALL_BUT_REPLIES)
-            loop.add_reader(line, self._listen, line)
+            loop.add_reader(line, self._read_ping_replies, line)
             try:
                 async with asyncio.TaskGroup() as group:
                     while True:
@@ -109,7 +109,7 @@ class NodeLiveness:
                                 await sleep(0)
                         await sleep(max(self._every_s, _PER_NODE_S * len(self._kubelets)))
                         before = silent, returning
-                        silent, returning = self._look(silent | returning, group)
+                        silent, returning = self._check_nodes(silent | returning, group)
                         if (silent, returning) != before:
                             self._on_change(silent, returning)
                         if not self._kubelets:
@@ -117,15 +117,15 @@ class NodeLiveness:
             finally:
                 loop.remove_reader(line)
 
-    def _look(self, away: frozenset[str], group: asyncio.TaskGroup) -> tuple[frozenset[str], frozenset[str]]:
+    def _check_nodes(self, away: frozenset[str], group: asyncio.TaskGroup) -> tuple[frozenset[str], frozenset[str]]:
         """Returns the silent and the returning nodes. `away` are those that were either before."""
-        silent = self._missed_pings.next(self._kubelets)
+        silent = self._missed_pings.record_ping(self._kubelets)
         ended = {ip for ip, task in self._attended.items() if task.done()}
         returning = (away | ended) - silent
         for tasks, ips, work in (
-            (self._attended, self._kubelets.keys() - silent - returning, self._attend),
-            (self._returning, returning, self._return),
-            (self._doubted, silent, self._doubt),
+            (self._attended, self._kubelets.keys() - silent - returning, self._wait_for_kubelet_stop),
+            (self._returning, returning, self._wait_for_kubelet_return),
+            (self._doubted, silent, self._clear_if_kubelet_listens),
         ):
             kubelets = {ip: port for ip, port in self._kubelets.items() if ip in ips}
             for ip in tasks.keys() - kubelets.keys():
@@ -135,12 +135,12 @@ class NodeLiveness:
         back = frozenset(ip for ip, task in self._returning.items() if not task.done())
         return silent | (back - self._listening), back & self._listening
 
-    async def _attend(self, ip: str, port: int) -> None:
+    async def _wait_for_kubelet_stop(self, ip: str, port: int) -> None:
         """Waits until a kubelet that has listened stops."""
         has_listened = False
         while True:
             try:
-                reader, writer = await _connect(ip, port)
+                reader, writer = await _connect_to_kubelet(ip, port)
             except OSError as error:
                 if has_listened and isinstance(error, ConnectionRefusedError):
                     return
@@ -154,46 +154,46 @@ class NodeLiveness:
                 writer.close()
             await sleep(self._every_s)
 
-    async def _return(self, ip: str, port: int) -> None:
+    async def _wait_for_kubelet_return(self, ip: str, port: int) -> None:
         """Waits until a kubelet has listened for a while. After a time limit the node's state is left to the API."""
         try:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(_RETURNS_S_MAX):
                     while True:
-                        if await _listens(ip, port):
+                        if await _is_kubelet_listening(ip, port):
                             self._listening.add(ip)
                             await sleep(self._settles_s)
-                            if await _listens(ip, port):  # The machine may be lost again.
+                            if await _is_kubelet_listening(ip, port):  # The machine may be lost again.
                                 return
                             self._listening.discard(ip)
                         await sleep(self._every_s)
         finally:
             self._listening.discard(ip)
 
-    async def _doubt(self, ip: str, port: int) -> None:
+    async def _clear_if_kubelet_listens(self, ip: str, port: int) -> None:
         """Ends the silence of a node whose kubelet listens. Cancelled if the node responds to pings again."""
         while True:
-            if await _listens(ip, port):
+            if await _is_kubelet_listening(ip, port):
                 await sleep(self._settles_s)
                 return self._missed_pings.forget(ip)
             await sleep(_DOUBT_EVERY_S)
 
-    def _listen(self, line: socket.socket) -> None:
+    def _read_ping_replies(self, line: socket.socket) -> None:
         with contextlib.suppress(BlockingIOError):
             while True:
                 _, (ip, _) = line.recvfrom(64)
                 self._missed_pings.record_response(ip)
 
 
-async def _connect(ip: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+async def _connect_to_kubelet(ip: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     """Connects to a kubelet. Raises OSError, which includes TimeoutError."""
     async with asyncio.timeout(_CONNECT_S):
         return await asyncio.open_connection(ip, port)
 
 
-async def _listens(ip: str, port: int) -> bool:
+async def _is_kubelet_listening(ip: str, port: int) -> bool:
     try:
-        _, writer = await _connect(ip, port)
+        _, writer = await _connect_to_kubelet(ip, port)
     except OSError:
         return False
     writer.close()

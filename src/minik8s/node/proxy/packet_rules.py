@@ -15,7 +15,7 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.node.proxy.endpoints import ServiceEndpoint
-from minik8s.node.proxy.rules import HEALTH, Frontend, FrontendRule, Rules
+from minik8s.node.proxy.rules import HEALTH, FrontendRule, Rules, ServiceFrontend
 
 
 class PacketSource(enum.Enum):
@@ -47,38 +47,38 @@ def packet_rules(rule: FrontendRule) -> Iterator[PacketRule]:
     yield PacketRule(PacketSource.ALL, rule.endpoints)
 
 
-def ipv4_rules(rules: Rules) -> Iterator[tuple[Frontend, FrontendRule]]:
+def ipv4_rules(rules: Rules) -> Iterator[tuple[ServiceFrontend, FrontendRule]]:
     """Yields the IPv4 frontends with their IPv4 endpoints, without health checks."""
     return rules_of_family(rules, 4)
 
 
-def rules_of_family(rules: Rules, version: int) -> Iterator[tuple[Frontend, FrontendRule]]:
+def rules_of_family(rules: Rules, version: int) -> Iterator[tuple[ServiceFrontend, FrontendRule]]:
     """Yields the frontends of an IP version with their endpoints of the same one, without health checks."""
     for frontend, rule in rules.items():
-        if frontend.protocol != HEALTH and version_of(frontend.ip) == version:
-            endpoints, for_pods = (_of_version(each, version) for each in (rule.endpoints, rule.for_pods))
+        if frontend.protocol != HEALTH and ip_version(frontend.ip) == version:
+            endpoints, for_pods = (_endpoints_of_ip_version(each, version) for each in (rule.endpoints, rule.for_pods))
             yield frontend, replace(rule, endpoints=endpoints, for_pods=for_pods)
 
 
 def only_ipv4(endpoints: Sequence[ServiceEndpoint]) -> tuple[ServiceEndpoint, ...]:
     """Returns the IPv4 endpoints."""
-    return _of_version(endpoints, 4)
+    return _endpoints_of_ip_version(endpoints, 4)
 
 
 def is_ipv4(text: str) -> bool:
     """Returns whether the text is an IPv4 address."""
-    return version_of(text) == 4
+    return ip_version(text) == 4
 
 
-def _of_version(endpoints: Sequence[ServiceEndpoint], version: int) -> tuple[ServiceEndpoint, ...]:
+def _endpoints_of_ip_version(endpoints: Sequence[ServiceEndpoint], version: int) -> tuple[ServiceEndpoint, ...]:
     """Returns the endpoints of an IP version. EndpointSlices may contain others, and one of them would make nft reject
     the whole table.
     """
-    return tuple(endpoint for endpoint in endpoints if version_of(endpoint.ip) == version)
+    return tuple(endpoint for endpoint in endpoints if ip_version(endpoint.ip) == version)
 
 
 @lru_cache(maxsize=65_536)
-def version_of(text: str) -> int:
+def ip_version(text: str) -> int:
     """Returns the IP version of an address, 4 or 6; 0 if the text is no address."""
     try:
         return ip_address(text).version

@@ -26,10 +26,16 @@ from minik8s.kit.time.clock import Clock
 from minik8s.node.proxy.endpoints import SERVICE_NAME
 from minik8s.node.proxy.http_endpoints import ProxyHttpServer
 from minik8s.node.proxy.kernelspace import KernelProxy
-from minik8s.node.proxy.node_liveness import NodeLiveness
-from minik8s.node.proxy.rules import Frontend, FrontendRule, Renderer, Rules
+from minik8s.node.proxy.node_liveness import NodeLivenessMonitor
+from minik8s.node.proxy.rules import FrontendRule, RuleRenderer, Rules, ServiceFrontend
 from minik8s.node.proxy.sockets import OWN_NETWORK
-from minik8s.node.proxy.traffic_policy import HostNodes, host_of, neighbours, node_host, outer_host
+from minik8s.node.proxy.traffic_policy import (
+    ProxyNodeSets,
+    host_of_all_nodes,
+    host_of_loopback_nodes,
+    host_of_single_node,
+    other_node_kubelets,
+)
 from minik8s.node.proxy.userspace import UserspaceProxy
 
 log = get_logger(__name__)
@@ -60,7 +66,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     batch_s: float = 0.005  # changes within this time are processed together: a rolling update causes several
 
 
-class Proxy:
+class ServiceProxy:
     """The service proxy of one network, which is that of a host or of a node.
 
     Two proxies in one network would conflict, as they listen on the same addresses.
@@ -79,17 +85,19 @@ class Proxy:
         self._events = EventRecorder(client, "kube-proxy", clock=clock)
         network = SocketBroker(config.gate) if config.gate else OWN_NETWORK
         userspace = UserspaceProxy(
-            clock=clock, rng=rng, registry=self.registry, on_trouble=self._trouble, network=network
+            clock=clock, rng=rng, registry=self.registry, on_trouble=self._emit_failure_event, network=network
         )
         is_kernels = config.mode != "userspace"
         self._kernel = KernelProxy(config.cluster_cidr, userspace, mode=config.mode) if is_kernels else None
         self._backend = self._kernel or userspace
-        self._pages = self._make_pages(self._kernel) if self._kernel and config.node else None
-        self._node_liveness = NodeLiveness(self._on_liveness_changed) if self._kernel and config.skips_silent else None
+        self._pages = self._make_http_server(self._kernel) if self._kernel and config.node else None
+        self._node_liveness = (
+            NodeLivenessMonitor(self._on_liveness_changed) if self._kernel and config.skips_silent else None
+        )
         self._silent: frozenset[str] = frozenset()  # addresses, as the next
         self._returning: frozenset[str] = frozenset()
-        self._host = HostNodes()
-        self._renderer = Renderer()
+        self._host = ProxyNodeSets()
+        self._renderer = RuleRenderer()
         self._slices.add_index("service", _service_keys)
         self._changed_services: dict[str, None] | None = None  # keys since the last sync; None: all
         self._have_nodes_changed = True
@@ -99,26 +107,26 @@ class Proxy:
         )
 
     def checks(self) -> Mapping[str, Check]:
-        return {"informers": self._unsynced}
+        return {"informers": self._informer_sync_error}
 
-    def _make_pages(self, kernel: KernelProxy) -> ProxyHttpServer:
+    def _make_http_server(self, kernel: KernelProxy) -> ProxyHttpServer:
         return ProxyHttpServer(
             self._config.mode,
-            delay_s=kernel.delay_s,
+            delay_s=kernel.sync_delay_s,
             find_node=lambda: self._nodes.get(self._config.node),
             clock=self._clock,
             registry=self.registry,
         )
 
-    def _unsynced(self) -> str | None:
+    def _informer_sync_error(self) -> str | None:
         waiting = [informer.kind.plural for informer in self._informers if not informer.synced.is_set()]
         return f"not yet listed: {', '.join(waiting)}" if waiting else None
 
     async def run(self) -> None:
         """Serves until cancelled."""
-        self._services.add_handler(self._service_changed)
-        self._slices.add_handler(self._slice_changed)
-        self._nodes.add_handler(self._node_changed)
+        self._services.add_handler(self._on_service_changed)
+        self._slices.add_handler(self._on_slice_changed)
+        self._nodes.add_handler(self._on_node_changed)
         if self._config.forwards:
             self._backend.apply(self._config.forwards)
         async with asyncio.TaskGroup() as group:
@@ -129,39 +137,41 @@ class Proxy:
             for informer in self._informers:
                 await informer.synced.wait()
             while True:
-                pause_s = self._sync()
+                pause_s = self._sync_rules()
                 if pause_s > self._config.batch_s:
                     await sleep(pause_s)
                 await self._dirty.wait()
                 await sleep(self._config.batch_s)
 
-    def _service_changed(self, type_: str, old: Any, new: Any) -> None:
-        self._note_changed([key_of(new)])
+    def _on_service_changed(self, type_: str, old: Any, new: Any) -> None:
+        self._mark_services_changed([key_of(new)])
 
-    def _slice_changed(self, type_: str, old: Any, new: Any) -> None:
-        self._note_changed([*_service_keys(new), *(_service_keys(old) if old else ())])
+    def _on_slice_changed(self, type_: str, old: Any, new: Any) -> None:
+        self._mark_services_changed([*_service_keys(new), *(_service_keys(old) if old else ())])
 
-    def _note_changed(self, services: Iterable[str]) -> None:
+    def _mark_services_changed(self, services: Iterable[str]) -> None:
         if self._changed_services is not None:
             self._changed_services |= dict.fromkeys(services)
         self._dirty.set()
 
-    def _node_changed(self, type_: str, old: Any, new: Any) -> None:
+    def _on_node_changed(self, type_: str, old: Any, new: Any) -> None:
         """Most changes of Nodes do not matter here, and they are frequent."""
-        if type_ != "MODIFIED" or _host_parts(old) != _host_parts(new):
+        if type_ != "MODIFIED" or _rule_relevant_fields(old) != _rule_relevant_fields(new):
             self._have_nodes_changed = True
             self._dirty.set()
 
-    def _update_host(self) -> None:
+    def _update_host_nodes(self) -> None:
         """Updates the data about nodes."""
         self._have_nodes_changed = False
         nodes, config = self._nodes.items.values(), self._config
         if config.node:
-            host = node_host(nodes, config.node)
+            host = host_of_single_node(nodes, config.node)
         else:
-            host = (outer_host if config.gate else host_of)(nodes, node_ports_ip=config.node_ports_ip)
+            host = (host_of_all_nodes if config.gate else host_of_loopback_nodes)(
+                nodes, node_ports_ip=config.node_ports_ip
+            )
         if self._node_liveness:
-            other_nodes = neighbours(nodes, config.node)
+            other_nodes = other_node_kubelets(nodes, config.node)
             self._node_liveness.set_nodes({ip: node.kubelet_port for ip, node in other_nodes.items()})
             silent, returning = (
                 frozenset(node.name for ip, node in other_nodes.items() if ip in ips)
@@ -177,14 +187,14 @@ class Proxy:
         self._have_nodes_changed = True
         self._dirty.set()
 
-    def _sync(self) -> float:
+    def _sync_rules(self) -> float:
         """Applies the current rules. Returns the pause until the next call, in proportion to the work."""
         self._dirty.clear()
         nodes = len(self._nodes.items) if self._have_nodes_changed else 0
         if self._have_nodes_changed:
-            self._update_host()
+            self._update_host_nodes()
         with self._syncs.time():
-            rules = self._render()
+            rules = self._render_rules()
             if not self._kernel:
                 # This machine has addresses for Services on its IPv4 loopback alone.
                 rules = {frontend: rule for frontend, rule in rules.items() if ":" not in frontend.ip}
@@ -195,14 +205,14 @@ class Proxy:
             self._kernel.reroute_unanswered()
         return min(nodes * _PAUSE_PER_NODE_S + len(rules) * _PAUSE_PER_RULE_S, _PAUSE_MAX_S)
 
-    def _render(self) -> Rules:
+    def _render_rules(self) -> Rules:
         keys, self._changed_services = self._changed_services, {}
         if keys is None:
             return self._renderer.render(self._services.items.values(), self._slices.items.values(), self._host)
         changed = {key: (self._services.get(key), self._slices.by_index("service", key)) for key in keys}
         return self._renderer.update(changed, self._host)
 
-    def _trouble(self, frontend: Frontend, rule: FrontendRule, why: str) -> None:
+    def _emit_failure_event(self, frontend: ServiceFrontend, rule: FrontendRule, why: str) -> None:
         """Emits an event for a Service that cannot be served."""
         if service := self._services.get(rule.service.partition(":")[0]):
             about = Service(apiVersion="v1", kind="Service", metadata=service.metadata)
@@ -214,6 +224,6 @@ def _service_keys(endpoint_slice: EndpointSlice) -> list[str]:
     return [f"{endpoint_slice.metadata.namespace}/{name}"] if name else []
 
 
-def _host_parts(node: Node) -> tuple[Any, ...]:
+def _rule_relevant_fields(node: Node) -> tuple[Any, ...]:
     """Returns the parts of a Node that rules depend on."""
     return node.metadata.labels, node.status and (node.status.addresses, node.status.daemonEndpoints)

@@ -17,13 +17,13 @@ from minik8s.kit.net.canonical_address import canonical_address
 from minik8s.node.proxy.endpoints import (
     ServiceEndpoint,
     SliceEndpoint,
-    answering,
-    candidates_of,
-    choose,
+    endpoints_of_port,
+    join_host_port,
+    on_responsive_nodes,
+    select_endpoints,
     slices_by_service,
-    with_port,
 )
-from minik8s.node.proxy.traffic_policy import HostNodes, TrafficPolicyView
+from minik8s.node.proxy.traffic_policy import LocalNodesAndZones, ProxyNodeSets
 
 HEALTH = "health"  # in place of a protocol: serves an HTTP health check instead of forwarding connections
 AFFINITY_S = 10800  # if the Service does not specify it, as upstream
@@ -31,7 +31,7 @@ AFFINITY_S = 10800  # if the Service does not specify it, as upstream
 Network = IPv4Network | IPv6Network
 
 
-class Frontend(msgspec.Struct, frozen=True, order=True):
+class ServiceFrontend(msgspec.Struct, frozen=True, order=True):
     """A Service address to which clients connect: its IP address, port and protocol."""
 
     ip: str
@@ -39,7 +39,7 @@ class Frontend(msgspec.Struct, frozen=True, order=True):
     protocol: str = "TCP"
 
     def __str__(self) -> str:
-        return f"{with_port(self.ip, self.port)}/{self.protocol}"
+        return f"{join_host_port(self.ip, self.port)}/{self.protocol}"
 
 
 class FrontendRule(msgspec.Struct, frozen=True):
@@ -57,10 +57,10 @@ class FrontendRule(msgspec.Struct, frozen=True):
     """Whether all endpoints are on other nodes although the policy is Local: only pods then keep their source IP."""
 
 
-Rules = dict[Frontend, FrontendRule]
+Rules = dict[ServiceFrontend, FrontendRule]
 
 
-class Renderer:
+class RuleRenderer:
     """Builds the proxy's table of Service addresses and endpoints, and recalculates only changed Services.
 
     Unchanged objects are detected by identity: informers replace objects, and never modify them.
@@ -70,7 +70,7 @@ class Renderer:
         # Service → the objects it was built from, rules
         self._rendered: dict[tuple[str, str], tuple[tuple[object, ...], Rules]] = {}
 
-    def render(self, services: Iterable[Service], slices: Iterable[EndpointSlice], host: HostNodes) -> Rules:
+    def render(self, services: Iterable[Service], slices: Iterable[EndpointSlice], host: ProxyNodeSets) -> Rules:
         """Returns the rules of all Services."""
         slices_of = slices_by_service(slices)
         before, self._rendered = self._rendered, {}
@@ -86,7 +86,9 @@ class Renderer:
             rules |= own
         return rules
 
-    def update(self, changed: Mapping[str, tuple[Service | None, Iterable[EndpointSlice]]], host: HostNodes) -> Rules:
+    def update(
+        self, changed: Mapping[str, tuple[Service | None, Iterable[EndpointSlice]]], host: ProxyNodeSets
+    ) -> Rules:
         """Returns the rules of all Services, of which only some have changed since the last call.
 
         `changed` has their keys, each with the Service and its slices. None: it is gone.
@@ -105,60 +107,62 @@ class Renderer:
 
 
 def _service_rules(
-    service: Service, slices: Sequence[EndpointSlice], host: HostNodes
-) -> Iterator[tuple[Frontend, FrontendRule]]:
+    service: Service, slices: Sequence[EndpointSlice], host: ProxyNodeSets
+) -> Iterator[tuple[ServiceFrontend, FrontendRule]]:
     spec, meta = service.spec, service.metadata
     if spec is None or meta is None or spec.type == "ExternalName" or spec.clusterIP in (None, "", "None"):
         return
-    name, affinity_s = f"{meta.namespace}/{meta.name}", _affinity_s(service)
+    name, affinity_s = f"{meta.namespace}/{meta.name}", _affinity_timeout_s(service)
     sources = tuple(ip_network(text.strip(), strict=False) for text in spec.loadBalancerSourceRanges or ())
     everyone: list[SliceEndpoint] = []
     for port in spec.ports or ():
         protocol = port.protocol or "TCP"
         port_name = name + (f":{port.name}" if port.name else "")
-        candidates = answering(candidates_of(slices, port.name or "", protocol), host)
+        candidates = on_responsive_nodes(endpoints_of_port(slices, port.name or "", protocol), host)
         everyone += candidates
         for ip in map(canonical_address, spec.clusterIPs or [spec.clusterIP]):
-            endpoints = choose(_of_family(candidates, ip), host.all, policy=spec.internalTrafficPolicy)
-            yield Frontend(ip, port.port, protocol), FrontendRule(port_name, endpoints, affinity_s)
+            endpoints = select_endpoints(
+                _endpoints_of_family(candidates, ip), host.all, policy=spec.internalTrafficPolicy
+            )
+            yield ServiceFrontend(ip, port.port, protocol), FrontendRule(port_name, endpoints, affinity_s)
         for ip, allowed in _external_ips(service, sources):
-            own = _of_family(candidates, ip)
+            own = _endpoints_of_family(candidates, ip)
             rule = _external_rule(port_name, own, host.all, spec.externalTrafficPolicy, affinity_s)
             # No load balancer selects a node for these addresses, so a node without local endpoints forwards to others.
             if not rule.endpoints:
                 rule = replace(rule, endpoints=rule.for_pods, is_forwarded=True)
-            yield Frontend(ip, port.port, protocol), replace(rule, sources=allowed)
+            yield ServiceFrontend(ip, port.port, protocol), replace(rule, sources=allowed)
         for ip, place in host.node_ports.items() if port.nodePort else ():
-            own = _of_family(candidates, ip)
+            own = _endpoints_of_family(candidates, ip)
             yield (
-                Frontend(ip, port.nodePort, protocol),
+                ServiceFrontend(ip, port.nodePort, protocol),
                 _external_rule(port_name, own, place, spec.externalTrafficPolicy, affinity_s),
             )
     if spec.healthCheckNodePort:
         served = {":" in ip for ip in spec.clusterIPs or [spec.clusterIP or ""]}
         for ip, place in host.node_ports.items():
             # A load balancer may check a node at an address of a family that the Service lacks.
-            own = _of_family(everyone, ip) if (":" in ip) in served else everyone
+            own = _endpoints_of_family(everyone, ip) if (":" in ip) in served else everyone
             here = {endpoint.endpoint for endpoint in own if endpoint.is_ready and endpoint.node in place.nodes}
-            yield Frontend(ip, spec.healthCheckNodePort, HEALTH), FrontendRule(name, tuple(sorted(here)))
+            yield ServiceFrontend(ip, spec.healthCheckNodePort, HEALTH), FrontendRule(name, tuple(sorted(here)))
 
 
-def _of_family(candidates: Sequence[SliceEndpoint], ip: str) -> Sequence[SliceEndpoint]:
+def _endpoints_of_family(candidates: Sequence[SliceEndpoint], ip: str) -> Sequence[SliceEndpoint]:
     """Returns the endpoints of the same IP family as a Service address: the proxy does not translate between them."""
     return [candidate for candidate in candidates if (":" in candidate.endpoint.ip) == (":" in ip)]
 
 
 def _external_rule(
-    port_name: str, candidates: Sequence[SliceEndpoint], place: TrafficPolicyView, policy: str | None, affinity_s: int
+    port_name: str, candidates: Sequence[SliceEndpoint], place: LocalNodesAndZones, policy: str | None, affinity_s: int
 ) -> FrontendRule:
-    everywhere = choose(candidates, place, policy="Cluster")
+    everywhere = select_endpoints(candidates, place, policy="Cluster")
     if policy != "Local":
         return FrontendRule(port_name, everywhere, affinity_s, is_external=True)
-    local = choose(candidates, place, policy="Local")
+    local = select_endpoints(candidates, place, policy="Local")
     return FrontendRule(port_name, local, affinity_s, is_external=True, for_pods=everywhere)
 
 
-def _affinity_s(service: Service) -> int:
+def _affinity_timeout_s(service: Service) -> int:
     assert service.spec is not None
     if service.spec.sessionAffinity != "ClientIP":
         return 0

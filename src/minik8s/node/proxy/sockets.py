@@ -14,11 +14,11 @@ class SocketOpener(Protocol):
     def listen(self, kind: socket.SocketKind, address: Address) -> socket.socket:
         """Returns a socket bound to `address`; one of type SOCK_STREAM listens."""
 
-    def make(self, kind: socket.SocketKind) -> socket.socket:
+    def create_socket(self, kind: socket.SocketKind) -> socket.socket:
         """Returns a socket for connecting."""
 
 
-class OwnNetwork:
+class LocalSocketOpener:
     """Opens sockets in the network of this process."""
 
     def listen(self, kind: socket.SocketKind, address: Address) -> socket.socket:
@@ -33,8 +33,8 @@ class OwnNetwork:
             raise
         return listener
 
-    def make(self, kind: socket.SocketKind) -> socket.socket:
+    def create_socket(self, kind: socket.SocketKind) -> socket.socket:
         return socket.socket(socket.AF_INET, kind)
 
 
-OWN_NETWORK = OwnNetwork()
+OWN_NETWORK = LocalSocketOpener()

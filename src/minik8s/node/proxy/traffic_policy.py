@@ -15,18 +15,18 @@ from minik8s.api.core_v1 import Node
 _ZONE = "topology.kubernetes.io/zone"
 
 
-class TrafficPolicyView(msgspec.Struct, frozen=True):
+class LocalNodesAndZones(msgspec.Struct, frozen=True):
     """The nodes and zones that count as local for connections to an address."""
 
     nodes: frozenset[str] = frozenset()
     zones: frozenset[str] = frozenset()
 
 
-class HostNodes(msgspec.Struct, frozen=True):
+class ProxyNodeSets(msgspec.Struct, frozen=True):
     """The nodes that a proxy serves, and those that do not respond."""
 
-    all: TrafficPolicyView = msgspec.field(default_factory=TrafficPolicyView)
-    node_ports: Mapping[str, TrafficPolicyView] = msgspec.field(
+    all: LocalNodesAndZones = msgspec.field(default_factory=LocalNodesAndZones)
+    node_ports: Mapping[str, LocalNodesAndZones] = msgspec.field(
         default_factory=dict
     )  # by address at which node ports are served
     silent: frozenset[str] = frozenset()
@@ -35,7 +35,7 @@ class HostNodes(msgspec.Struct, frozen=True):
     """Nodes that respond again, and may not have reported yet which of their pods have ended."""
 
 
-def host_of(nodes: Iterable[Node], *, node_ports_ip: str = "") -> HostNodes:
+def host_of_loopback_nodes(nodes: Iterable[Node], *, node_ports_ip: str = "") -> ProxyNodeSets:
     """Returns the host of all nodes that have a loopback address.
 
     Node ports are served at `node_ports_ip` and at each node's own address; nowhere if it is empty.
@@ -45,24 +45,26 @@ def host_of(nodes: Iterable[Node], *, node_ports_ip: str = "") -> HostNodes:
         for address in (node.status and node.status.addresses) or ():
             if address.type == "InternalIP" and address.address.startswith("127."):
                 places[address.address].append(node)
-    everybody = _place(node for there in places.values() for node in there)
+    everybody = _traffic_policy_view(node for there in places.values() for node in there)
     if not node_ports_ip:
-        return HostNodes(everybody)
-    return HostNodes(everybody, {ip: _place(there) for ip, there in places.items()} | {node_ports_ip: everybody})
+        return ProxyNodeSets(everybody)
+    return ProxyNodeSets(
+        everybody, {ip: _traffic_policy_view(there) for ip, there in places.items()} | {node_ports_ip: everybody}
+    )
 
 
-def outer_host(nodes: Iterable[Node], *, node_ports_ip: str) -> HostNodes:
+def host_of_all_nodes(nodes: Iterable[Node], *, node_ports_ip: str) -> ProxyNodeSets:
     """Returns the host for a machine whose cluster has a network of its own: all nodes are local."""
-    everybody = _place(nodes)
-    return HostNodes(everybody, {node_ports_ip: everybody} if node_ports_ip else {})
+    everybody = _traffic_policy_view(nodes)
+    return ProxyNodeSets(everybody, {node_ports_ip: everybody} if node_ports_ip else {})
 
 
-def node_host(nodes: Iterable[Node], name: str) -> HostNodes:
+def host_of_single_node(nodes: Iterable[Node], name: str) -> ProxyNodeSets:
     """Returns the host that is one node with a network of its own. Node ports are served at its address."""
     own = [node for node in nodes if node.metadata and node.metadata.name == name]
     addresses = [address for node in own for address in (node.status and node.status.addresses) or ()]
-    place = _place(own)
-    return HostNodes(place, {address.address: place for address in addresses if address.type == "InternalIP"})
+    place = _traffic_policy_view(own)
+    return ProxyNodeSets(place, {address.address: place for address in addresses if address.type == "InternalIP"})
 
 
 class KubeletEndpoint(msgspec.Struct, frozen=True):
@@ -72,7 +74,7 @@ class KubeletEndpoint(msgspec.Struct, frozen=True):
     kubelet_port: int
 
 
-def neighbours(nodes: Iterable[Node], name: str) -> dict[str, KubeletEndpoint]:
+def other_node_kubelets(nodes: Iterable[Node], name: str) -> dict[str, KubeletEndpoint]:
     """Returns all other nodes, by address."""
     by_address: dict[str, KubeletEndpoint] = {}
     for node in nodes:
@@ -86,6 +88,6 @@ def neighbours(nodes: Iterable[Node], name: str) -> dict[str, KubeletEndpoint]:
     return by_address
 
 
-def _place(nodes: Iterable[Node]) -> TrafficPolicyView:
+def _traffic_policy_view(nodes: Iterable[Node]) -> LocalNodesAndZones:
     zone_of = {node.metadata.name: (node.metadata.labels or {}).get(_ZONE) for node in nodes}
-    return TrafficPolicyView(frozenset(zone_of), frozenset(zone for zone in zone_of.values() if zone))
+    return LocalNodesAndZones(frozenset(zone_of), frozenset(zone for zone in zone_of.values() if zone))

@@ -14,10 +14,10 @@ from minik8s.kit.net.relay import parse_sockaddr
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.node.proxy.balancer import EndpointBalancer
-from minik8s.node.proxy.datagrams import BURST, DATAGRAM_BYTES_MAX, DatagramServer, UdpFlows
 from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.rules import FrontendRule
 from minik8s.node.proxy.sockets import OWN_NETWORK, Address, SocketOpener
+from minik8s.node.proxy.udp_forwarding import BURST, DATAGRAM_BYTES_MAX, UdpFlows, UdpServiceForwarder
 
 log = get_logger(__name__)
 
@@ -33,7 +33,7 @@ _IP_TRANSPARENT, _IP_ORIGDSTADDR = 19, 20
 _ADDRESS_BYTES = 16
 
 
-class UdpCatchAll:
+class UdpEgressForwarder:
     """Forwards all outgoing UDP datagrams of a rootless cluster to their destinations.
 
     `world` opens sockets in the network of the destinations.
@@ -42,17 +42,17 @@ class UdpCatchAll:
     def __init__(self, flows: UdpFlows, world: SocketOpener, *, clock: Clock) -> None:
         """Opens the socket, and loads the rules that redirect datagrams to it. Raises OSError."""
         self._flows, self._world, self._clock = flows, world, clock
-        self._servers: dict[Address, DatagramServer] = {}
-        self._listener = _listen()
-        asyncio.get_running_loop().add_reader(self._listener, self._receive)
+        self._servers: dict[Address, UdpServiceForwarder] = {}
+        self._listener = _open_listener()
+        asyncio.get_running_loop().add_reader(self._listener, self._receive_from_clients)
         rules = _RULES.format(port=self._listener.getsockname()[1])
         done = subprocess.run(["nft", "-f", "-"], input=rules, capture_output=True, text=True, check=False)
         if done.returncode:  # For example a kernel without the module nft_tproxy.
             log.warning("outgoing UDP is limited to DNS queries", why=done.stderr.partition("\n")[0])
 
-    def forget(self) -> None:
+    def close_unused_servers(self) -> None:
         """Closes the sockets of destinations without flows."""
-        used = self._flows.servers()
+        used = self._flows.servers_with_flows()
         for target in [target for target, server in self._servers.items() if server not in used]:
             self._servers.pop(target).close()
 
@@ -62,7 +62,7 @@ class UdpCatchAll:
         asyncio.get_running_loop().remove_reader(self._listener)
         self._listener.close()
 
-    def _receive(self) -> None:
+    def _receive_from_clients(self) -> None:
         for _ in range(BURST):
             try:
                 data, control, _, client = self._listener.recvmsg(DATAGRAM_BYTES_MAX, socket.CMSG_SPACE(_ADDRESS_BYTES))
@@ -70,18 +70,18 @@ class UdpCatchAll:
                 return
             # For example too many open files: the datagram is dropped, as in networks.
             with contextlib.suppress(OSError):
-                self._server(parse_sockaddr(control[0][2])).pass_on(data, client)
+                self._server_for_destination(parse_sockaddr(control[0][2])).forward_to_endpoint(data, client)
 
-    def _server(self, target: Address) -> DatagramServer:
+    def _server_for_destination(self, target: Address) -> UdpServiceForwarder:
         """Raises OSError."""
         if target not in self._servers:
             balancer = EndpointBalancer(FrontendRule("anywhere", (ServiceEndpoint(*target),)), clock=self._clock)
             listener = OWN_NETWORK.listen(socket.SOCK_DGRAM, target)
-            self._servers[target] = DatagramServer(listener, balancer, self._flows, self._world)
+            self._servers[target] = UdpServiceForwarder(listener, balancer, self._flows, self._world)
         return self._servers[target]
 
 
-def _listen() -> socket.socket:
+def _open_listener() -> socket.socket:
     listener = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     try:
         for option in (_IP_TRANSPARENT, _IP_ORIGDSTADDR):

@@ -13,18 +13,18 @@ from collections.abc import Callable
 from prometheus_client import CollectorRegistry, Counter
 
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.rootless.ports import reached_at
+from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.kit.time.clock import Clock
 from minik8s.node.proxy.balancer import EndpointBalancer
-from minik8s.node.proxy.datagrams import DatagramServer, UdpFlows
 from minik8s.node.proxy.healthchecks import HealthServer
-from minik8s.node.proxy.rules import HEALTH, Frontend, FrontendRule, Rules
+from minik8s.node.proxy.rules import HEALTH, FrontendRule, Rules, ServiceFrontend
 from minik8s.node.proxy.sockets import OWN_NETWORK, SocketOpener
-from minik8s.node.proxy.streams import TcpFrontend
+from minik8s.node.proxy.tcp_forwarding import TcpServiceForwarder
+from minik8s.node.proxy.udp_forwarding import UdpFlows, UdpServiceForwarder
 
 log = get_logger(__name__)
 
-Server = TcpFrontend | DatagramServer | HealthServer
+Server = TcpServiceForwarder | UdpServiceForwarder | HealthServer
 
 PRIVILEGED = (
     "a port below 1024 needs root: give the Service one from 1024 up, run the proxy as root, "
@@ -47,16 +47,16 @@ class UserspaceProxy:
         clock: Clock,
         rng: random.Random,
         registry: CollectorRegistry,
-        on_trouble: Callable[[Frontend, FrontendRule, str], None],
+        on_trouble: Callable[[ServiceFrontend, FrontendRule, str], None],
         network: SocketOpener = OWN_NETWORK,
     ) -> None:
         self._network = network
         self._on_trouble = on_trouble
         self._clock = clock
         self._rng = rng
-        self._servers: dict[Frontend, Server] = {}
+        self._servers: dict[ServiceFrontend, Server] = {}
         self._flows = UdpFlows(clock=clock)
-        self._troubles: dict[Frontend, str] = {}
+        self._troubles: dict[ServiceFrontend, str] = {}
         self._desired: Rules = {}
         self._changed = asyncio.Event()
         self._connections = Counter("kubeproxy_connections", "Connections relayed.", ["result"], registry=registry)
@@ -80,47 +80,49 @@ class UserspaceProxy:
                 tasks.create_task(self._flows.run())
                 while True:
                     self._changed.clear()
-                    self._close_unwanted()
-                    await self._open_wanted(tasks)
-                    await self._wait()
+                    self._close_removed_frontends()
+                    await self._open_new_frontends(tasks)
+                    await self._wait_for_change_or_retry()
         finally:
             for server in self._servers.values():
                 server.close()
 
-    async def _wait(self) -> None:
+    async def _wait_for_change_or_retry(self) -> None:
         try:
             async with asyncio.timeout(RETRY_S if self._troubles else None):
                 await self._changed.wait()
         except TimeoutError:
             return
 
-    def _close_unwanted(self) -> None:
+    def _close_removed_frontends(self) -> None:
         for frontend in self._servers.keys() - self._desired.keys():
             self._servers.pop(frontend).close()
             log.info("frontend closed", frontend=str(frontend))
         for frontend in self._troubles.keys() - self._desired.keys():
             del self._troubles[frontend]
 
-    async def _open_wanted(self, tasks: asyncio.TaskGroup) -> None:
+    async def _open_new_frontends(self, tasks: asyncio.TaskGroup) -> None:
         for frontend, rule in list(self._desired.items()):
             if frontend not in self._servers:
-                await self._open(frontend, rule, tasks)
+                await self._open_frontend(frontend, rule, tasks)
 
-    async def _open(self, frontend: Frontend, rule: FrontendRule, tasks: asyncio.TaskGroup) -> None:
+    async def _open_frontend(self, frontend: ServiceFrontend, rule: FrontendRule, tasks: asyncio.TaskGroup) -> None:
         balancer = EndpointBalancer(rule, clock=self._clock, start=self._rng.randrange(1024))
         try:
             try:
-                server = await self._listen(frontend, frontend.port, balancer, tasks)
+                server = await self._start_server(frontend, frontend.port, balancer, tasks)
             except PermissionError:
-                self._note(frontend, rule, PRIVILEGED)
-                if (port := reached_at(frontend.ip, frontend.port)) == frontend.port:
+                self._record_frontend_error(frontend, rule, PRIVILEGED)
+                if (port := reachable_port(frontend.ip, frontend.port)) == frontend.port:
                     return
                 # Pods with images reach it at this port.
-                self._servers[frontend] = await self._listen(frontend, port, balancer, tasks)
+                self._servers[frontend] = await self._start_server(frontend, port, balancer, tasks)
                 return
         except OSError as error:
             is_unknown = error.errno == errno.EPROTONOSUPPORT
-            self._note(frontend, rule, NO_SCTP if is_unknown else f"cannot listen: {os.strerror(error.errno or 0)}")
+            self._record_frontend_error(
+                frontend, rule, NO_SCTP if is_unknown else f"cannot listen: {os.strerror(error.errno or 0)}"
+            )
             return
         self._servers[frontend] = server
         # The rule may have changed while the server was started.
@@ -130,21 +132,21 @@ class UserspaceProxy:
         else:
             log.debug("frontend opened", frontend=str(frontend), service=rule.service)
 
-    async def _listen(
-        self, frontend: Frontend, port: int, balancer: EndpointBalancer, tasks: asyncio.TaskGroup
+    async def _start_server(
+        self, frontend: ServiceFrontend, port: int, balancer: EndpointBalancer, tasks: asyncio.TaskGroup
     ) -> Server:
         """Raises OSError."""
         address = (frontend.ip, port)
         if frontend.protocol == "TCP":
             listener = self._network.listen(socket.SOCK_STREAM, address)
-            return await TcpFrontend.start(listener, balancer, tasks=tasks, connections=self._connections)
+            return await TcpServiceForwarder.start(listener, balancer, tasks=tasks, connections=self._connections)
         if frontend.protocol == "UDP":
-            return DatagramServer(self._network.listen(socket.SOCK_DGRAM, address), balancer, self._flows)
+            return UdpServiceForwarder(self._network.listen(socket.SOCK_DGRAM, address), balancer, self._flows)
         if frontend.protocol == HEALTH:
             return await HealthServer.start(self._network.listen(socket.SOCK_STREAM, address), balancer.rule)
         raise OSError(errno.EPROTONOSUPPORT, os.strerror(errno.EPROTONOSUPPORT))
 
-    def _note(self, frontend: Frontend, rule: FrontendRule, why: str) -> None:
+    def _record_frontend_error(self, frontend: ServiceFrontend, rule: FrontendRule, why: str) -> None:
         if self._troubles.get(frontend) != why:
             log.warning("cannot serve the address of a service", service=rule.service, frontend=str(frontend), why=why)
             self._on_trouble(frontend, rule, why)

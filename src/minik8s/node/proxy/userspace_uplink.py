@@ -30,23 +30,23 @@ class UserspaceUplink:
     def __init__(self, gate: SocketBroker, carriers: Sequence[str], network: str) -> None:
         self._gate, self._carriers, self._network = gate, carriers, network
 
-    async def follow(self) -> None:
+    async def supervise_program(self) -> None:
         """Starts the program, and starts it again if it is killed, until none works. Meanwhile the egress relay is
         used.
         """
         while True:
             if not has_uplink():
-                await asyncio.to_thread(_leave)
-                if not await asyncio.to_thread(self._take):
+                await asyncio.to_thread(_switch_to_egress_relay)
+                if not await asyncio.to_thread(self._start_uplink_program):
                     return
             await sleep(LOOK_EVERY_S)
 
-    def _take(self) -> bool:
+    def _start_uplink_program(self) -> bool:
         for name in self._carriers:
             try:
-                self._gate.carry(name, self._network)
-                _run("ip", "route", "delete", *_EVERYWHERE.split())
-                _run("nft", f"add element ip minik8s carried {_WORLD}")
+                self._gate.start_uplink(name, self._network)
+                _run_command("ip", "route", "delete", *_EVERYWHERE.split())
+                _run_command("nft", f"add element ip minik8s carried {_WORLD}")
             except OSError as error:
                 log.info("cannot use this program for outgoing traffic", program=name, why=error.strerror)
             else:
@@ -55,13 +55,13 @@ class UserspaceUplink:
         return False
 
 
-def _leave() -> None:
+def _switch_to_egress_relay() -> None:
     """Switches all traffic to the egress relay. Raises OSError."""
-    _run("nft", "flush set ip minik8s carried")
-    _run("ip", "route", "replace", *_EVERYWHERE.split())
+    _run_command("nft", "flush set ip minik8s carried")
+    _run_command("ip", "route", "replace", *_EVERYWHERE.split())
 
 
-def _run(*command: str) -> None:
+def _run_command(*command: str) -> None:
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode:
         raise OSError(done.returncode, done.stderr.strip())

@@ -18,7 +18,7 @@ class DesiredRoute(msgspec.Struct, frozen=True):
     is_far: bool = False  # not on the same link, so through the tunnel
 
 
-def gateways(nodes: Iterable[Node], cluster_cidr: str) -> dict[str, str]:
+def gateways_by_pod_cidr(nodes: Iterable[Node], cluster_cidr: str) -> dict[str, str]:
     """Returns the address of the Node for each podCIDR.
 
     Nodes write both fields themselves, and they become part of `ip` commands. So only valid addresses are used, and
@@ -37,7 +37,7 @@ def gateways(nodes: Iterable[Node], cluster_cidr: str) -> dict[str, str]:
     return gateway_of
 
 
-def servers(slices: Iterable[EndpointSlice]) -> set[str]:
+def api_server_addresses(slices: Iterable[EndpointSlice]) -> set[str]:
     """Returns the addresses of API servers. Pods connect to them, even if their machines are not nodes."""
     addresses = set()
     for slice_ in slices:
@@ -50,13 +50,13 @@ def servers(slices: Iterable[EndpointSlice]) -> set[str]:
     return addresses
 
 
-def changes(
+def route_change_commands(
     desired: Mapping[str, DesiredRoute], present: Mapping[str, DesiredRoute], tunnel: Tunnel | None = None
 ) -> list[str]:
     """Returns the input for `ip -batch`. Both maps are from networks in CIDR notation to their routes."""
     lines = [f"route del {cidr} proto {PROTOCOL}" for cidr in present if cidr not in desired]
     for cidr, route in desired.items():
         if present.get(cidr) != route:
-            text = tunnel.route(cidr, route.ip) if tunnel and route.is_far else f"{cidr} via {route.ip}"
+            text = tunnel.route_to(cidr, route.ip) if tunnel and route.is_far else f"{cidr} via {route.ip}"
             lines.append(f"route replace {text} proto {PROTOCOL}")
     return lines

@@ -8,10 +8,10 @@ from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.program import run
 from minik8s.kit.process.run import StartError
+from minik8s.kit.process.run_command import run
 from minik8s.node.routes import PROTOCOL
-from minik8s.node.routes.desired_routes import DesiredRoute, changes
+from minik8s.node.routes.desired_routes import DesiredRoute, route_change_commands
 from minik8s.node.routes.tunnel import Tunnel
 
 log = get_logger(__name__)
@@ -39,17 +39,19 @@ class KernelRoutes:
         With `is_whole` all other routes of this component are deleted.
         """
         self.problem = ""
-        routes = await self._look({*behind.values(), *other_machines})
-        present = await self._present() if is_whole else {}
+        routes = await self._routes_to_machines({*behind.values(), *other_machines})
+        present = await self._current_routes() if is_whole else {}
         desired = {cidr: routes[ip] for cidr, ip in behind.items() if ip in routes}
         if self._tunnel:
             far = {route.ip for route in routes.values() if route.is_far}
             await self._update_tunnel(self._tunnel, far, is_whole=is_whole)
             if self._tunnel.key and far:
-                await self._encrypt(self._tunnel, self._tunnel.peers(behind, far), is_whole=is_whole)
-        await self._run("ip", changes(desired, present, self._tunnel))
+                await self._configure_wireguard(
+                    self._tunnel, self._tunnel.wireguard_settings(behind, far), is_whole=is_whole
+                )
+        await self._run_batch("ip", route_change_commands(desired, present, self._tunnel))
 
-    async def _look(self, ips: set[str]) -> dict[str, DesiredRoute]:
+    async def _routes_to_machines(self, ips: set[str]) -> dict[str, DesiredRoute]:
         """Returns how each machine is reached. Local addresses and unreachable machines are left out."""
         reachable = {}
         for route in await _query_routes(ips):
@@ -64,45 +66,51 @@ class KernelRoutes:
                 reachable[ip] = DesiredRoute(ip, is_far=is_far)
         return reachable
 
-    async def _present(self) -> dict[str, DesiredRoute]:
-        link = self._tunnel.name if self._tunnel else ""
-        routes = await _query("route", "show", "root", self._root, "proto", PROTOCOL)
+    async def _current_routes(self) -> dict[str, DesiredRoute]:
+        link = self._tunnel.link_name if self._tunnel else ""
+        routes = await _query_ip_json("route", "show", "root", self._root, "proto", PROTOCOL)
         return {
             route["dst"]: DesiredRoute(route["gateway"], route["dev"] == link) for route in routes if "gateway" in route
         }
 
     async def _update_tunnel(self, tunnel: Tunnel, ips: set[str], *, is_whole: bool) -> None:
         """Updates the tunnel for these machines. It is created for the first one."""
-        links = {link["ifname"]: link for link in await _query("link", "show")}
+        links = {link["ifname"]: link for link in await _query_ip_json("link", "show")}
         if ips:
             mtu_bytes = min(links[route["dev"]]["mtu"] for route in await _query_routes(ips))
-            await self._run("ip", tunnel.up(mtu_bytes, links.get(tunnel.name), await _query("rule", "show")))
-        elif tunnel.name not in links:
+            await self._run_batch(
+                "ip",
+                tunnel.setup_commands(mtu_bytes, links.get(tunnel.link_name), await _query_ip_json("rule", "show")),
+            )
+        elif tunnel.link_name not in links:
             return
         present_ips = {
-            route["dst"] for route in await _query("route", "show", "table", tunnel.table, "dev", tunnel.name)
+            route["dst"]
+            for route in await _query_ip_json("route", "show", "table", tunnel.routing_table, "dev", tunnel.link_name)
         }
-        route_commands, bridge_commands = tunnel.changes(ips, present_ips if is_whole else present_ips & ips)
-        await self._run("ip", route_commands)
-        await self._run("bridge", bridge_commands)
+        route_commands, bridge_commands = tunnel.peer_change_commands(
+            ips, present_ips if is_whole else present_ips & ips
+        )
+        await self._run_batch("ip", route_commands)
+        await self._run_batch("bridge", bridge_commands)
 
-    async def _encrypt(self, tunnel: Tunnel, settings: str, *, is_whole: bool) -> None:
+    async def _configure_wireguard(self, tunnel: Tunnel, settings: str, *, is_whole: bool) -> None:
         """Sets the keys of the other machines. The settings contain this machine's private key, so they are not
         logged.
         """
         # While not all machines are known, existing ones are kept.
         verb = "syncconf" if is_whole else "addconf"
         try:
-            code, output = await run("wg", verb, tunnel.name, "/dev/stdin", stdin=settings)
+            code, output = await run("wg", verb, tunnel.link_name, "/dev/stdin", stdin=settings)
         except FileNotFoundError:
             raise StartError("wg is not installed: install wireguard-tools") from None
         if code:
             self.problem = self.problem or output.strip()
             log.warning(
-                "cannot configure encryption; the link drops all traffic", link=tunnel.name, error=output.strip()
+                "cannot configure encryption; the link drops all traffic", link=tunnel.link_name, error=output.strip()
             )
 
-    async def _run(self, program: str, lines: list[str]) -> None:
+    async def _run_batch(self, program: str, lines: list[str]) -> None:
         """Runs commands with `ip` or `bridge`."""
         if lines:
             code, output = await run(program, "-force", "-batch", "-", stdin="\n".join(lines) + "\n")
@@ -113,10 +121,10 @@ class KernelRoutes:
 
 async def _query_routes(ips: Iterable[str]) -> list[dict[str, Any]]:
     """Returns the kernel's route to each address."""
-    return await _query("-batch", "-", stdin="".join(f"route get {ip}\n" for ip in sorted(ips))) if ips else []
+    return await _query_ip_json("-batch", "-", stdin="".join(f"route get {ip}\n" for ip in sorted(ips))) if ips else []
 
 
-async def _query(*what: str, stdin: str = "") -> list[dict[str, Any]]:
+async def _query_ip_json(*what: str, stdin: str = "") -> list[dict[str, Any]]:
     """Returns the JSON output of `ip`, without failed queries."""
     try:
         _, output = await run("ip", "-force", "-json", *what, stdin=stdin)

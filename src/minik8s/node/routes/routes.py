@@ -21,8 +21,8 @@ from minik8s.client.informer import Informer
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
 from minik8s.kit.time.clock import Clock
-from minik8s.node.routes import links
-from minik8s.node.routes.desired_routes import gateways, servers
+from minik8s.node.routes import link_watcher
+from minik8s.node.routes.desired_routes import api_server_addresses, gateways_by_pod_cidr
 from minik8s.node.routes.kernel_routes import KernelRoutes
 from minik8s.node.routes.tunnel import Tunnel
 
@@ -63,46 +63,46 @@ class NodeRouteController:
     async def run(self) -> None:
         """Maintains the routes until cancelled. Raises StartError."""
         informers: tuple[Informer[Any], ...] = (self._nodes, self._slices)
-        with links.followed(self._link_changed):
+        with link_watcher.watch_links(self._on_link_changed):
             async with asyncio.TaskGroup() as group:
-                self._nodes.add_handler(self._node_changed)
-                self._slices.add_handler(self._slice_changed)
+                self._nodes.add_handler(self._on_node_changed)
+                self._slices.add_handler(self._on_slice_changed)
                 for informer in informers:
                     group.create_task(informer.run())
-                group.create_task(self._report_synced(informers))
+                group.create_task(self._wait_for_informers(informers))
                 while True:
                     self._changed.clear()
-                    await self._sync(is_whole=all(informer.synced.is_set() for informer in informers))
+                    await self._sync_routes(is_whole=all(informer.synced.is_set() for informer in informers))
                     with contextlib.suppress(TimeoutError):
                         async with asyncio.timeout(self._config.mend_s):
                             await self._changed.wait()
 
-    async def _sync(self, *, is_whole: bool) -> None:
+    async def _sync_routes(self, *, is_whole: bool) -> None:
         """Updates the routes to all machines. While they are not listed, only to the gateway, which may lead to the API
         server.
         """
         tunnel = self._config.tunnel
         behind = {tunnel.network: self._config.gateway} if tunnel and self._config.gateway else {}
         if is_whole:
-            behind |= gateways(self._nodes.items.values(), self._config.cluster_cidr)
-            await self._kernel_routes.update(behind, servers(self._slices.items.values()))
+            behind |= gateways_by_pod_cidr(self._nodes.items.values(), self._config.cluster_cidr)
+            await self._kernel_routes.update(behind, api_server_addresses(self._slices.items.values()))
         elif behind:
             await self._kernel_routes.update(behind, is_whole=False)
 
-    async def _report_synced(self, informers: Iterable[Informer[Any]]) -> None:
+    async def _wait_for_informers(self, informers: Iterable[Informer[Any]]) -> None:
         for informer in informers:
             await informer.synced.wait()
         self._changed.set()
 
-    def _link_changed(self, index: int) -> None:
-        if index in (links.ANY, *self._kernel_routes.links):  # The links of pods change, too.
+    def _on_link_changed(self, index: int) -> None:
+        if index in (link_watcher.ANY, *self._kernel_routes.links):  # The links of pods change, too.
             self._changed.set()
 
-    def _node_changed(self, type_: str, old: Node | None, new: Node) -> None:
+    def _on_node_changed(self, type_: str, old: Node | None, new: Node) -> None:
         cidr = self._config.cluster_cidr
-        if type_ == "DELETED" or old is None or gateways([old], cidr) != gateways([new], cidr):
+        if type_ == "DELETED" or old is None or gateways_by_pod_cidr([old], cidr) != gateways_by_pod_cidr([new], cidr):
             self._changed.set()
 
-    def _slice_changed(self, type_: str, old: EndpointSlice | None, new: EndpointSlice) -> None:
-        if type_ == "DELETED" or old is None or servers([old]) != servers([new]):
+    def _on_slice_changed(self, type_: str, old: EndpointSlice | None, new: EndpointSlice) -> None:
+        if type_ == "DELETED" or old is None or api_server_addresses([old]) != api_server_addresses([new]):
             self._changed.set()

@@ -54,80 +54,82 @@ class Tunnel(msgspec.Struct, frozen=True):
     key: bytes = b""  # b"": no encryption
 
     @property
-    def name(self) -> str:
+    def link_name(self) -> str:
         """The name of the tunnel's link."""
-        return self._names[bool(self.key)]
+        return self._possible_link_names[bool(self.key)]
 
     @property
-    def _names(self) -> tuple[str, str]:
-        return f"m8s-tunnel-{self._number}", f"m8s-secret-{self._number}"
+    def _possible_link_names(self) -> tuple[str, str]:
+        return f"m8s-tunnel-{self._cluster_number}", f"m8s-secret-{self._cluster_number}"
 
     @property
-    def table(self) -> str:
+    def routing_table(self) -> str:
         """The routing table that applies only to packets from the cluster's addresses."""
-        return f"{PROTOCOL}{self._number:03}"
+        return f"{PROTOCOL}{self._cluster_number:03}"
 
     @property
-    def _number(self) -> int:
+    def _cluster_number(self) -> int:
         return IPv4Network(self.network).network_address.packed[1]
 
-    def up(self, mtu_bytes: int, link: Mapping[str, Any] | None, rules: Iterable[Mapping[str, Any]]) -> list[str]:
+    def setup_commands(
+        self, mtu_bytes: int, link: Mapping[str, Any] | None, rules: Iterable[Mapping[str, Any]]
+    ) -> list[str]:
         """Returns the commands that create or update the link. `link` and `rules` are the existing ones.
 
         `mtu_bytes` is the MTU of the network below.
         """
         address = "" if self.key else f"address {hardware_address(self.ip)} "
-        kind = f"vxlan id {self._number} local {self.ip} dstport {PORT} nolearning"
+        kind = f"vxlan id {self._cluster_number} local {self.ip} dstport {PORT} nolearning"
         inner_bytes = mtu_bytes - (ENCRYPTED_OVERHEAD_BYTES if self.key else OVERHEAD_BYTES)
         lines = []
         if not link or (address and link.get("address") != hardware_address(self.ip)):
-            lines += [f"link del {self.name}"] if link else []
+            lines += [f"link del {self.link_name}"] if link else []
             lines += [
-                f"link add {self.name} {address}mtu {inner_bytes} type {'wireguard' if self.key else kind}",
-                f"link set {self.name} up",
+                f"link add {self.link_name} {address}mtu {inner_bytes} type {'wireguard' if self.key else kind}",
+                f"link set {self.link_name} up",
             ]
         elif link["mtu"] != inner_bytes:
-            lines.append(f"link set {self.name} mtu {inner_bytes}")
-        if not any(rule.get("table") == self.table for rule in rules):
-            lines.append(f"rule add from {self.network} lookup {self.table} priority {PROTOCOL}")
+            lines.append(f"link set {self.link_name} mtu {inner_bytes}")
+        if not any(rule.get("table") == self.routing_table for rule in rules):
+            lines.append(f"rule add from {self.network} lookup {self.routing_table} priority {PROTOCOL}")
         return lines
 
-    def down(self) -> list[str]:
+    def teardown_commands(self) -> list[str]:
         """Returns the commands that delete the tunnel."""
-        return [*(f"link del {name}" for name in self._names), f"rule del lookup {self.table}"]
+        return [*(f"link del {name}" for name in self._possible_link_names), f"rule del lookup {self.routing_table}"]
 
-    def route(self, cidr: str, ip: str) -> str:
+    def route_to(self, cidr: str, ip: str) -> str:
         """Returns the route to a network behind the machine `ip`."""
-        return f"{cidr} via {ip} dev {self.name} onlink src {self.ip}"
+        return f"{cidr} via {ip} dev {self.link_name} onlink src {self.ip}"
 
-    def changes(self, desired: Iterable[str], present: Iterable[str]) -> tuple[list[str], list[str]]:
+    def peer_change_commands(self, desired: Iterable[str], present: Iterable[str]) -> tuple[list[str], list[str]]:
         """Returns the commands for `ip` and for `bridge` that change the tunnel's machines from `present` to
         `desired`.
         """
         links, ends = [], []
         for ip in sorted(set(present).difference(desired)):
-            links += [f"route del {ip} table {self.table}"]
-            links += [] if self.key else [f"neigh del {ip} dev {self.name}"]
-            ends.append(f"fdb del {hardware_address(ip)} dev {self.name} dst {ip}")
+            links += [f"route del {ip} table {self.routing_table}"]
+            links += [] if self.key else [f"neigh del {ip} dev {self.link_name}"]
+            ends.append(f"fdb del {hardware_address(ip)} dev {self.link_name} dst {ip}")
         for ip in sorted(set(desired).difference(present)):
             end = hardware_address(ip)
-            links.append(f"route replace {self.route(ip, ip)} table {self.table} proto {PROTOCOL}")
-            links += [] if self.key else [f"neigh replace {ip} lladdr {end} dev {self.name} nud permanent"]
-            ends.append(f"fdb replace {end} dev {self.name} dst {ip}")
+            links.append(f"route replace {self.route_to(ip, ip)} table {self.routing_table} proto {PROTOCOL}")
+            links += [] if self.key else [f"neigh replace {ip} lladdr {end} dev {self.link_name} nud permanent"]
+            ends.append(f"fdb replace {end} dev {self.link_name} dst {ip}")
         return links, [] if self.key else ends
 
-    def peers(self, behind: Mapping[str, str], ips: Iterable[str]) -> str:
+    def wireguard_settings(self, behind: Mapping[str, str], ips: Iterable[str]) -> str:
         """Returns the settings for `wg`. Packets from a machine are accepted only from its own address and the networks
         behind it.
         """
-        port = ENCRYPTED_PORT + self._number
-        lines = ["[Interface]", f"ListenPort = {port}", f"PrivateKey = {_text(private_key(self.key, self.ip))}"]
+        port = ENCRYPTED_PORT + self._cluster_number
+        lines = ["[Interface]", f"ListenPort = {port}", f"PrivateKey = {_encode_key(private_key(self.key, self.ip))}"]
         for ip in sorted(ips):
             allowed = [f"{ip}/32", *sorted(cidr for cidr, machine in behind.items() if machine == ip)]
-            lines += ["[Peer]", f"PublicKey = {_text(public_key(self.key, ip))}", f"Endpoint = {ip}:{port}"]
+            lines += ["[Peer]", f"PublicKey = {_encode_key(public_key(self.key, ip))}", f"Endpoint = {ip}:{port}"]
             lines.append(f"AllowedIPs = {', '.join(allowed)}")
         return "\n".join(lines) + "\n"
 
 
-def _text(key: bytes) -> str:
+def _encode_key(key: bytes) -> str:
     return base64.b64encode(key).decode()

@@ -15,7 +15,7 @@ import msgspec
 import yaml
 
 from minik8s.kit.process.log import get_logger
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.wire.cri import api_pb2 as cri
 
 log = get_logger(__name__)
@@ -54,7 +54,7 @@ class DeviceNode(msgspec.Struct, frozen=True, rename="camel"):
     gid: int | None = None
 
 
-class OciEdits(msgspec.Struct, frozen=True):
+class OciContainerEdits(msgspec.Struct, frozen=True):
     """What devices need beside the configuration of a container, and only an OCI runtime can do."""
 
     hooks: Mapping[str, list[dict[str, Any]]] = {}  # as in an OCI configuration
@@ -105,75 +105,84 @@ def device_names(config: cri.ContainerConfig) -> list[str]:
 
 
 def with_devices(config: cri.ContainerConfig, specs: Specs) -> cri.ContainerConfig:
-    """Returns the configuration with the container's CDI devices. Raises RuntimeFault."""
+    """Returns the configuration with the container's CDI devices. Raises CriCallError."""
     changed = cri.ContainerConfig()
     changed.CopyFrom(config)
     try:
-        for edits in _edits(config, specs):
-            _apply(edits, changed)
+        for edits in _container_edits(config, specs):
+            _apply_edits(edits, changed)
     except _MALFORMED as error:
-        raise _failed(f"invalid containerEdits: {error!r}") from error
+        raise _injection_error(f"invalid containerEdits: {error!r}") from error
     return changed
 
 
-def oci_edits(config: cri.ContainerConfig, specs: Specs) -> OciEdits:
-    """Returns what the container's CDI devices need beside the result of `with_devices`. Raises RuntimeFault."""
+def oci_edits(config: cri.ContainerConfig, specs: Specs) -> OciContainerEdits:
+    """Returns what the container's CDI devices need beside the result of `with_devices`. Raises CriCallError."""
     by_name: dict[str, list[dict[str, Any]]] = {}
     try:
-        for hook in (hook for edits in _edits(config, specs) for hook in edits.get("hooks") or ()):
+        for hook in (hook for edits in _container_edits(config, specs) for hook in edits.get("hooks") or ()):
             if hook["hookName"] not in _HOOKS:
-                raise _failed(f'invalid hook name "{hook["hookName"]}"')
+                raise _injection_error(f'invalid hook name "{hook["hookName"]}"')
             optional = {field: hook[field] for field in ("args", "env", "timeout") if hook.get(field)}
             by_name.setdefault(hook["hookName"], []).append({"path": hook["path"]} | optional)
-        nodes = [node for edits in _edits(config, specs) for node in edits.get("deviceNodes") or ()]
-        mounts = {each["containerPath"]: each for edits in _edits(config, specs) for each in edits.get("mounts") or ()}
-        return OciEdits(
+        nodes = [node for edits in _container_edits(config, specs) for node in edits.get("deviceNodes") or ()]
+        mounts = {
+            each["containerPath"]: each
+            for edits in _container_edits(config, specs)
+            for each in edits.get("mounts") or ()
+        }
+        return OciContainerEdits(
             by_name,
-            [msgspec.convert(node, DeviceNode) for node in nodes if _has_numbers(node)],
+            [msgspec.convert(node, DeviceNode) for node in nodes if _has_device_numbers(node)],
             {
-                str(PurePosixPath("/", path)): [each for each in _options(mount) if each not in _OPTIONS_OF_CRI]
+                str(PurePosixPath("/", path)): [each for each in _mount_options(mount) if each not in _OPTIONS_OF_CRI]
                 for path, mount in mounts.items()
-                if _is_bind(mount)
+                if _is_bind_mount(mount)
             },
             [
-                {"destination": path, "type": mount["type"], "source": mount["hostPath"], "options": _options(mount)}
+                {
+                    "destination": path,
+                    "type": mount["type"],
+                    "source": mount["hostPath"],
+                    "options": _mount_options(mount),
+                }
                 for path, mount in mounts.items()
-                if not _is_bind(mount)
+                if not _is_bind_mount(mount)
             ],
         )
     except _MALFORMED as error:
-        raise _failed(f"invalid containerEdits: {error!r}") from error
+        raise _injection_error(f"invalid containerEdits: {error!r}") from error
 
 
-def _options(mount: Mapping[str, Any]) -> list[str]:
+def _mount_options(mount: Mapping[str, Any]) -> list[str]:
     return msgspec.convert(mount.get("options") or [], list[str])
 
 
-def _is_bind(mount: Mapping[str, Any]) -> bool:
-    return mount.get("type", "") in ("", "bind") or not {"bind", "rbind"}.isdisjoint(_options(mount))
+def _is_bind_mount(mount: Mapping[str, Any]) -> bool:
+    return mount.get("type", "") in ("", "bind") or not {"bind", "rbind"}.isdisjoint(_mount_options(mount))
 
 
-def _has_numbers(node: Mapping[str, Any]) -> bool:
+def _has_device_numbers(node: Mapping[str, Any]) -> bool:
     """Whether a device node is complete without a file of the host."""
     return bool(node.get("type") and node.get("major"))
 
 
-def _edits(config: cri.ContainerConfig, specs: Specs) -> list[Mapping[str, Any]]:
+def _container_edits(config: cri.ContainerConfig, specs: Specs) -> list[Mapping[str, Any]]:
     """Returns the changes for a container. Those that the devices of a specification have in common come once."""
     names = device_names(config)
     if missing := [name for name in names if name not in specs]:
-        raise _failed(f"unresolvable CDI devices {', '.join(missing)}")
+        raise _injection_error(f"unresolvable CDI devices {', '.join(missing)}")
     return list({id(edits): edits for name in names for edits in specs[name]}.values())
 
 
-def _apply(edits: Mapping[str, Any], config: cri.ContainerConfig) -> None:
+def _apply_edits(edits: Mapping[str, Any], config: cri.ContainerConfig) -> None:
     if unsupported := [name for name in _UNSUPPORTED if edits.get(name)]:
-        raise _failed(f"this runtime does not support {', '.join(unsupported)}")
+        raise _injection_error(f"this runtime does not support {', '.join(unsupported)}")
     for variable in edits.get("env") or ():
         key, _, value = variable.partition("=")
         config.envs.add(key=key, value=value.encode())
     for node in edits.get("deviceNodes") or ():
-        if _has_numbers(node):
+        if _has_device_numbers(node):
             continue
         host_path, permissions = node.get("hostPath") or node["path"], node.get("permissions") or "rwm"
         config.devices.add(container_path=node["path"], host_path=host_path, permissions=permissions)
@@ -181,9 +190,9 @@ def _apply(edits: Mapping[str, Any], config: cri.ContainerConfig) -> None:
         for index in reversed(range(len(config.mounts))):
             if config.mounts[index].container_path == mount["containerPath"]:
                 del config.mounts[index]
-        if _is_bind(mount):
+        if _is_bind_mount(mount):
             added = config.mounts.add(container_path=mount["containerPath"], host_path=mount["hostPath"])
-            for option in _options(mount):
+            for option in _mount_options(mount):
                 added.readonly = {"ro": True, "rw": False}.get(option, added.readonly)
                 added.propagation = _PROPAGATIONS.get(option.removeprefix("r"), added.propagation)
     for group in edits.get("additionalGids") or ():
@@ -191,5 +200,5 @@ def _apply(edits: Mapping[str, Any], config: cri.ContainerConfig) -> None:
             config.linux.security_context.supplemental_groups.append(group)
 
 
-def _failed(why: str) -> RuntimeFault:
-    return RuntimeFault("UNKNOWN", f"CDI device injection failed: {why}")
+def _injection_error(why: str) -> CriCallError:
+    return CriCallError("UNKNOWN", f"CDI device injection failed: {why}")

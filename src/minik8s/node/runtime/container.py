@@ -14,19 +14,25 @@ from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
 
-from minik8s.kit.data.compact_event import CompactEvent
+from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
-from minik8s.node.runtime.cdi import OciEdits
-from minik8s.node.runtime.container_output import ContainerOutput
-from minik8s.node.runtime.engines import command, shim
-from minik8s.node.runtime.engines.command import ExecSpec, Result, RunningCommand
-from minik8s.node.runtime.engines.engine import Bundle, Engine, Exit, Program, ProgramStartError
+from minik8s.node.runtime.cdi import OciContainerEdits
+from minik8s.node.runtime.container_output import ContainerOutputCopier
+from minik8s.node.runtime.engines import exec_command, shim
+from minik8s.node.runtime.engines.engine import (
+    ContainerBundle,
+    ContainerExit,
+    Engine,
+    ProgramStartError,
+    RunningProgram,
+)
+from minik8s.node.runtime.engines.exec_command import CommandResult, ExecSpec, RunningCommand
 from minik8s.node.runtime.engines.pipes import PipeWriter
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
-from minik8s.node.runtime.errors import RuntimeFault, invalid, not_now
+from minik8s.node.runtime.errors import CriCallError, failed_precondition, invalid_argument
 from minik8s.node.runtime.logs import LineSplitter, LogFile
-from minik8s.node.runtime.state import ContainerRecord, State
+from minik8s.node.runtime.state import ContainerRecord, RuntimeStateStore
 from minik8s.wire.cri import api_pb2 as cri
 
 log = get_logger(__name__)
@@ -51,25 +57,27 @@ class Container:
         *,
         runtime_handler: str = "",
         engine: Engine,
-        state: State,
+        state: RuntimeStateStore,
         clock: Clock,
         on_change: Callable[["Container", "cri.ContainerEventType"], None],
     ) -> None:
         self.record = record
         self.config = cri.ContainerConfig.FromString(record.config)
         self.home = state.container_directory(record.id)
-        self.exited = CompactEvent()
-        self.outputs: dict[str, ContainerOutput] = {}
+        self.exited = LightweightAsyncEvent()
+        self.outputs: dict[str, ContainerOutputCopier] = {}
         """The outputs of the running program: stdout and stderr; only stdout on a terminal."""
         self.written: tuple[int, DiskUsage] | None = None
         """The last measurement of the writable layer (stats.py): time in nanoseconds since the epoch, and size."""
         self._engine = engine
-        self.bundle = Bundle(record.id, self.home, self.config, record.sandbox_id, sandbox_config, runtime_handler)
+        self.bundle = ContainerBundle(
+            record.id, self.home, self.config, record.sandbox_id, sandbox_config, runtime_handler
+        )
         self._state = state
         self._clock = clock
         self._on_change = on_change
         self._log = LogFile(record.log_path)
-        self._program: Program | None = None
+        self._program: RunningProgram | None = None
         self._starting = asyncio.Lock()
         """Held by `start`, so that `stop` waits for it and finds the program."""
         self.exits_at_start = False
@@ -77,53 +85,55 @@ class Container:
         if record.state == "exited":
             self.exited.set()
 
-    def prepare(self, edits: OciEdits | None = None) -> None:
+    def prepare(self, edits: OciContainerEdits | None = None) -> None:
         """Creates the container's files. Call it first, and once. `edits` are those of its devices.
 
-        Raises RuntimeFault if it can never run, and OSError.
+        Raises CriCallError if it can never run, and OSError.
         """
-        prepared = self._engine.prepare(replace(self.bundle, edits=edits or OciEdits()))
+        prepared = self._engine.prepare_container(replace(self.bundle, edits=edits or OciContainerEdits()))
         self.exits_at_start = prepared.exits_at_start
         self.record.image_ref = prepared.image_ref
         self.record.uid, self.record.groups = prepared.uid, tuple(prepared.groups)
         self._state.save_container(self.record)
 
-    async def discard(self) -> None:
+    async def delete_files(self) -> None:
         """Deletes the container's files. Call it last. The deletion completes even if this call is cancelled."""
 
         def delete() -> None:
             self._is_removed = True
-            self._engine.discard(self.bundle)
+            self._engine.discard_container(self.bundle)
             self._state.drop_container(self.record.id)
 
         await self._state.run_blocking(delete)
 
     async def start(self) -> None:
-        """Starts the created container; `run` must follow. Raises RuntimeFault.
+        """Starts the created container; `run` must follow. Raises CriCallError.
 
         After a ProgramStartError the container has exited.
         """
         async with self._starting:
-            await self._start()
+            await self._start_program()
 
-    async def _start(self) -> None:
+    async def _start_program(self) -> None:
         if self.record.state != "created":
-            raise not_now(f'container "{self.record.id}" is {self.record.state}, not created')
+            raise failed_precondition(f'container "{self.record.id}" is {self.record.state}, not created')
         try:
             self._log.reopen()
-            self._watch(await self._engine.start(self.bundle))
+            self._attach_program(await self._engine.start(self.bundle))
         except (OSError, ProgramStartError, asyncio.CancelledError) as error:
             self._log.close()
             problem = (
                 error if isinstance(error, ProgramStartError) else ProgramStartError(str(error) or "context canceled")
             )
-            self._end(Exit(problem.exit_code, self._clock.now_s(), problem.message, reason="StartError"))
+            self._record_exit(
+                ContainerExit(problem.exit_code, self._clock.now_s(), problem.message, reason="StartError")
+            )
             if isinstance(error, OSError):
                 raise problem from error
             raise
         self.record.state = "running"
         self.record.started_at_ns = round(self._clock.now_s() * 1e9)
-        self._save()
+        self._save_record()
         self._on_change(self, cri.ContainerEventType.CONTAINER_STARTED_EVENT)
 
     def adopt(self) -> bool:
@@ -134,16 +144,16 @@ class Container:
             # The server was killed after it started the program, but before it saved the record.
             self.record.state = "running"
             self.record.started_at_ns = self.record.created_at_ns
-            self._save()
+            self._save_record()
         program, why = None, "the program's end was not observed: the host restarted"
         try:
-            program = self._engine.adopt(self.bundle)
+            program = self._engine.adopt_program(self.bundle)
         except OSError as error:
             why = f"the container's files are damaged: {error}"
         if program is None:
-            self._end(self._engine.finish(self.bundle) or Exit(LOST, self._clock.now_s(), why))
+            self._record_exit(self._engine.collect_exit(self.bundle) or ContainerExit(LOST, self._clock.now_s(), why))
             return False
-        self._watch(program)
+        self._attach_program(program)
         return True
 
     async def run(self) -> None:
@@ -153,18 +163,18 @@ class Container:
             async with asyncio.TaskGroup() as group:
                 copying = [group.create_task(output.run()) for output in self.outputs.values()]
                 await self._program.wait()
-                ended = await self._state.run_blocking(self._engine.finish, self.bundle)
+                ended = await self._state.run_blocking(self._engine.collect_exit, self.bundle)
                 for task in copying:
                     task.cancel()
             for output in self.outputs.values():
-                await output.finish()
+                await output.copy_remaining()
         finally:
             for output in self.outputs.values():
                 output.close()
             self.outputs.clear()
             self._log.close()
             self._program.close()
-        self._end(ended or Exit(KILLED, self._clock.now_s(), "the container's shim was killed"))
+        self._record_exit(ended or ContainerExit(KILLED, self._clock.now_s(), "the container's shim was killed"))
 
     async def stop(self, timeout_s: float, *, waits_for_deaf: bool = True) -> None:
         """Sends the stop signal, and after `timeout_s` SIGKILL to all processes. Returns after the end is recorded.
@@ -185,24 +195,30 @@ class Container:
                 async with asyncio.timeout(1):
                     await self.exited.wait()
 
-    async def execute(self, argv: Sequence[str], timeout_s: float) -> Result:
-        """Runs a command in the container to its end. Raises RuntimeFault."""
-        return await command.complete(self._task(argv, has_terminal=False), timeout_s)
+    async def exec_sync(self, argv: Sequence[str], timeout_s: float) -> CommandResult:
+        """Runs a command in the container to its end. Raises CriCallError."""
+        return await exec_command.run_to_completion(self._exec_spec(argv, has_terminal=False), timeout_s)
 
-    def launch(self, argv: Sequence[str], *, has_stdin: bool, has_terminal: bool, size: bytes = b"") -> RunningCommand:
-        """Starts a command in the container. Raises RuntimeFault."""
-        task = self._task(argv, has_terminal=has_terminal)
-        return command.start_on_terminal(task, size) if has_terminal else command.start(task, has_stdin=has_stdin)
+    def start_exec(
+        self, argv: Sequence[str], *, has_stdin: bool, has_terminal: bool, size: bytes = b""
+    ) -> RunningCommand:
+        """Starts a command in the container. Raises CriCallError."""
+        task = self._exec_spec(argv, has_terminal=has_terminal)
+        return (
+            exec_command.start_on_terminal(task, size)
+            if has_terminal
+            else exec_command.start(task, has_stdin=has_stdin)
+        )
 
-    def update(self, resources: cri.LinuxContainerResources) -> None:
-        """Changes the given resource limits. May block for a while. Raises RuntimeFault."""
-        self._engine.update(self.bundle, resources)
+    def update_resources(self, resources: cri.LinuxContainerResources) -> None:
+        """Changes the given resource limits. May block for a while. Raises CriCallError."""
+        self._engine.update_resources(self.bundle, resources)
         had = self.config.linux.resources
         if resources.hugepage_limits:
             del had.hugepage_limits[:]
         had.MergeFrom(resources)
         self.record.config = self.config.SerializeToString()
-        self._save()
+        self._save_record()
 
     def open_stdin(self) -> PipeWriter | None:
         """Opens the program's input, which can have several writers. Returns None if it has no input."""
@@ -213,20 +229,20 @@ class Container:
 
     def close_stdin(self) -> None:
         """Ends the program's input after all files of `open_stdin` are closed. Has no effect on a terminal."""
-        shim.tell(self.home, "eof", b"\n")
+        shim.write_control_fifo(self.home, "eof", b"\n")
 
-    def resize(self, size: bytes) -> None:
-        """Sets the size of the program's terminal, in the format of `terminal.window_size`."""
-        shim.tell(self.home, "size", size)
+    def resize_terminal(self, size: bytes) -> None:
+        """Sets the size of the program's terminal, in the format of `terminal.pack_window_size`."""
+        shim.write_control_fifo(self.home, "size", size)
 
     def reopen_log(self) -> None:
-        """Continues with a new log file after the old one was renamed (log rotation). Raises RuntimeFault."""
+        """Continues with a new log file after the old one was renamed (log rotation). Raises CriCallError."""
         if self.record.state != "running":
-            raise not_now(f'container "{self.record.id}" is not running')
+            raise failed_precondition(f'container "{self.record.id}" is not running')
         try:
             self._log.reopen()
         except OSError as error:
-            raise RuntimeFault("UNKNOWN", f"cannot reopen {self.record.log_path}: {error.strerror}") from error
+            raise CriCallError("UNKNOWN", f"cannot reopen {self.record.log_path}: {error.strerror}") from error
 
     def status(self) -> cri.ContainerStatus:
         """Returns the container as in the response to ContainerStatus."""
@@ -249,7 +265,7 @@ class Container:
             mounts=config.mounts,
             log_path=record.log_path,
             resources=cri.ContainerResources(linux=config.linux.resources),
-            user=_user(record),
+            user=_container_user(record),
         )
 
     def summary(self) -> cri.Container:
@@ -267,14 +283,14 @@ class Container:
             annotations=self.config.annotations,
         )
 
-    def _task(self, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
+    def _exec_spec(self, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
         if self.record.state != "running":
-            raise not_now(f'container "{self.record.id}" is not running')
+            raise failed_precondition(f'container "{self.record.id}" is not running')
         if not argv:
-            raise invalid("no command to execute")
-        return self._engine.task(self.bundle, argv, has_terminal=has_terminal)
+            raise invalid_argument("no command to execute")
+        return self._engine.exec_spec(self.bundle, argv, has_terminal=has_terminal)
 
-    def _end(self, end: Exit) -> None:
+    def _record_exit(self, end: ContainerExit) -> None:
         record = self.record
         record.state = "exited"
         record.exit_code = end.code
@@ -282,12 +298,12 @@ class Container:
         record.message = end.message
         # The end time is a file time, which may differ slightly; it must not be before the start.
         record.finished_at_ns = max(round(end.at_s * 1e9), record.started_at_ns)
-        self._save()
+        self._save_record()
         self.close_stdin()  # ends the subshell that keeps the input open
         self.exited.set()
         self._on_change(self, cri.ContainerEventType.CONTAINER_STOPPED_EVENT)
 
-    def _save(self) -> None:
+    def _save_record(self) -> None:
         """Saves the record.
 
         If the disk is full, containers continue to run, and `adopt` restores the state from the shim's files.
@@ -299,13 +315,13 @@ class Container:
         except OSError as error:
             log.warning("container record not saved", container=self.record.id, error=error.strerror)
 
-    def _watch(self, program: Program) -> None:
+    def _attach_program(self, program: RunningProgram) -> None:
         self._program = program
         for name, stream in program.outputs.items():
-            self.outputs[name] = ContainerOutput(stream, LineSplitter(name), self._log, self._clock)
+            self.outputs[name] = ContainerOutputCopier(stream, LineSplitter(name), self._log, self._clock)
 
 
-def _user(record: ContainerRecord) -> cri.ContainerUser | None:
+def _container_user(record: ContainerRecord) -> cri.ContainerUser | None:
     if not record.groups:
         return None
     linux = cri.LinuxContainerUser(uid=record.uid, gid=record.groups[0], supplemental_groups=record.groups)

@@ -18,7 +18,7 @@ STALL_S = 60.0
 REST_S = 1.0  # for remaining output, if a process that left the container still has the pipe open
 
 
-class OutputListener:
+class AttachedClientBuffer:
     """The output of a container that one attached client has not read yet."""
 
     def __init__(self) -> None:
@@ -46,7 +46,7 @@ class OutputListener:
             self._ahead_bytes += len(data)
             self._has_news.set()
 
-    async def room(self) -> None:
+    async def wait_for_buffer_space(self) -> None:
         """Waits until the client has read enough. Disconnects it after `STALL_S`."""
         if self._ahead_bytes <= AHEAD_BYTES_MAX or self._is_ended:
             return
@@ -64,7 +64,7 @@ class OutputListener:
         self._has_room.set()
 
 
-class ContainerOutput:
+class ContainerOutputCopier:
     """Copies the stdout or stderr of a running container to its log file and to attached clients."""
 
     def __init__(self, source: ProgramOutput, splitter: LineSplitter, log: LogFile, clock: Clock) -> None:
@@ -72,27 +72,27 @@ class ContainerOutput:
         self._splitter = splitter
         self._log = log
         self._clock = clock
-        self._listeners: set[OutputListener] = set()
+        self._listeners: set[AttachedClientBuffer] = set()
 
     async def run(self) -> None:
         """Copies output until all writers have closed the pipe. If it is cancelled, no output is lost."""
         while data := await self._source.read():
-            self._take(data)
+            self._distribute_output(data)
             for listener in list(self._listeners):
-                await listener.room()
+                await listener.wait_for_buffer_space()
         self._log.close()  # the other output stream reopens it if necessary
 
-    async def finish(self) -> None:
+    async def copy_remaining(self) -> None:
         """Copies the remaining output after the program has ended, without waiting for clients. Call it after `run`."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(REST_S):
                 while data := await self._source.read():
-                    self._take(data)
+                    self._distribute_output(data)
 
     @contextlib.contextmanager
-    def heard(self) -> Iterator[OutputListener]:
+    def attach_listener(self) -> Iterator[AttachedClientBuffer]:
         """Attaches a client within the context."""
-        listener = OutputListener()
+        listener = AttachedClientBuffer()
         self._listeners.add(listener)
         try:
             yield listener
@@ -107,7 +107,7 @@ class ContainerOutput:
         for listener in self._listeners:
             listener.end()
 
-    def _take(self, data: bytes) -> None:
+    def _distribute_output(self, data: bytes) -> None:
         self._log.append(self._splitter.feed(data, self._clock.now_s()))
         for listener in self._listeners:
             listener.put(data)

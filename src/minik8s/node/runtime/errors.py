@@ -1,7 +1,7 @@
 """The errors that CRI calls return to clients: a gRPC status code and a message. server.py converts them."""
 
 
-class RuntimeFault(Exception):
+class CriCallError(Exception):
     """A CRI call was rejected or failed. `code` is the name of a gRPC status code."""
 
     def __init__(self, code: str, message: str) -> None:
@@ -10,26 +10,26 @@ class RuntimeFault(Exception):
         self.message = message
 
 
-def not_found(what: str, identifier: str) -> RuntimeFault:
+def not_found(what: str, identifier: str) -> CriCallError:
     """The sandbox, container or image does not exist. Clients treat this as "already removed"."""
-    return RuntimeFault("NOT_FOUND", f'an error occurred when try to find {what} "{identifier}": not found')
+    return CriCallError("NOT_FOUND", f'an error occurred when try to find {what} "{identifier}": not found')
 
 
-def invalid(message: str) -> RuntimeFault:
+def invalid_argument(message: str) -> CriCallError:
     """The request is invalid, and cannot succeed later."""
-    return RuntimeFault("INVALID_ARGUMENT", message)
+    return CriCallError("INVALID_ARGUMENT", message)
 
 
-def not_now(message: str) -> RuntimeFault:
+def failed_precondition(message: str) -> CriCallError:
     """The request is not possible in the current state."""
-    return RuntimeFault("FAILED_PRECONDITION", message)
+    return CriCallError("FAILED_PRECONDITION", message)
 
 
-def failed(message: str) -> RuntimeFault:
+def operation_failed(message: str) -> CriCallError:
     """The host or the program failed."""
-    return RuntimeFault("UNKNOWN", message)
+    return CriCallError("UNKNOWN", message)
 
 
-def unimplemented(message: str) -> RuntimeFault:
+def unimplemented(message: str) -> CriCallError:
     """The runtime does not support this part of CRI."""
-    return RuntimeFault("UNIMPLEMENTED", message)
+    return CriCallError("UNIMPLEMENTED", message)

@@ -4,13 +4,13 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator
 
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.wire.cri import api_pb2 as cri
 
 QUEUE_MAX = 1000
 
 
-class ContainerEvents:
+class ContainerEventBroadcaster:
     """Distributes container events to the clients of GetContainerEvents.
 
     One with QUEUE_MAX unread events is disconnected, and has to list again.
@@ -29,7 +29,7 @@ class ContainerEvents:
                 queue.put_nowait(event)
 
     async def subscribe(self) -> AsyncIterator[cri.ContainerEventResponse]:
-        """Yields all events from now on. Raises RuntimeFault if the subscriber is too slow."""
+        """Yields all events from now on. Raises CriCallError if the subscriber is too slow."""
         queue: asyncio.Queue[cri.ContainerEventResponse | None] = asyncio.Queue()
         self._queues.add(queue)
         try:
@@ -38,4 +38,4 @@ class ContainerEvents:
         finally:
             with contextlib.suppress(KeyError):
                 self._queues.remove(queue)
-        raise RuntimeFault("RESOURCE_EXHAUSTED", f"more than {QUEUE_MAX} events behind; list and subscribe again")
+        raise CriCallError("RESOURCE_EXHAUSTED", f"more than {QUEUE_MAX} events behind; list and subscribe again")

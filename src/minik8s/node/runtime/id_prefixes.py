@@ -3,38 +3,38 @@
 from collections.abc import Container, Iterable, Mapping
 from typing import TypeVar
 
-from minik8s.node.runtime.errors import RuntimeFault, failed
+from minik8s.node.runtime.errors import CriCallError, operation_failed
 
 T = TypeVar("T")
 
 
-def complete(prefix: str, ids: Iterable[str]) -> str:
+def expand_prefix(prefix: str, ids: Iterable[str]) -> str:
     """Returns the only ID with this prefix; "" if there is none.
 
-    Raises RuntimeFault with the messages of containerd.
+    Raises CriCallError with the messages of containerd.
     """
     if isinstance(ids, Container) and prefix in ids:
         return prefix
     if not prefix:
-        raise failed("Prefix can't be empty")
+        raise operation_failed("Prefix can't be empty")
     matches = [each for each in ids if each.startswith(prefix)]
     if len(matches) > 1:
-        raise failed(f"Multiple IDs found with provided prefix: {prefix}")
+        raise operation_failed(f"Multiple IDs found with provided prefix: {prefix}")
     return matches[0] if matches else ""
 
 
-def find(what: str, prefix: str, objects: Mapping[str, T]) -> T | None:
+def find_by_prefix(what: str, prefix: str, objects: Mapping[str, T]) -> T | None:
     """Returns the object whose ID has this prefix; None if there is none. `what` is for error messages.
 
-    Raises RuntimeFault.
+    Raises CriCallError.
     """
     try:
-        return objects.get(complete(prefix, objects))
-    except RuntimeFault as error:
-        raise failed(f'an error occurred when try to find {what} "{prefix}": {error.message}') from error
+        return objects.get(expand_prefix(prefix, objects))
+    except CriCallError as error:
+        raise operation_failed(f'an error occurred when try to find {what} "{prefix}": {error.message}') from error
 
 
-def selected(prefix: str, ids: Iterable[str]) -> str:
+def id_for_filter(prefix: str, ids: Iterable[str]) -> str:
     """Returns the complete ID for a list filter.
 
     If no ID or several match, returns the prefix, which then matches nothing.
@@ -42,6 +42,6 @@ def selected(prefix: str, ids: Iterable[str]) -> str:
     if not prefix:
         return ""
     try:
-        return complete(prefix, ids) or prefix
-    except RuntimeFault:
+        return expand_prefix(prefix, ids) or prefix
+    except CriCallError:
         return prefix

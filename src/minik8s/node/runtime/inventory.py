@@ -6,7 +6,7 @@ from typing import TypeVar
 
 from minik8s.node.runtime import id_prefixes
 from minik8s.node.runtime.container import Container
-from minik8s.node.runtime.errors import not_found, not_now
+from minik8s.node.runtime.errors import failed_precondition, not_found
 from minik8s.node.runtime.sandbox import Sandbox
 from minik8s.wire.cri import api_pb2 as cri
 
@@ -16,8 +16,8 @@ T = TypeVar("T")
 
 
 @dataclass(slots=True)
-class Inventory:
-    """All sandboxes and containers of a runtime by ID. Only its methods change them. Methods raise RuntimeFault."""
+class SandboxAndContainerIndex:
+    """All sandboxes and containers of a runtime by ID. Only its methods change them. Methods raise CriCallError."""
 
     sandboxes: dict[str, Sandbox] = field(default_factory=dict)
     containers: dict[str, Container] = field(default_factory=dict)
@@ -33,7 +33,7 @@ class Inventory:
         """Removes a sandbox. Returns False if it was removed before."""
         if self.sandboxes.pop(sandbox.record.id, None) is None:
             return False
-        _remove(self._sandboxes_by_uid, sandbox.labels.get(_POD_UID, ""), sandbox)
+        _remove_from_index(self._sandboxes_by_uid, sandbox.labels.get(_POD_UID, ""), sandbox)
         return True
 
     def add_container(self, container: Container) -> None:
@@ -45,65 +45,65 @@ class Inventory:
         """Removes a container. Returns False if it was removed before."""
         if self.containers.pop(container.record.id, None) is None:
             return False
-        _remove(self._containers_by_sandbox, container.record.sandbox_id, container)
+        _remove_from_index(self._containers_by_sandbox, container.record.sandbox_id, container)
         return True
 
     def find_sandbox(self, prefix: str) -> Sandbox | None:
         """Returns a sandbox by ID or prefix; None if it does not exist."""
-        return id_prefixes.find("sandbox", prefix, self.sandboxes)
+        return id_prefixes.find_by_prefix("sandbox", prefix, self.sandboxes)
 
     def find_container(self, prefix: str) -> Container | None:
         """Returns a container by ID or prefix; None if it does not exist."""
-        return id_prefixes.find("container", prefix, self.containers)
+        return id_prefixes.find_by_prefix("container", prefix, self.containers)
 
-    def sandbox(self, prefix: str) -> Sandbox:
-        """Returns a sandbox. Raises RuntimeFault if it does not exist."""
+    def get_sandbox(self, prefix: str) -> Sandbox:
+        """Returns a sandbox. Raises CriCallError if it does not exist."""
         if sandbox := self.find_sandbox(prefix):
             return sandbox
         raise not_found("sandbox", prefix)
 
-    def container(self, prefix: str) -> Container:
-        """Returns a container. Raises RuntimeFault if it does not exist."""
+    def get_container(self, prefix: str) -> Container:
+        """Returns a container. Raises CriCallError if it does not exist."""
         if container := self.find_container(prefix):
             return container
         raise not_found("container", prefix)
 
-    def running(self, prefix: str) -> Container:
-        """Returns a running container. Raises RuntimeFault if it is not running."""
-        container = self.container(prefix)
+    def get_running_container(self, prefix: str) -> Container:
+        """Returns a running container. Raises CriCallError if it is not running."""
+        container = self.get_container(prefix)
         if container.record.state != "running":
-            raise not_now(f'container "{prefix}" is {container.record.state}, not running')
+            raise failed_precondition(f'container "{prefix}" is {container.record.state}, not running')
         return container
 
-    def members(self, sandbox_id: str) -> list[Container]:
+    def sandbox_containers(self, sandbox_id: str) -> list[Container]:
         """Returns the containers of a sandbox."""
         return list(self._containers_by_sandbox.get(sandbox_id, ()))
 
     def select_sandboxes(self, filter_: cri.PodSandboxFilter | cri.PodSandboxStatsFilter) -> list[Sandbox]:
         """Returns the sandboxes that match the ID and labels of a filter, in any state."""
-        name, selector = id_prefixes.selected(filter_.id, self.sandboxes), dict(filter_.label_selector)
+        name, selector = id_prefixes.id_for_filter(filter_.id, self.sandboxes), dict(filter_.label_selector)
         sandboxes = self._sandboxes_by_uid.get(uid, ()) if (uid := selector.get(_POD_UID)) else self.sandboxes.values()
-        return [each for each in sandboxes if name in ("", each.record.id) and _selects(selector, each.labels)]
+        return [each for each in sandboxes if name in ("", each.record.id) and _matches_labels(selector, each.labels)]
 
     def select_containers(self, filter_: cri.ContainerFilter) -> list[Container]:
         """Returns the containers that match a filter."""
-        name = id_prefixes.selected(filter_.id, self.containers)
-        home, selector = id_prefixes.selected(filter_.pod_sandbox_id, self.sandboxes), dict(filter_.label_selector)
+        name = id_prefixes.id_for_filter(filter_.id, self.containers)
+        home, selector = id_prefixes.id_for_filter(filter_.pod_sandbox_id, self.sandboxes), dict(filter_.label_selector)
         return [
             container
             for container in self.containers.values()
             if name in ("", container.record.id)
             and home in ("", container.record.sandbox_id)
             and (not filter_.HasField("state") or container.summary().state == filter_.state.state)
-            and _selects(selector, container.config.labels)
+            and _matches_labels(selector, container.config.labels)
         ]
 
 
-def _remove(index: dict[str, list[T]], key: str, member: T) -> None:
+def _remove_from_index(index: dict[str, list[T]], key: str, member: T) -> None:
     index[key].remove(member)
     if not index[key]:
         del index[key]
 
 
-def _selects(selector: Mapping[str, str], labels: Mapping[str, str]) -> bool:
+def _matches_labels(selector: Mapping[str, str], labels: Mapping[str, str]) -> bool:
     return all(labels.get(key) == value for key, value in selector.items())

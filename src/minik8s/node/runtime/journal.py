@@ -11,7 +11,7 @@ from typing import ParamSpec, TypeVar
 
 import msgspec
 
-from minik8s.node.runtime.state import ContainerRecord, NetworkRecord, SandboxRecord, State
+from minik8s.node.runtime.state import ContainerRecord, NetworkRecord, RuntimeStateStore, SandboxRecord
 
 OUTDATED_MAX = 1000
 """How many more entries than records the file may have."""
@@ -20,7 +20,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-class _Entry(msgspec.Struct, omit_defaults=True):
+class _JournalEntry(msgspec.Struct, omit_defaults=True):
     """A change: the new state of one record, or the id of one that was removed."""
 
     sandbox: SandboxRecord | None = None
@@ -29,10 +29,10 @@ class _Entry(msgspec.Struct, omit_defaults=True):
     gone: str = ""
 
 
-class RuntimeJournal(State):
+class RuntimeJournal(RuntimeStateStore):
     """Stores the state of a runtime with the engine `fake` in one file, ROOT/journal.
 
-    Files of `State` from an earlier version are taken over.
+    Files of `RuntimeStateStore` from an earlier version are taken over.
     """
 
     def __init__(self, root: Path) -> None:
@@ -40,52 +40,52 @@ class RuntimeJournal(State):
         self._path = root / "journal"
         self._fd = -1
         self._count = 0  # of entries in the file
-        self._live: dict[str, _Entry] = {}  # the newest entry of each record by id; "": of the network
+        self._live: dict[str, _JournalEntry] = {}  # the newest entry of each record by id; "": of the network
 
     def save_sandbox(self, record: SandboxRecord) -> None:
-        self._write(record.id, _Entry(sandbox=record))
+        self._save_entry(record.id, _JournalEntry(sandbox=record))
 
     def save_container(self, record: ContainerRecord) -> None:
-        self._write(record.id, _Entry(container=record))
+        self._save_entry(record.id, _JournalEntry(container=record))
 
     def save_network(self, record: NetworkRecord) -> None:
-        self._write("", _Entry(network=record))
+        self._save_entry("", _JournalEntry(network=record))
 
     def drop_sandbox(self, sandbox_id: str) -> None:
-        self._drop(sandbox_id)
+        self._drop_entry(sandbox_id)
 
     def drop_container(self, container_id: str) -> None:
-        self._drop(container_id)
+        self._drop_entry(container_id)
 
-    def sandboxes(self) -> list[SandboxRecord]:
-        return [entry.sandbox for entry in self._entries() if entry.sandbox]
+    def load_sandboxes(self) -> list[SandboxRecord]:
+        return [entry.sandbox for entry in self._live_entries() if entry.sandbox]
 
-    def containers(self) -> list[ContainerRecord]:
-        return [entry.container for entry in self._entries() if entry.container]
+    def load_containers(self) -> list[ContainerRecord]:
+        return [entry.container for entry in self._live_entries() if entry.container]
 
-    def network(self) -> NetworkRecord:
-        return next((entry.network for entry in self._entries() if entry.network), NetworkRecord())
+    def load_network(self) -> NetworkRecord:
+        return next((entry.network for entry in self._live_entries() if entry.network), NetworkRecord())
 
     async def run_blocking(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Calls the function at once: nothing blocks here."""
         return function(*args, **kwargs)
 
-    def _entries(self) -> list[_Entry]:
-        self._open()
+    def _live_entries(self) -> list[_JournalEntry]:
+        self._load_file()
         return list(self._live.values())
 
-    def _open(self) -> None:
+    def _load_file(self) -> None:
         """Reads the file, and rewrites it without outdated entries."""
         if self._fd >= 0:
             return
         if not self._path.exists():
-            self._live = {record.id: _Entry(sandbox=record) for record in super().sandboxes()}
-            self._live |= {record.id: _Entry(container=record) for record in super().containers()}
-            self._live[""] = _Entry(network=super().network())
+            self._live = {record.id: _JournalEntry(sandbox=record) for record in super().load_sandboxes()}
+            self._live |= {record.id: _JournalEntry(container=record) for record in super().load_containers()}
+            self._live[""] = _JournalEntry(network=super().load_network())
         else:
             for line in self._path.read_bytes().splitlines():
                 try:
-                    entry = msgspec.json.decode(line, type=_Entry)
+                    entry = msgspec.json.decode(line, type=_JournalEntry)
                 except (msgspec.DecodeError, msgspec.ValidationError):
                     continue
                 record = entry.sandbox or entry.container
@@ -93,14 +93,14 @@ class RuntimeJournal(State):
                     self._live.pop(entry.gone, None)
                 else:
                     self._live[record.id if record else ""] = entry
-        self._rewrite()
+        self._rewrite_file()
 
-    def _rewrite(self) -> None:
+    def _rewrite_file(self) -> None:
         self.root.mkdir(parents=True, exist_ok=True, mode=0o700)
         scratch = self._path.with_suffix(".new")
         fd = os.open(scratch, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_APPEND | os.O_CLOEXEC, 0o600)
         try:
-            _write_all(fd, b"\n".join(map(_encoded, self._live.values())))
+            _write_all(fd, b"\n".join(map(_encode_entry, self._live.values())))
         except OSError:
             os.close(fd)
             raise
@@ -109,26 +109,26 @@ class RuntimeJournal(State):
             os.close(self._fd)
         self._fd, self._count = fd, len(self._live)
 
-    def _write(self, name: str, entry: _Entry) -> None:
+    def _save_entry(self, name: str, entry: _JournalEntry) -> None:
         """Store an entry under the id of its record. Raises OSError."""
-        self._open()
+        self._load_file()
         self._live[name] = entry
-        self._append(_encoded(entry))
+        self._append_entry(_encode_entry(entry))
 
-    def _drop(self, name: str) -> None:
-        self._open()
+    def _drop_entry(self, name: str) -> None:
+        self._load_file()
         if self._live.pop(name, None):
-            self._append(_encoded(_Entry(gone=name)))
+            self._append_entry(_encode_entry(_JournalEntry(gone=name)))
 
-    def _append(self, entry: bytes) -> None:
+    def _append_entry(self, entry: bytes) -> None:
         # The line break comes first, so that an entry after an incomplete one is complete.
         _write_all(self._fd, b"\n" + entry)
         self._count += 1
         if self._count > len(self._live) * 2 + OUTDATED_MAX:
-            self._rewrite()
+            self._rewrite_file()
 
 
-def _encoded(entry: _Entry) -> bytes:
+def _encode_entry(entry: _JournalEntry) -> bytes:
     return msgspec.json.encode(entry)
 
 

@@ -30,10 +30,10 @@ class LineSplitter:
     def feed(self, data: bytes, now_s: float) -> bytes:
         """Returns the log entries that `data` completes."""
         *lines, rest = (self._rest + data).split(b"\n")
-        now_ns = _nanoseconds(now_s)
-        out = [entry for line in lines for entry in self._entries(now_ns, line, b"F")]
+        now_ns = _to_nanoseconds(now_s)
+        out = [entry for line in lines for entry in self._format_line(now_ns, line, b"F")]
         while len(rest) > LINE_BYTES_MAX:
-            out.append(self._entry(now_ns, b"P", rest[:LINE_BYTES_MAX]))
+            out.append(self._format_entry(now_ns, b"P", rest[:LINE_BYTES_MAX]))
             rest = rest[LINE_BYTES_MAX:]
         self._rest = rest
         return b"".join(out)
@@ -41,18 +41,18 @@ class LineSplitter:
     def flush(self, now_s: float) -> bytes:
         """Returns the rest at the end of the stream. A line without a newline becomes a partial entry."""
         rest, self._rest = self._rest, b""
-        return self._entry(_nanoseconds(now_s), b"P", rest) if rest else b""
+        return self._format_entry(_to_nanoseconds(now_s), b"P", rest) if rest else b""
 
-    def _entries(self, now_ns: int, line: bytes, last_tag: bytes) -> list[bytes]:
+    def _format_line(self, now_ns: int, line: bytes, last_tag: bytes) -> list[bytes]:
         parts = [line[at : at + LINE_BYTES_MAX] for at in range(0, len(line), LINE_BYTES_MAX)] or [b""]
         tags = [b"P"] * (len(parts) - 1) + [last_tag]
-        return [self._entry(now_ns, tag, part) for tag, part in zip(tags, parts, strict=True)]
+        return [self._format_entry(now_ns, tag, part) for tag, part in zip(tags, parts, strict=True)]
 
-    def _entry(self, now_ns: int, tag: bytes, text: bytes) -> bytes:
+    def _format_entry(self, now_ns: int, tag: bytes, text: bytes) -> bytes:
         # A larger difference means that the clock was set back.
         self._last_ns = self._last_ns + 1 if 0 <= self._last_ns - now_ns < _SECOND_NS else now_ns
         second, rest_ns = divmod(self._last_ns, _SECOND_NS)
-        return b"%b.%09dZ %b %b %b\n" % (_second_text(second), rest_ns, self._stream, tag, text)
+        return b"%b.%09dZ %b %b %b\n" % (_format_seconds(second), rest_ns, self._stream, tag, text)
 
 
 class LogFile:
@@ -92,11 +92,11 @@ class LogFile:
             self._fd = -1
 
 
-def _nanoseconds(at_s: float) -> int:
+def _to_nanoseconds(at_s: float) -> int:
     return round(at_s * 1e6) * 1000
 
 
 @lru_cache(maxsize=2)
-def _second_text(at_s: int) -> bytes:
+def _format_seconds(at_s: int) -> bytes:
     """Returns the time in RFC 3339 format, without its fraction and zone."""
     return datetime.fromtimestamp(at_s, UTC).strftime("%Y-%m-%dT%H:%M:%S").encode()

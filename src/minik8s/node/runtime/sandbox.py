@@ -36,10 +36,10 @@ class Sandbox:
         record = self.record
         state = (record.ready, record.ip, record.additional_ips)
         if self._status is None or self._status[0] != state:
-            self._status = state, self._new_status().SerializeToString()
+            self._status = state, self._build_status().SerializeToString()
         return cri.PodSandboxStatus.FromString(self._status[1])
 
-    def _new_status(self) -> cri.PodSandboxStatus:
+    def _build_status(self) -> cri.PodSandboxStatus:
         return cri.PodSandboxStatus(
             id=self.record.id,
             metadata=self.config.metadata,
@@ -56,7 +56,7 @@ class Sandbox:
             runtime_handler=self.record.runtime_handler,
         )
 
-    def summary(self) -> cri.PodSandbox:
+    def list_entry(self) -> cri.PodSandbox:
         """Returns the sandbox as in the response to ListPodSandbox."""
         return cri.PodSandbox(
             id=self.record.id,

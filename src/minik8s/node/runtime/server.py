@@ -27,17 +27,17 @@ from minik8s.kit.process.run import StartError
 from minik8s.kit.rpc.in_process import InProcessConnection
 from minik8s.kit.rpc.limits import RpcLimits
 from minik8s.kit.rpc.methods import Method, StreamingMethod
-from minik8s.kit.rpc.protobuf import decoded, path_of, resolving, unary
+from minik8s.kit.rpc.protobuf_calls import decode_message, method_path, method_resolver, unary_method
 from minik8s.kit.rpc.server import RpcServer
 from minik8s.kit.rpc.server_call import ServerCall
 from minik8s.kit.rpc.status import RpcError, StatusCode
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.engines import ENGINES
 from minik8s.node.runtime.engines.engine import EngineOptions
-from minik8s.node.runtime.errors import RuntimeFault, unimplemented
+from minik8s.node.runtime.errors import CriCallError, unimplemented
 from minik8s.node.runtime.journal import RuntimeJournal
 from minik8s.node.runtime.service import RuntimeService
-from minik8s.node.runtime.state import State
+from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.node.runtime.streaming.server import StreamServer
 from minik8s.wire.cri import api_pb2 as cri
 
@@ -87,27 +87,35 @@ class RuntimeServer:
         """Serves CRI until cancelled, then stops all containers. Raises StartError."""
         if self._config.engine not in ENGINES:
             raise StartError(f"unknown engine {self._config.engine!r}; must be one of {', '.join(ENGINES)}")
-        lock = await asyncio.to_thread(_claim, self._config)
+        lock = await asyncio.to_thread(_lock_root_directory, self._config)
         try:
             async with asyncio.TaskGroup() as group:
                 streams = StreamServer(clock=self._clock, rng=self._rng, idle_s=self._config.stream_idle_s)
-                state = (RuntimeJournal if self._config.engine == "fake" else State)(self._config.root)
+                state = (RuntimeJournal if self._config.engine == "fake" else RuntimeStateStore)(self._config.root)
                 engine = ENGINES[self._config.engine](state, self._config.options, self._clock)
                 service = RuntimeService(engine, state, streams, clock=self._clock, rng=self._rng)
-                await service.open(group.create_task)
+                await service.restore_state(group.create_task)
                 stream_runner = await streams.start()
-                methods = {**self._methods("RuntimeService", service), **self._methods("ImageService", engine.images)}
-                server = RpcServer(resolving(methods), RpcLimits(message_bytes_max=self._config.message_bytes_max))
-                await server.listen_at(self._config.listen)
-                self.connection.serve(
-                    {**self._functions("RuntimeService", service), **self._functions("ImageService", engine.images)}
+                methods = {
+                    **self._grpc_methods("RuntimeService", service),
+                    **self._grpc_methods("ImageService", engine.image_service),
+                }
+                server = RpcServer(
+                    method_resolver(methods), RpcLimits(message_bytes_max=self._config.message_bytes_max)
+                )
+                await server.listen_unix(self._config.listen)
+                self.connection.set_handlers(
+                    {
+                        **self._in_process_handlers("RuntimeService", service),
+                        **self._in_process_handlers("ImageService", engine.image_service),
+                    }
                 )
                 self._is_listening = True
                 log.info("runtime ready", socket=str(self._config.listen), engine=self._config.engine)
                 try:
                     await asyncio.Event().wait()
                 finally:
-                    self.connection.serve({})
+                    self.connection.set_handlers({})
                     await server.stop(0)
                     # The tasks of containers belong to the same group, so they are cancelled after all containers have
                     # ended.
@@ -118,70 +126,72 @@ class RuntimeServer:
             self._is_listening = False
             os.close(lock)
 
-    def _methods(self, name: str, service: object) -> dict[str, Method]:
+    def _grpc_methods(self, name: str, service: object) -> dict[str, Method]:
         methods: dict[str, Method] = {}
         for method in cri.DESCRIPTOR.services_by_name[name].methods:
-            call = getattr(service, _snake_case(method.name), _missing(method.name))
-            serve = self._stream if method.server_streaming else self._unary
-            methods[path_of(method)] = serve(method, call)
+            call = getattr(service, _snake_case(method.name), _unimplemented_handler(method.name))
+            serve = self._streaming_method if method.server_streaming else self._unary_method
+            methods[method_path(method)] = serve(method, call)
         return methods
 
-    def _functions(self, name: str, service: object) -> dict[str, Callable[[Any], Any]]:
+    def _in_process_handlers(self, name: str, service: object) -> dict[str, Callable[[Any], Any]]:
         """Returns the methods of a service for calls from this process, by the full name of their request type."""
         functions: dict[str, Callable[[Any], Any]] = {}
         for method in cri.DESCRIPTOR.services_by_name[name].methods:
-            call = getattr(service, _snake_case(method.name), _missing(method.name))
-            functions[method.input_type.full_name] = call if method.server_streaming else self._direct(method, call)
+            call = getattr(service, _snake_case(method.name), _unimplemented_handler(method.name))
+            functions[method.input_type.full_name] = (
+                call if method.server_streaming else self._wrap_handler(method, call)
+            )
         return functions
 
-    def _direct(self, method: MethodDescriptor, call: Callable[[Any], Any]) -> Callable[[Any], Any]:
+    def _wrap_handler(self, method: MethodDescriptor, call: Callable[[Any], Any]) -> Callable[[Any], Any]:
         operation = method.name
 
         async def answer(request: Any) -> Any:
-            self._count(operation)
+            self._count_call(operation)
             try:
                 result = call(request)
                 return result if isinstance(result, Message) else await result
-            except (RuntimeFault, OSError) as error:
-                raise self._failure(operation, error) from error
+            except (CriCallError, OSError) as error:
+                raise self._record_failure(operation, error) from error
 
         return answer
 
-    def _unary(self, method: MethodDescriptor, call: Callable[[Any], Any]) -> Method:
-        return unary(method, self._direct(method, call))
+    def _unary_method(self, method: MethodDescriptor, call: Callable[[Any], Any]) -> Method:
+        return unary_method(method, self._wrap_handler(method, call))
 
-    def _stream(self, method: MethodDescriptor, call: Callable[[Any], AsyncGenerator[Any, None]]) -> Method:
+    def _streaming_method(self, method: MethodDescriptor, call: Callable[[Any], AsyncGenerator[Any, None]]) -> Method:
         request = GetMessageClass(method.input_type)
 
         async def serve(stream: ServerCall) -> None:
-            self._count(method.name)
+            self._count_call(method.name)
             try:
                 async for data in stream.requests:
                     # Send the headers at once, so that the client knows that it will get all events from now on.
-                    stream.begin()
-                    async with contextlib.aclosing(call(decoded(request, data))) as messages:
+                    stream.send_headers()
+                    async with contextlib.aclosing(call(decode_message(request, data))) as messages:
                         async for message in messages:
                             await stream.write(message.SerializeToString())
-            except (RuntimeFault, OSError) as error:
-                raise self._failure(method.name, error) from error
+            except (CriCallError, OSError) as error:
+                raise self._record_failure(method.name, error) from error
 
         return StreamingMethod(serve)
 
-    def _count(self, operation: str) -> None:
+    def _count_call(self, operation: str) -> None:
         if (count := self._counts.get(operation)) is None:
             count = self._counts[operation] = self._operations.labels(operation)
         count.inc()
 
-    def _failure(self, operation: str, error: RuntimeFault | OSError) -> RpcError:
+    def _record_failure(self, operation: str, error: CriCallError | OSError) -> RpcError:
         """Counts a failed call, and returns its gRPC error."""
         self._failures.labels(operation).inc()
-        if isinstance(error, RuntimeFault):
+        if isinstance(error, CriCallError):
             return RpcError(StatusCode[error.code], error.message)
         log.warning("CRI call failed", operation=operation, error=str(error))
         return RpcError(StatusCode.UNKNOWN, f"{operation}: {error}")
 
 
-def _claim(config: Config) -> int:
+def _lock_root_directory(config: Config) -> int:
     """Locks the root directory for this process and removes an old socket. Returns the file descriptor of the lock."""
     if len(os.fsencode(config.listen)) > SOCKET_PATH_BYTES_MAX:
         raise StartError(f"the socket's path is longer than {SOCKET_PATH_BYTES_MAX} bytes: {config.listen}")
@@ -204,7 +214,7 @@ def _claim(config: Config) -> int:
     return lock
 
 
-def _missing(operation: str) -> Callable[[Any], Any]:
+def _unimplemented_handler(operation: str) -> Callable[[Any], Any]:
     def refuse(request: Any) -> Any:
         raise unimplemented(f"{operation} is not supported yet by minik8s's runtime")
 

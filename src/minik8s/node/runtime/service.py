@@ -1,6 +1,6 @@
 """The CRI RuntimeService: implements the calls for sandboxes and containers. server.py serves it over gRPC.
 
-Methods have the names of CRI's calls in snake case, take its requests, return its responses and raise RuntimeFault. As
+Methods have the names of CRI's calls in snake case, take its requests, return its responses and raise CriCallError. As
 CRI requires, stopping or removing a missing sandbox or container succeeds.
 """
 
@@ -16,19 +16,19 @@ from typing import Any
 
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
-from minik8s.kit.time.shielded import shielded
+from minik8s.kit.time.shielded_wait import await_shielded
 from minik8s.node.runtime import cdi
 from minik8s.node.runtime.container import Container
 from minik8s.node.runtime.engines.engine import Engine
-from minik8s.node.runtime.errors import RuntimeFault, failed, invalid, not_now
-from minik8s.node.runtime.events import ContainerEvents
-from minik8s.node.runtime.inventory import Inventory
+from minik8s.node.runtime.errors import CriCallError, failed_precondition, invalid_argument, operation_failed
+from minik8s.node.runtime.events import ContainerEventBroadcaster
+from minik8s.node.runtime.inventory import SandboxAndContainerIndex
 from minik8s.node.runtime.sandbox import Sandbox
-from minik8s.node.runtime.state import ContainerRecord, SandboxRecord, State
-from minik8s.node.runtime.stats import RuntimeStats
-from minik8s.node.runtime.streaming.attach import Attach
-from minik8s.node.runtime.streaming.exec import Exec
-from minik8s.node.runtime.streaming.port_forward import PortForward
+from minik8s.node.runtime.state import ContainerRecord, RuntimeStateStore, SandboxRecord
+from minik8s.node.runtime.stats import RuntimeStatsCollector
+from minik8s.node.runtime.streaming.attach import AttachSession
+from minik8s.node.runtime.streaming.exec import ExecSession
+from minik8s.node.runtime.streaming.port_forward import PortForwardSession
 from minik8s.node.runtime.streaming.server import StreamServer
 from minik8s.wire.cri import api_pb2 as cri
 
@@ -45,59 +45,59 @@ class RuntimeService:
     """Handles the CRI calls for all sandboxes and containers of one root directory."""
 
     def __init__(
-        self, engine: Engine, state: State, streams: StreamServer, *, clock: Clock, rng: random.Random
+        self, engine: Engine, state: RuntimeStateStore, streams: StreamServer, *, clock: Clock, rng: random.Random
     ) -> None:
         self._engine = engine
-        self._stats = RuntimeStats(engine, clock)
+        self._stats = RuntimeStatsCollector(engine, clock)
         self._state = state
         self._streams = streams
         self._clock = clock
         self._rng = rng
-        self._all = Inventory()
-        self._events = ContainerEvents()
+        self._all = SandboxAndContainerIndex()
+        self._events = ContainerEventBroadcaster()
         self._last_ns = 0
         self._spawn: Spawn | None = None
 
-    async def open(self, spawn: Spawn) -> None:
+    async def restore_state(self, spawn: Spawn) -> None:
         """Restores the sandboxes and containers of an earlier server. `spawn` runs the tasks of containers."""
         self._spawn = spawn
-        for stored in self._state.sandboxes():
+        for stored in self._state.load_sandboxes():
             self._all.add_sandbox(Sandbox(stored))
         async with asyncio.TaskGroup() as group:
             for sandbox in self._all.sandboxes.values():
-                group.create_task(self._adopt(sandbox))
-        for record in self._state.containers():
+                group.create_task(self._adopt_sandbox(sandbox))
+        for record in self._state.load_containers():
             home = self._all.sandboxes.get(record.sandbox_id)
             if home is None:
                 self._state.drop_container(record.id)
                 continue
-            container = self._container(record, home)
+            container = self._new_container(record, home)
             self._all.add_container(container)
             if container.adopt():
                 spawn(container.run())
                 log.info("container adopted", container=record.id, name=container.config.metadata.name)
-        self._engine.sweep(self._all.containers)
+        self._engine.remove_orphans(self._all.containers)
 
     async def stop_all(self, grace_s: float) -> None:
         """Stops all containers in parallel, then their sandboxes. Called when the server stops."""
         async with asyncio.TaskGroup() as group:
             for container in self._all.containers.values():
-                group.create_task(_end(container, grace_s))
+                group.create_task(_try_stop_container(container, grace_s))
         async with asyncio.TaskGroup() as group:
             for sandbox in self._all.sandboxes.values():
-                group.create_task(self._take_down(sandbox))
+                group.create_task(self._try_stop_sandbox(sandbox))
         self._engine.close()
 
     def version(self, request: cri.VersionRequest) -> cri.VersionResponse:
         return cri.VersionResponse(
             version="0.1.0",
             runtime_name="minik8s",
-            runtime_version=f"{_release()}+{self._engine.runs}",
+            runtime_version=f"{_minik8s_version()}+{self._engine.runs}",
             runtime_api_version="v1",
         )
 
     def status(self, request: cri.StatusRequest) -> cri.StatusResponse:
-        network_fault = self._engine.network_fault()
+        network_fault = self._engine.network_error()
         conditions = [
             cri.RuntimeCondition(type="RuntimeReady", status=True),
             cri.RuntimeCondition(
@@ -134,15 +134,15 @@ class RuntimeService:
     async def run_pod_sandbox(self, request: cri.RunPodSandboxRequest) -> cri.RunPodSandboxResponse:
         config = request.config
         if not config.metadata.name or not config.metadata.uid:
-            raise invalid("sandbox metadata must have a name and a uid")
+            raise invalid_argument("sandbox metadata must have a name and a uid")
         if request.runtime_handler not in ("", *self._engine.handlers):
             why = f'no runtime for "{request.runtime_handler}" is configured'  # containerd's words
-            raise failed(f"failed to get sandbox runtime: {why}")
+            raise operation_failed(f"failed to get sandbox runtime: {why}")
         config.hostname = config.hostname or config.annotations.get(NODE_NAME, "")
         uid = config.metadata.uid
         for sandbox in self._all.sandboxes.values():
             if sandbox.uid == uid and sandbox.config.metadata == config.metadata:
-                raise RuntimeFault("ALREADY_EXISTS", f'sandbox of pod "{config.metadata.name}" exists already')
+                raise CriCallError("ALREADY_EXISTS", f'sandbox of pod "{config.metadata.name}" exists already')
         record = SandboxRecord(
             id=self._new_id(),
             config=config.SerializeToString(),
@@ -151,22 +151,22 @@ class RuntimeService:
             ready=False,
         )
         has_own_network = config.linux.security_context.namespace_options.network != cri.NamespaceMode.NODE
-        if has_own_network and (error := self._engine.network_fault()):
-            raise not_now(f"the pod network is not ready: {error}")
+        if has_own_network and (error := self._engine.network_error()):
+            raise failed_precondition(f"the pod network is not ready: {error}")
         # Save the record first: if this server is killed now, the next one gets the request to remove the sandbox.
         self._state.save_sandbox(record)
         sandbox = Sandbox(record)
         self._all.add_sandbox(sandbox)
         sandbox.starting = asyncio.ensure_future(self._engine.start_sandbox(record, config))
         try:
-            addresses = await shielded(sandbox.starting)
-        except (OSError, RuntimeFault):
-            if await self._take_down(sandbox):
+            addresses = await await_shielded(sandbox.starting)
+        except (OSError, CriCallError):
+            if await self._try_stop_sandbox(sandbox):
                 await self.remove_pod_sandbox(cri.RemovePodSandboxRequest(pod_sandbox_id=record.id))
             raise
         sandbox.starting = None
         if sandbox.is_ending:
-            raise not_now(f'sandbox "{record.id}" was stopped while it started')
+            raise failed_precondition(f'sandbox "{record.id}" was stopped while it started')
         record.ip, record.additional_ips = next(iter(addresses), ""), tuple(addresses[1:])
         record.ready = True
         self._state.save_sandbox(record)
@@ -176,8 +176,8 @@ class RuntimeService:
         if sandbox := self._all.find_sandbox(request.pod_sandbox_id):
             sandbox.is_ending = True
             # Not a TaskGroup, which would raise an exception group.
-            await asyncio.gather(*(container.stop(0) for container in self._all.members(sandbox.record.id)))
-            await self._stop(sandbox)
+            await asyncio.gather(*(container.stop(0) for container in self._all.sandbox_containers(sandbox.record.id)))
+            await self._stop_sandbox(sandbox)
             if sandbox.record.ready:
                 sandbox.record.ready = False
                 self._state.save_sandbox(sandbox.record)
@@ -187,40 +187,43 @@ class RuntimeService:
         if sandbox := self._all.find_sandbox(request.pod_sandbox_id):
             name = sandbox.record.id
             await self.stop_pod_sandbox(cri.StopPodSandboxRequest(pod_sandbox_id=name))
-            for container in self._all.members(name):
+            for container in self._all.sandbox_containers(name):
                 await self.remove_container(cri.RemoveContainerRequest(container_id=container.record.id))
             if self._all.remove_sandbox(sandbox):
                 await self._state.run_blocking(self._state.drop_sandbox, name)
         return cri.RemovePodSandboxResponse()
 
     def pod_sandbox_status(self, request: cri.PodSandboxStatusRequest) -> cri.PodSandboxStatusResponse:
-        sandbox = self._all.sandbox(request.pod_sandbox_id)
+        sandbox = self._all.get_sandbox(request.pod_sandbox_id)
         return cri.PodSandboxStatusResponse(
             status=sandbox.status(),
-            containers_statuses=[container.status() for container in self._all.members(sandbox.record.id)],
+            containers_statuses=[container.status() for container in self._all.sandbox_containers(sandbox.record.id)],
             timestamp=self._now_ns(),
         )
 
     def list_pod_sandbox(self, request: cri.ListPodSandboxRequest) -> cri.ListPodSandboxResponse:
         filter_ = request.filter
         sandboxes = [
-            sandbox.summary()
+            sandbox.list_entry()
             for sandbox in self._all.select_sandboxes(filter_)
             if not filter_.HasField("state") or sandbox.state == filter_.state.state
         ]
         return cri.ListPodSandboxResponse(items=sandboxes)
 
     async def create_container(self, request: cri.CreateContainerRequest) -> cri.CreateContainerResponse:
-        config, edits = request.config, cdi.OciEdits()
+        config, edits = request.config, cdi.OciContainerEdits()
         if cdi.device_names(config):
             specs = await asyncio.to_thread(cdi.read_specs)
             config, edits = cdi.with_devices(config, specs), cdi.oci_edits(config, specs)
-        sandbox = self._all.sandbox(request.pod_sandbox_id)
-        _check_ready(sandbox)
+        sandbox = self._all.get_sandbox(request.pod_sandbox_id)
+        _check_sandbox_ready(sandbox)
         if not config.metadata.name:
-            raise invalid("container metadata must have a name")
-        if any(container.config.metadata == config.metadata for container in self._all.members(sandbox.record.id)):
-            raise RuntimeFault("ALREADY_EXISTS", f'container "{config.metadata.name}" exists already')
+            raise invalid_argument("container metadata must have a name")
+        if any(
+            container.config.metadata == config.metadata
+            for container in self._all.sandbox_containers(sandbox.record.id)
+        ):
+            raise CriCallError("ALREADY_EXISTS", f'container "{config.metadata.name}" exists already')
         directory = sandbox.config.log_directory
         record = ContainerRecord(
             id=self._new_id(),
@@ -230,23 +233,23 @@ class RuntimeService:
             created_at_ns=self._now_ns(),
         )
         self._state.save_container(record)
-        container = self._container(record, sandbox)
+        container = self._new_container(record, sandbox)
         try:
             container.prepare(edits)
-        except (OSError, RuntimeFault) as error:
-            await container.discard()
+        except (OSError, CriCallError) as error:
+            await container.delete_files()
             # The pod's shared resources may have been removed; then the kubelet has to create a new sandbox.
-            await self._adopt(sandbox)
-            if isinstance(error, RuntimeFault):
+            await self._adopt_sandbox(sandbox)
+            if isinstance(error, CriCallError):
                 raise
-            raise failed(f"cannot prepare the container's directory: {error}") from error
+            raise operation_failed(f"cannot prepare the container's directory: {error}") from error
         self._all.add_container(container)
-        self._publish(container, cri.ContainerEventType.CONTAINER_CREATED_EVENT)
+        self._publish_event(container, cri.ContainerEventType.CONTAINER_CREATED_EVENT)
         return cri.CreateContainerResponse(container_id=record.id)
 
     async def start_container(self, request: cri.StartContainerRequest) -> cri.StartContainerResponse:
-        container = self._all.container(request.container_id)
-        _check_ready(self._all.sandbox(container.record.sandbox_id))
+        container = self._all.get_container(request.container_id)
+        _check_sandbox_ready(self._all.get_sandbox(container.record.sandbox_id))
         await container.start()
         assert self._spawn is not None, "open comes first"
         self._spawn(container.run())
@@ -263,8 +266,8 @@ class RuntimeService:
         if container := self._all.find_container(request.container_id):
             await container.stop(0)
             if self._all.remove_container(container):
-                await container.discard()
-                self._publish(container, cri.ContainerEventType.CONTAINER_DELETED_EVENT)
+                await container.delete_files()
+                self._publish_event(container, cri.ContainerEventType.CONTAINER_DELETED_EVENT)
         return cri.RemoveContainerResponse()
 
     def list_containers(self, request: cri.ListContainersRequest) -> cri.ListContainersResponse:
@@ -272,21 +275,21 @@ class RuntimeService:
         return cri.ListContainersResponse(containers=containers)
 
     def container_status(self, request: cri.ContainerStatusRequest) -> cri.ContainerStatusResponse:
-        return cri.ContainerStatusResponse(status=self._all.container(request.container_id).status())
+        return cri.ContainerStatusResponse(status=self._all.get_container(request.container_id).status())
 
     def reopen_container_log(self, request: cri.ReopenContainerLogRequest) -> cri.ReopenContainerLogResponse:
-        self._all.container(request.container_id).reopen_log()
+        self._all.get_container(request.container_id).reopen_log()
         return cri.ReopenContainerLogResponse()
 
     async def update_container_resources(
         self, request: cri.UpdateContainerResourcesRequest
     ) -> cri.UpdateContainerResourcesResponse:
-        await asyncio.to_thread(self._all.running(request.container_id).update, request.linux)
+        await asyncio.to_thread(self._all.get_running_container(request.container_id).update_resources, request.linux)
         return cri.UpdateContainerResourcesResponse()
 
     async def container_stats(self, request: cri.ContainerStatsRequest) -> cri.ContainerStatsResponse:
         return cri.ContainerStatsResponse(
-            stats=await self._stats.of_container(self._all.container(request.container_id))
+            stats=await self._stats.stats_of_container(self._all.get_container(request.container_id))
         )
 
     async def list_container_stats(self, request: cri.ListContainerStatsRequest) -> cri.ListContainerStatsResponse:
@@ -295,74 +298,74 @@ class RuntimeService:
             id=stats_filter.id, pod_sandbox_id=stats_filter.pod_sandbox_id, label_selector=stats_filter.label_selector
         )
         return cri.ListContainerStatsResponse(
-            stats=await self._stats.of_containers(self._all.select_containers(filter_))
+            stats=await self._stats.stats_of_containers(self._all.select_containers(filter_))
         )
 
     async def pod_sandbox_stats(self, request: cri.PodSandboxStatsRequest) -> cri.PodSandboxStatsResponse:
-        sandbox = self._all.sandbox(request.pod_sandbox_id)
-        (stats,) = await self._stats.of_sandboxes({sandbox: self._all.members(sandbox.record.id)})
+        sandbox = self._all.get_sandbox(request.pod_sandbox_id)
+        (stats,) = await self._stats.stats_of_sandboxes({sandbox: self._all.sandbox_containers(sandbox.record.id)})
         return cri.PodSandboxStatsResponse(stats=stats)
 
     async def list_pod_sandbox_stats(self, request: cri.ListPodSandboxStatsRequest) -> cri.ListPodSandboxStatsResponse:
         sandboxes = {
-            sandbox: self._all.members(sandbox.record.id)
+            sandbox: self._all.sandbox_containers(sandbox.record.id)
             for sandbox in self._all.select_sandboxes(request.filter)
             if sandbox.record.ready
         }
-        return cri.ListPodSandboxStatsResponse(stats=await self._stats.of_sandboxes(sandboxes))
+        return cri.ListPodSandboxStatsResponse(stats=await self._stats.stats_of_sandboxes(sandboxes))
 
     async def exec_sync(self, request: cri.ExecSyncRequest) -> cri.ExecSyncResponse:
-        result = await self._all.container(request.container_id).execute(list(request.cmd), request.timeout)
+        result = await self._all.get_container(request.container_id).exec_sync(list(request.cmd), request.timeout)
         return cri.ExecSyncResponse(stdout=result.stdout, stderr=result.stderr, exit_code=result.exit_code)
 
     def exec(self, request: cri.ExecRequest) -> cri.ExecResponse:
         _check_streams(request)
         if not request.cmd:
-            raise invalid("no command to execute")
-        container = self._all.running(request.container_id)
-        return cri.ExecResponse(url=self._streams.offer("exec", Exec(container, request)))
+            raise invalid_argument("no command to execute")
+        container = self._all.get_running_container(request.container_id)
+        return cri.ExecResponse(url=self._streams.register_session("exec", ExecSession(container, request)))
 
     def attach(self, request: cri.AttachRequest) -> cri.AttachResponse:
         _check_streams(request)
-        container = self._all.running(request.container_id)
-        return cri.AttachResponse(url=self._streams.offer("attach", Attach(container, request)))
+        container = self._all.get_running_container(request.container_id)
+        return cri.AttachResponse(url=self._streams.register_session("attach", AttachSession(container, request)))
 
     def port_forward(self, request: cri.PortForwardRequest) -> cri.PortForwardResponse:
-        sandbox = self._all.sandbox(request.pod_sandbox_id)
-        _check_ready(sandbox)
+        sandbox = self._all.get_sandbox(request.pod_sandbox_id)
+        _check_sandbox_ready(sandbox)
 
         def open_socket() -> tuple[socket.socket, str]:
             if sandbox.is_ending:  # its address may belong to another pod by now, or to this machine
                 raise ConnectionRefusedError(errno.ECONNREFUSED, "the pod has ended")
-            return self._engine.open_socket(sandbox.record)
+            return self._engine.open_pod_socket(sandbox.record)
 
-        session = PortForward(sandbox.record.id, open_socket)
-        return cri.PortForwardResponse(url=self._streams.offer("portforward", session))
+        session = PortForwardSession(sandbox.record.id, open_socket)
+        return cri.PortForwardResponse(url=self._streams.register_session("portforward", session))
 
     def get_container_events(self, request: cri.GetEventsRequest) -> AsyncIterator[cri.ContainerEventResponse]:
         return self._events.subscribe()
 
-    async def _adopt(self, sandbox: Sandbox) -> None:
+    async def _adopt_sandbox(self, sandbox: Sandbox) -> None:
         if sandbox.record.ready:
             sandbox.record.ready = await self._engine.adopt_sandbox(sandbox.record)
 
-    async def _stop(self, sandbox: Sandbox) -> None:
+    async def _stop_sandbox(self, sandbox: Sandbox) -> None:
         sandbox.is_ending = True
         async with sandbox.stopping:
             if sandbox.starting:
                 await asyncio.wait([sandbox.starting])
             await self._engine.stop_sandbox(sandbox.record, sandbox.config)
 
-    async def _take_down(self, sandbox: Sandbox) -> bool:
+    async def _try_stop_sandbox(self, sandbox: Sandbox) -> bool:
         """Stops a sandbox and returns whether all its resources are removed. If not, the next stop tries again."""
         try:
-            await self._stop(sandbox)
-        except (OSError, RuntimeFault) as error:
+            await self._stop_sandbox(sandbox)
+        except (OSError, CriCallError) as error:
             log.warning("failed to stop sandbox", sandbox=sandbox.record.id, error=str(error))
             return False
         return True
 
-    def _publish(self, container: Container, kind: "cri.ContainerEventType") -> None:
+    def _publish_event(self, container: Container, kind: "cri.ContainerEventType") -> None:
         sandbox = self._all.sandboxes.get(container.record.sandbox_id)
         self._events.publish(
             cri.ContainerEventResponse(
@@ -373,7 +376,7 @@ class RuntimeService:
             )
         )
 
-    def _container(self, record: ContainerRecord, sandbox: Sandbox) -> Container:
+    def _new_container(self, record: ContainerRecord, sandbox: Sandbox) -> Container:
         return Container(
             record,
             sandbox.config,
@@ -381,7 +384,7 @@ class RuntimeService:
             engine=self._engine,
             state=self._state,
             clock=self._clock,
-            on_change=self._publish,
+            on_change=self._publish_event,
         )
 
     def _new_id(self) -> str:
@@ -394,28 +397,28 @@ class RuntimeService:
 
 
 @cache
-def _release() -> str:
+def _minik8s_version() -> str:
     """Returns the version of minik8s. Reading it takes milliseconds, and a process may have many runtimes."""
     return metadata.version("minik8s")
 
 
-async def _end(container: Container, grace_s: float) -> None:
+async def _try_stop_container(container: Container, grace_s: float) -> None:
     """Stops one container. A failure is only logged, so that the other containers are stopped, too."""
     try:
         await container.stop(grace_s, waits_for_deaf=False)
-    except (OSError, RuntimeFault) as error:
+    except (OSError, CriCallError) as error:
         log.warning("failed to stop container", container=container.record.id, error=str(error))
 
 
-def _check_ready(sandbox: Sandbox) -> None:
-    """Raises RuntimeFault if no container can start in the sandbox."""
+def _check_sandbox_ready(sandbox: Sandbox) -> None:
+    """Raises CriCallError if no container can start in the sandbox."""
     if sandbox.is_ending or not sandbox.record.ready:
-        raise not_now(f'sandbox "{sandbox.record.id}" is not ready')
+        raise failed_precondition(f'sandbox "{sandbox.record.id}" is not ready')
 
 
 def _check_streams(request: cri.ExecRequest | cri.AttachRequest) -> None:
-    """Validates the requested streams, as upstream's streaming server does. Raises RuntimeFault."""
+    """Validates the requested streams, as upstream's streaming server does. Raises CriCallError."""
     if request.tty and request.stderr:
-        raise invalid("tty and stderr cannot both be true")
+        raise invalid_argument("tty and stderr cannot both be true")
     if not (request.stdin or request.stdout or request.stderr):
-        raise invalid("one of stdin, stdout, or stderr must be set")
+        raise invalid_argument("one of stdin, stdout, or stderr must be set")

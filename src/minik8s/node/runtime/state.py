@@ -64,7 +64,7 @@ class NetworkRecord(msgspec.Struct, kw_only=True):
     last_ip: str = ""
 
 
-class State:
+class RuntimeStateStore:
     """Stores the sandboxes, containers and pod network of a runtime in files below `root`.
 
     The constructor opens no files.
@@ -83,15 +83,15 @@ class State:
 
     def save_sandbox(self, record: SandboxRecord) -> None:
         """Writes the record of a sandbox. Raises OSError."""
-        _replace(self.sandbox_directory(record.id) / "sandbox.json", record)
+        _write_record(self.sandbox_directory(record.id) / "sandbox.json", record)
 
     def save_container(self, record: ContainerRecord) -> None:
         """Writes the record of a container. Raises OSError."""
-        _replace(self.container_directory(record.id) / "container.json", record)
+        _write_record(self.container_directory(record.id) / "container.json", record)
 
     def save_network(self, record: NetworkRecord) -> None:
         """Writes the network record. Raises OSError."""
-        _replace(self.root / "network.json", record)
+        _write_record(self.root / "network.json", record)
 
     def drop_sandbox(self, sandbox_id: str) -> None:
         """Deletes the record and all files of a sandbox."""
@@ -101,26 +101,26 @@ class State:
         """Deletes the record and all files of a container."""
         shutil.rmtree(self.container_directory(container_id), ignore_errors=True)
 
-    def sandboxes(self) -> list[SandboxRecord]:
+    def load_sandboxes(self) -> list[SandboxRecord]:
         """Returns all stored sandboxes."""
-        return self._load("sandboxes", "sandbox.json", SandboxRecord)
+        return self._load_records("sandboxes", "sandbox.json", SandboxRecord)
 
-    def containers(self) -> list[ContainerRecord]:
+    def load_containers(self) -> list[ContainerRecord]:
         """Returns all stored containers."""
-        return self._load("containers", "container.json", ContainerRecord)
+        return self._load_records("containers", "container.json", ContainerRecord)
 
-    def network(self) -> NetworkRecord:
+    def load_network(self) -> NetworkRecord:
         """Returns the network record, which is empty until the kubelet has sent a pod CIDR."""
-        return _read(self.root / "network.json", NetworkRecord) or NetworkRecord()
+        return _read_record(self.root / "network.json", NetworkRecord) or NetworkRecord()
 
     async def run_blocking(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Calls a function that handles the files of a sandbox or container in a thread."""
         return await asyncio.to_thread(function, *args, **kwargs)
 
-    def _load(self, directory: str, file_name: str, kind: type[R]) -> list[R]:
+    def _load_records(self, directory: str, file_name: str, kind: type[R]) -> list[R]:
         records = []
         for home in sorted((self.root / directory).glob("*")):
-            record = _read(home / file_name, kind)
+            record = _read_record(home / file_name, kind)
             if record is None:
                 log.warning("deleting unreadable record", directory=str(home))
                 shutil.rmtree(home, ignore_errors=True)
@@ -129,7 +129,7 @@ class State:
         return records
 
 
-def _replace(path: Path, record: msgspec.Struct) -> None:
+def _write_record(path: Path, record: msgspec.Struct) -> None:
     path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
     scratch = path.with_name(f".{path.name}")
     fd = os.open(scratch, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
@@ -138,7 +138,7 @@ def _replace(path: Path, record: msgspec.Struct) -> None:
     scratch.replace(path)
 
 
-def _read(path: Path, kind: type[R]) -> R | None:
+def _read_record(path: Path, kind: type[R]) -> R | None:
     try:
         return msgspec.json.decode(path.read_bytes(), type=kind)
     except (FileNotFoundError, msgspec.DecodeError):

@@ -11,7 +11,7 @@ from operator import add
 
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.container import Container
-from minik8s.node.runtime.engines.engine import Engine, EngineUsage
+from minik8s.node.runtime.engines.engine import ContainerResourceUsage, Engine
 from minik8s.node.runtime.sandbox import Sandbox
 from minik8s.wire.cri import api_pb2 as cri
 
@@ -19,7 +19,7 @@ PERIOD_S = 5.0
 PATIENCE_S = 0.5  # how long a call waits for new disk usage
 
 
-class RuntimeStats:
+class RuntimeStatsCollector:
     """Collects resource usage from the engine, with one request for all containers of a call."""
 
     def __init__(self, engine: Engine, clock: Clock) -> None:
@@ -27,18 +27,18 @@ class RuntimeStats:
         self._clock = clock
         self._measuring: asyncio.Future[None] | None = None
 
-    async def of_container(self, container: Container) -> cri.ContainerStats:
+    async def stats_of_container(self, container: Container) -> cri.ContainerStats:
         """Returns the stats of a container, without values if it is not running."""
-        return _container_stats(container, (await self._usage([container])).get(container), self._now_ns())
+        return _container_stats(container, (await self._usage_by_container([container])).get(container), self._now_ns())
 
-    async def of_containers(self, containers: Iterable[Container]) -> list[cri.ContainerStats]:
+    async def stats_of_containers(self, containers: Iterable[Container]) -> list[cri.ContainerStats]:
         """Returns the stats of the running containers."""
-        usage = await self._usage(containers)
+        usage = await self._usage_by_container(containers)
         return [_container_stats(container, used, self._now_ns()) for container, used in usage.items()]
 
-    async def of_sandboxes(self, members: Mapping[Sandbox, Sequence[Container]]) -> list[cri.PodSandboxStats]:
+    async def stats_of_sandboxes(self, members: Mapping[Sandbox, Sequence[Container]]) -> list[cri.PodSandboxStats]:
         """Returns the stats of sandboxes: the sums of their running containers."""
-        usage = await self._usage(container for containers in members.values() for container in containers)
+        usage = await self._usage_by_container(container for containers in members.values() for container in containers)
         return [
             _sandbox_stats(
                 sandbox, {container: usage[container] for container in containers if container in usage}, self._now_ns()
@@ -46,83 +46,87 @@ class RuntimeStats:
             for sandbox, containers in members.items()
         ]
 
-    async def _usage(self, containers: Iterable[Container]) -> dict[Container, EngineUsage]:
+    async def _usage_by_container(self, containers: Iterable[Container]) -> dict[Container, ContainerResourceUsage]:
         running = {container.record.id: container for container in containers if container.record.state == "running"}
         if not running:
             return {}
         usages = await asyncio.to_thread(self._engine.usage, [container.bundle for container in running.values()])
-        await self._measure(running.values())
+        await self._update_layer_sizes(running.values())
         return {running[name]: usage for name, usage in usages.items()}
 
-    async def _measure(self, containers: Collection[Container]) -> None:
+    async def _update_layer_sizes(self, containers: Collection[Container]) -> None:
         """Updates the sizes of writable layers, one after the other in a thread."""
         if self._measuring is None or self._measuring.done():
             due_ns = self._now_ns() - round(PERIOD_S * 1e9)
             due = [container for container in containers if container.written is None or container.written[0] <= due_ns]
-            self._measuring = asyncio.ensure_future(asyncio.to_thread(self._look, due)) if due else None
+            self._measuring = asyncio.ensure_future(asyncio.to_thread(self._measure_layers, due)) if due else None
         if self._measuring:
             await asyncio.wait([self._measuring], timeout=PATIENCE_S)
 
-    def _look(self, containers: Iterable[Container]) -> None:
+    def _measure_layers(self, containers: Iterable[Container]) -> None:
         for container in containers:
-            container.written = self._now_ns(), self._engine.written(container.bundle)
+            container.written = self._now_ns(), self._engine.writable_layer_usage(container.bundle)
 
     def _now_ns(self) -> int:
         return round(self._clock.now_s() * 1e9)
 
 
-def _container_stats(container: Container, usage: EngineUsage | None, now_ns: int) -> cri.ContainerStats:
+def _container_stats(container: Container, usage: ContainerResourceUsage | None, now_ns: int) -> cri.ContainerStats:
     config = container.config
     attributes = cri.ContainerAttributes(
         id=container.record.id, metadata=config.metadata, labels=config.labels, annotations=config.annotations
     )
     return cri.ContainerStats(
         attributes=attributes,
-        cpu=_cpu(usage, now_ns),
-        memory=_memory(usage, now_ns),
-        writable_layer=_writable_layer(container) if usage else None,
+        cpu=_cpu_usage(usage, now_ns),
+        memory=_memory_usage(usage, now_ns),
+        writable_layer=_writable_layer_usage(container) if usage else None,
     )
 
 
-def _sandbox_stats(sandbox: Sandbox, usage: Mapping[Container, EngineUsage], now_ns: int) -> cri.PodSandboxStats:
+def _sandbox_stats(
+    sandbox: Sandbox, usage: Mapping[Container, ContainerResourceUsage], now_ns: int
+) -> cri.PodSandboxStats:
     config = sandbox.config
     attributes = cri.PodSandboxAttributes(
         id=sandbox.record.id, metadata=config.metadata, labels=config.labels, annotations=config.annotations
     )
     total = reduce(add, usage.values()) if usage else None
     containers = [_container_stats(container, used, now_ns) for container, used in usage.items()]
-    linux = cri.LinuxPodSandboxStats(cpu=_cpu(total, now_ns), memory=_memory(total, now_ns), containers=containers)
+    linux = cri.LinuxPodSandboxStats(
+        cpu=_cpu_usage(total, now_ns), memory=_memory_usage(total, now_ns), containers=containers
+    )
     return cri.PodSandboxStats(attributes=attributes, linux=linux)
 
 
-def _cpu(usage: EngineUsage | None, now_ns: int) -> cri.CpuUsage | None:
-    return cri.CpuUsage(timestamp=now_ns, usage_core_nano_seconds=_number(usage.cpu_ns)) if usage else None
+def _cpu_usage(usage: ContainerResourceUsage | None, now_ns: int) -> cri.CpuUsage | None:
+    return cri.CpuUsage(timestamp=now_ns, usage_core_nano_seconds=_uint64_value(usage.cpu_ns)) if usage else None
 
 
-def _memory(usage: EngineUsage | None, now_ns: int) -> cri.MemoryUsage | None:
+def _memory_usage(usage: ContainerResourceUsage | None, now_ns: int) -> cri.MemoryUsage | None:
     if usage is None:
         return None
     return cri.MemoryUsage(
         timestamp=now_ns,
-        working_set_bytes=_number(usage.working_set_bytes),
-        usage_bytes=_number(usage.memory_bytes),
-        rss_bytes=_number(usage.rss_bytes),
-        page_faults=_number(usage.page_faults),
-        major_page_faults=_number(usage.major_page_faults),
+        working_set_bytes=_uint64_value(usage.working_set_bytes),
+        usage_bytes=_uint64_value(usage.memory_bytes),
+        rss_bytes=_uint64_value(usage.rss_bytes),
+        page_faults=_uint64_value(usage.page_faults),
+        major_page_faults=_uint64_value(usage.major_page_faults),
     )
 
 
-def _writable_layer(container: Container) -> cri.FilesystemUsage | None:
+def _writable_layer_usage(container: Container) -> cri.FilesystemUsage | None:
     if container.written is None:
         return None
     at_ns, written = container.written
     return cri.FilesystemUsage(
         timestamp=at_ns,
         fs_id=cri.FilesystemIdentifier(mountpoint=str(container.home)),
-        used_bytes=_number(written.size_bytes),
-        inodes_used=_number(written.inodes),
+        used_bytes=_uint64_value(written.size_bytes),
+        inodes_used=_uint64_value(written.inodes),
     )
 
 
-def _number(value: int) -> cri.UInt64Value:
+def _uint64_value(value: int) -> cri.UInt64Value:
     return cri.UInt64Value(value=value)

@@ -44,10 +44,10 @@ class SnapshotSummary(NamedTuple):
     size_bytes: int
 
 
-def pieces(machine: StoreStateMachine) -> Iterator[bytes]:
+def encode_backup(machine: StoreStateMachine) -> Iterator[bytes]:
     """Yield the backup of the state at the first `next`, in pieces of at most 32 KiB. The last piece is the digest."""
     digest = hashlib.sha256()
-    for data in _framed(machine.snapshot()):
+    for data in _frame_chunks(machine.snapshot()):
         digest.update(data)
         for start in range(0, len(data), _PIECE_BYTES):
             yield data[start : start + _PIECE_BYTES]
@@ -56,10 +56,10 @@ def pieces(machine: StoreStateMachine) -> Iterator[bytes]:
 
 def read(file: BinaryIO) -> StoreStateMachine:
     """Read the state in a backup. Raises BackupUnreadable, NewerFormat, OSError."""
-    reader = _Reader(file)
+    reader = _BackupReader(file)
     machine = StoreStateMachine()
     try:
-        machine.restore(reader.chunks())
+        machine.restore(reader.read_chunks())
     except SnapshotUnreadable as error:
         raise BackupUnreadable(reader.offset, str(error)) from error
     return machine
@@ -78,13 +78,13 @@ def for_new_cluster(machine: StoreStateMachine, *, skipped_revisions: int = 0) -
         machine.space.mvcc.skip_revisions(skipped_revisions)
 
 
-def summary(machine: StoreStateMachine, size_bytes: int) -> SnapshotSummary:
+def snapshot_summary(machine: StoreStateMachine, size_bytes: int) -> SnapshotSummary:
     mvcc = machine.space.mvcc
     crc, _ = mvcc.hash_kv()
     return SnapshotSummary(crc, mvcc.revision, mvcc.key_count, mvcc.version_count, size_bytes)
 
 
-def _framed(chunks: Iterator[bytes]) -> Iterator[bytes]:
+def _frame_chunks(chunks: Iterator[bytes]) -> Iterator[bytes]:
     yield _MAGIC
     size_bytes = len(_MAGIC)
     for chunk in chunks:
@@ -95,7 +95,7 @@ def _framed(chunks: Iterator[bytes]) -> Iterator[bytes]:
     yield end + bytes(-(size_bytes + len(end)) % _BLOCK_BYTES)
 
 
-class _Reader:
+class _BackupReader:
     """Reads and checks the frames of a backup file, and knows its position in the file."""
 
     def __init__(self, file: BinaryIO) -> None:
@@ -103,33 +103,33 @@ class _Reader:
         self._digest = hashlib.sha256()
         self.offset = 0
 
-    def chunks(self) -> Iterator[bytes]:
-        magic = self._take(len(_MAGIC), "a header")
+    def read_chunks(self) -> Iterator[bytes]:
+        magic = self._read_exactly(len(_MAGIC), "a header")
         number = magic.removeprefix(_NAME).rstrip(b"\n")
         if magic.startswith(_NAME) and number.isdigit():
-            format_versions.check("the backup", int(number), FORMAT)
+            format_versions.check_format_version("the backup", int(number), FORMAT)
         if magic != _MAGIC:
             raise BackupUnreadable(0, "this is not a backup made by minik8s (etcd's are bbolt files)")
         while True:
             start = self.offset
-            length, crc = _FRAME.unpack(self._take(_FRAME.size, "a frame"))
+            length, crc = _FRAME.unpack(self._read_exactly(_FRAME.size, "a frame"))
             if length > _CHUNK_BYTES_MAX:
                 raise BackupUnreadable(start, f"a frame has an invalid length of {length} bytes")
-            chunk = self._take(length, "a frame's content")
+            chunk = self._read_exactly(length, "a frame's content")
             if zlib.crc32(chunk) != crc:
                 raise BackupUnreadable(start, "the checksum of a frame is wrong")
             if not length:
                 break
             yield chunk
-        if any(self._take(-self.offset % _BLOCK_BYTES, "the padding")):
+        if any(self._read_exactly(-self.offset % _BLOCK_BYTES, "the padding")):
             raise BackupUnreadable(start, "its padding is not empty")
         start, expected = self.offset, self._digest.digest()
-        if self._take(_DIGEST_BYTES, "the digest") != expected:
+        if self._read_exactly(_DIGEST_BYTES, "the digest") != expected:
             raise BackupUnreadable(start, "the digest of the file is wrong")
         if self._file.read(1):
             raise BackupUnreadable(self.offset, "there is data after its end")
 
-    def _take(self, count: int, what: str) -> bytes:
+    def _read_exactly(self, count: int, what: str) -> bytes:
         data = self._file.read(count)
         if len(data) < count:
             raise BackupUnreadable(self.offset + len(data), f"the file ends within {what}")

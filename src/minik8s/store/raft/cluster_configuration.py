@@ -50,17 +50,17 @@ class ClusterConfiguration(msgspec.Struct, frozen=True, array_like=True, forbid_
 
     def with_voter(self, name: str) -> "ClusterConfiguration":
         """Make a learner a voter. Raises MemberNotFound, MemberNotLearner."""
-        place = self.place(name)
+        place = self.member_address(name)
         if not place.is_learner:
             raise MemberNotLearner(f"{name!r} is a voter already")
         return ClusterConfiguration({**self.members, name: MemberAddress(place.host, place.port)})
 
-    def without(self, name: str) -> "ClusterConfiguration":
+    def without_member(self, name: str) -> "ClusterConfiguration":
         """Remove a member. Raises MemberNotFound."""
-        self.place(name)
+        self.member_address(name)
         return ClusterConfiguration({other: place for other, place in self.members.items() if other != name})
 
-    def place(self, name: str) -> MemberAddress:
+    def member_address(self, name: str) -> MemberAddress:
         """Return the address of a member. Raises MemberNotFound."""
         if name not in self.members:
             raise MemberNotFound(f"there is no member {name!r}")

@@ -126,15 +126,15 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     Watches on followers get events that much later, and a follower that stalls delays writes by two such rounds."""
 
     @property
-    def members(self) -> tuple[str, ...]:
+    def member_names(self) -> tuple[str, ...]:
         """All names, sorted."""
         return tuple(sorted(self.peers))
 
     @property
-    def bootstrap(self) -> ClusterConfiguration:
+    def initial_configuration(self) -> ClusterConfiguration:
         """The members until the log contains a configuration. A member that joins has no vote in it."""
         return ClusterConfiguration(
-            {name: MemberAddress(*self.peers[name], self.joins and name == self.name) for name in self.members}
+            {name: MemberAddress(*self.peers[name], self.joins and name == self.name) for name in self.member_names}
         )
 
     @property

@@ -13,22 +13,22 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration
 from minik8s.store.raft.config import RaftConfig
-from minik8s.store.raft.election import Elections
+from minik8s.store.raft.election import ElectionState
 from minik8s.store.raft.journal import Entry, Journal
 from minik8s.store.raft.messages import (
-    Ack,
-    Append,
+    AppendEntries,
+    AppendEntriesReply,
     Message,
     PreVote,
     PreVoteReply,
     RequestVote,
     StaleTerm,
     TimeoutNow,
-    Vote,
+    VoteGranted,
 )
-from minik8s.store.raft.pacing import ReplicationPacing
-from minik8s.store.raft.peers import FollowerProgress, Peers
-from minik8s.store.raft.pysync import Member, load
+from minik8s.store.raft.peers import FollowerProgress, PeerTrackingMixin
+from minik8s.store.raft.pysyncobj_loader import PySyncObjNode, load_syncobj_class
+from minik8s.store.raft.replication_pacing import ReplicationPacing
 
 log = get_logger(__name__)
 
@@ -37,14 +37,14 @@ _BATCHES_AT_ONCE = 8
 _ENTRIES_BETWEEN_LOOKS = 16
 
 
-class RaftCore(Peers):
+class RaftCore(PeerTrackingMixin):
     """The Raft state machine of one member. `make_core` combines it with a private copy of PySyncObj's SyncObj."""
 
     def __init__(
         self,
         config: RaftConfig,
         journal: Journal,
-        elections: Elections,
+        elections: ElectionState,
         clock: Clock,
         *,
         send: Callable[[str, Message], None],
@@ -63,7 +63,7 @@ class RaftCore(Peers):
         self._pacing = ReplicationPacing(config)
         self._has_deferred = False
         super().__init__(config, journal, clock)
-        if self._is_alone():
+        if self._is_only_voter():
             self._SyncObj__raftElectionDeadline = float("-inf")
 
     def next_wake_s(self) -> float:
@@ -86,129 +86,129 @@ class RaftCore(Peers):
         if self.is_leader():
             is_due = now_s >= self._SyncObj__newAppendEntriesTime or self._may_commit()
         elif is_due := now_s >= self._SyncObj__raftElectionDeadline:
-            self._campaign()
+            self._start_pre_vote()
         # PySyncObj's tick is expensive, and most turns have nothing for it to decide.
         if is_due:
-            self._drive()
+            self._tick_pysyncobj()
         elif self._SyncObj__raftLastApplied < self._SyncObj__raftCommitIndex:
             self._commit_floor = self._SyncObj__raftCommitIndex
             self._SyncObj__applyLogEntries()
         if self._leaving and not self.is_leader():
-            self._say_goodbye()
+            self._forget_removed_members()
 
     def append(self, command: bytes) -> None:
         """Propose an entry. This member must be the leader."""
         assert self.is_leader()
         self.journal.add(command, self.journal.last_index + 1, self.term())
-        self._pacing.logged(self._clock.monotonic_s())
+        self._pacing.on_entry_logged(self._clock.monotonic_s())
 
-    def hurry(self, peer: str, index: int) -> None:
+    def replicate_now(self, peer: str, index: int) -> None:
         """Send a follower the entries up to `index` and their commit without delay, as a client of it waits."""
         if progress := self._progress.get(peer):
             progress.awaited_index = max(progress.awaited_index, index)
 
-    def change(self, configuration: ClusterConfiguration, command: bytes) -> int:
+    def propose_configuration(self, configuration: ClusterConfiguration, command: bytes) -> int:
         """Propose a new configuration of the members, which applies at once. Returns its index. This member must be the
         leader."""
         assert self.is_leader()
         assert self.config.name in configuration.voters
         self.append(command)
-        self._reconfigure()
+        self._apply_configuration()
         return self.journal.last_index
 
-    def installed(self, index: int) -> None:
+    def on_snapshot_installed(self, index: int) -> None:
         """Continue after a snapshot that ends with the entry at `index` has replaced log and state."""
         self._SyncObj__raftCommitIndex = self._SyncObj__raftLastApplied = self._commit_floor = index
-        self._reconfigure()
+        self._apply_configuration()
 
     def acknowledge(self, peer: str, index: int) -> None:
         """Acknowledge all entries up to `index` to the leader, once they are durable."""
-        self._send(peer, Ack(self.term(), self._handled_epoch, index + 1, True))
+        self._send(peer, AppendEntriesReply(self.term(), self._handled_epoch, index + 1, True))
 
-    def hand_over(self, peer: str) -> None:
+    def send_timeout_now(self, peer: str) -> None:
         """Ask a voter whose log equals ours to start an election at once, to transfer leadership to it."""
         self._send(peer, TimeoutNow(self.term()))
 
     def on_connected(self, peer: str) -> None:
-        could_win = self._can_win()
-        self._SyncObj__onNodeConnected(self._node(peer))
-        self._find_followers()
+        could_win = self._can_win_election()
+        self._SyncObj__onNodeConnected(self._pysyncobj_node(peer))
+        self._update_followers()
         if self.is_leader():
             self._SyncObj__newAppendEntriesTime = float("-inf")
-            self._rewind(peer)
-        elif not self.elections.is_leader_fresh and self._can_win() and not could_win:
+            self._reset_progress(peer)
+        elif not self.elections.is_leader_fresh and self._can_win_election() and not could_win:
             self._wait_before_standing()
 
     def on_disconnected(self, peer: str) -> None:
-        self._SyncObj__onNodeDisconnected(self._node(peer))
-        self._find_followers()
+        self._SyncObj__onNodeDisconnected(self._pysyncobj_node(peer))
+        self._update_followers()
         if self.leader() == peer:
             # If a leader is killed, its kernel resets its connections: start an election without waiting for the
             # timeout. If only the connection is broken, PreVote prevents an election.
-            self.elections.leader_lost()
+            self.elections.on_leader_lost()
             self._SyncObj__raftLeader = None
             self._wait_before_standing()
 
     def step(self, peer: str, message: Message) -> None:
         """Process a Raft message of a peer."""
         match message:
-            case Append():
+            case AppendEntries():
                 self._on_append(peer, message)
-            case Ack():
+            case AppendEntriesReply():
                 self._on_ack(peer, message)
             case RequestVote():
                 self._on_request_vote(peer, message)
-            case Vote(term):
+            case VoteGranted(term):
                 is_voter = peer in self._configuration.voters
                 if term == self.term() and is_voter and self.elections.count_vote(peer, term=term):
-                    self._deliver(peer, type="response_vote", term=term)
+                    self._deliver_to_pysyncobj(peer, type="response_vote", term=term)
             case PreVote():
                 self._on_pre_vote(peer, message)
             case PreVoteReply(term, round_number):
                 # Meanwhile a leader may have returned, or a later term may have started.
-                is_current = term == self.term() and not self._is_content()
+                is_current = term == self.term() and not self._has_live_leader()
                 if is_current and self.elections.count_pre_vote(
                     peer, term=term, round_number=round_number, configuration=self._configuration
                 ):
-                    self._stand()
+                    self._start_election()
             case TimeoutNow(term):
                 if term == self.term() and peer == self.leader() and self._is_voter():
                     self._transfer_term = term + 1
-                    self.elections.leader_lost()
-                    self._stand()
+                    self.elections.on_leader_lost()
+                    self._start_election()
             case StaleTerm(term):
-                self._catch_up(term)
+                self._follow_later_term(term)
 
     # Elections.
 
     def _wait_before_standing(self) -> None:
         self._SyncObj__raftElectionDeadline = self._clock.monotonic_s() + self.elections.timeout_s()
 
-    def _campaign(self) -> None:
+    def _start_pre_vote(self) -> None:
         """Start a round of PreVote. An election starts only if a majority would vote for this member."""
         self._wait_before_standing()
-        if not self._can_win():
+        if not self._can_win_election():
             return
         self._SyncObj__raftLeader = None
         round_number = self.elections.begin_pre_vote(self.term())
-        if self._is_alone():
-            self._stand()
+        if self._is_only_voter():
+            self._start_election()
             return
         last = self.journal.last_index
-        for peer in self.connected():
+        for peer in self.connected_peers():
             if peer not in self._configuration.voters:
                 continue
             self._send(peer, PreVote(self.term(), round_number, last, self.journal.term_at(last)))
 
-    def _stand(self) -> None:
+    def _start_election(self) -> None:
         self._SyncObj__raftElectionDeadline = float("-inf")
-        self._drive()
+        self._tick_pysyncobj()
 
     def _on_pre_vote(self, peer: str, message: PreVote) -> None:
         if message.term < self.term():
             # Without this response, a member with an old term could never win, even if its log is the most complete.
             self._send(peer, StaleTerm(self.term()))
-        elif not self._is_content() and self._is_up_to_date(message.last_index, message.last_term):
+        elif not self._has_live_leader() and self._is_up_to_date(message.last_index, message.last_term):
             self._send(peer, PreVoteReply(message.term, message.round))
             # If both asked at once and both stood, each would vote for itself. The order is the same for both.
             if message.last_index != self.journal.last_index or peer > self.config.name:
@@ -217,8 +217,8 @@ class RaftCore(Peers):
     def _on_request_vote(self, peer: str, message: RequestVote) -> None:
         if message.term < self.term():
             self._send(peer, StaleTerm(self.term()))
-        elif message.is_transfer or not self._is_content():
-            self._deliver(
+        elif message.is_transfer or not self._has_live_leader():
+            self._deliver_to_pysyncobj(
                 peer,
                 type="request_vote",
                 term=message.term,
@@ -226,7 +226,7 @@ class RaftCore(Peers):
                 last_log_term=message.last_term,
             )
 
-    def _is_content(self) -> bool:
+    def _has_live_leader(self) -> bool:
         """Whether this member leads or hears from a leader, so that it votes for no other (stock: any higher term
         deposes, S5)."""
         return self.is_leader() or self.elections.is_leader_fresh
@@ -235,7 +235,7 @@ class RaftCore(Peers):
         own = self.journal.last_index
         return (last_term, last_index) >= (self.journal.term_at(own), own)
 
-    def _catch_up(self, term: int) -> None:
+    def _follow_later_term(self, term: int) -> None:
         """Follow a later term, as follower."""
         if term > self.term():
             log.info("following a later term", member=self.config.name, term=term, was=self.term())
@@ -249,24 +249,24 @@ class RaftCore(Peers):
 
     def _SyncObj__onBecomeLeader(self) -> None:
         for name in self._progress:
-            self._rewind(name)
+            self._reset_progress(name)
         super()._SyncObj__onBecomeLeader()
 
     # Replication, as follower.
 
-    def on_append(self, peer: str, message: Append) -> bool:
+    def on_append(self, peer: str, message: AppendEntries) -> bool:
         """Do the `step` for entries or a heartbeat. Returns whether a `tick` must follow."""
         before = (self.term(), self.leader(), self.commit_index())
         self._on_append(peer, message)
         return self.journal.is_dirty or before != (self.term(), self.leader(), self.commit_index())
 
-    def _on_append(self, peer: str, message: Append) -> None:
+    def _on_append(self, peer: str, message: AppendEntries) -> None:
         if message.term < self.term():
             # Without this response, a leader with an old term would go on: members that hear from a leader do not
             # depose it.
             self._send(peer, StaleTerm(self.term()))
             return
-        self.elections.leader_heard()
+        self.elections.on_leader_message()
         self._handled_epoch = message.epoch
         prev_index, prev_term, entries = message.prev_index, message.prev_term, message.entries
         if prev_index < self.journal.first_index:
@@ -276,7 +276,7 @@ class RaftCore(Peers):
             prev_term = self.journal.term_at(prev_index)
         first = prev_index + 1
         verified = prev_index + len(entries)
-        self._deliver(
+        self._deliver_to_pysyncobj(
             peer,
             type="append_entries",
             term=message.term,
@@ -287,11 +287,11 @@ class RaftCore(Peers):
             prevLogIdx=prev_index,
             prevLogTerm=prev_term,
         )
-        self._reconfigure()
+        self._apply_configuration()
 
     def _SyncObj__sendNextNodeIdx(
         self,
-        node: Member,
+        node: PySyncObjNode,
         reset: bool = False,
         nextNodeIdx: int | None = None,
         success: bool = False,
@@ -301,11 +301,11 @@ class RaftCore(Peers):
         next_index = nextNodeIdx if nextNodeIdx is not None else self.journal.last_index + 1
         if not success and nextNodeIdx is not None:
             next_index = self.journal.first_index_of_term_at(nextNodeIdx)
-        self._send(node.id, Ack(self.term(), self._handled_epoch, next_index, success))
+        self._send(node.id, AppendEntriesReply(self.term(), self._handled_epoch, next_index, success))
 
     # Replication, as leader.
 
-    def on_ack(self, peer: str, message: Ack) -> bool:
+    def on_ack(self, peer: str, message: AppendEntriesReply) -> bool:
         """Do the `step` for an acknowledgement. Returns whether a `tick` must follow: to commit, or to send more."""
         is_routine = message.success and peer in self._progress and not self._progress[peer].is_probing
         self._on_ack(peer, message)
@@ -314,10 +314,10 @@ class RaftCore(Peers):
         has_all = self._SyncObj__raftNextIndex.get(self._nodes[peer], 0) > self.journal.last_index
         return not has_all and not self._has_deferred
 
-    def _on_ack(self, peer: str, message: Ack) -> None:
+    def _on_ack(self, peer: str, message: AppendEntriesReply) -> None:
         if message.term != self.term() or not self.is_leader():
             return
-        node = self._node(peer)
+        node = self._pysyncobj_node(peer)
         if node not in self._SyncObj__raftMatchIndex:
             return
         progress = self._progress[peer]
@@ -327,7 +327,7 @@ class RaftCore(Peers):
             return
         next_indexes = self._SyncObj__raftNextIndex
         before = next_indexes[node]
-        self._deliver(
+        self._deliver_to_pysyncobj(
             peer,
             type="next_node_idx",
             next_node_idx=message.next_index,
@@ -343,7 +343,7 @@ class RaftCore(Peers):
             # ignored forever.
             matches = self._SyncObj__raftMatchIndex
             matches[node] = min(matches[node], message.next_index - 1)
-            self._rewind(peer)
+            self._reset_progress(peer)
 
     def replicate(self, *, is_heartbeat: bool = False) -> None:
         """Send each follower the entries and the commit index that it lacks, unless they can wait for the next round
@@ -351,7 +351,7 @@ class RaftCore(Peers):
         self._has_deferred = False
         if not self.is_leader() or not self._followers:
             return
-        is_round = self._begin_round() or is_heartbeat
+        is_round = self._begin_round_if_due() or is_heartbeat
         last_index, commit_index = self.journal.last_index, self._SyncObj__raftCommitIndex
         for peer, node in self._followers:
             progress = self._progress[peer]
@@ -368,7 +368,7 @@ class RaftCore(Peers):
             elif not (lacks_entries and peer in self._pacing.prompt and self._send_entries(peer, progress)):
                 self._has_deferred = True
 
-    def _begin_round(self) -> bool:
+    def _begin_round_if_due(self) -> bool:
         """Start a round if one is due. Returns whether all followers are served now."""
         pacing, now_s = self._pacing, self._clock.monotonic_s()
         if not pacing.is_busy(now_s):
@@ -405,7 +405,7 @@ class RaftCore(Peers):
         progress.sent_commit_index = min(self.commit_index(), previous + len(entries))
         self._send(
             peer,
-            Append(
+            AppendEntries(
                 self.term(),
                 progress.epoch,
                 self.commit_index(),
@@ -419,7 +419,7 @@ class RaftCore(Peers):
         """Replaces PySyncObj's method, which sends the whole rest of the log at once, unpickles large entries (S11),
         and snapshots."""
         self._SyncObj__newAppendEntriesTime = self._clock.monotonic_s() + self.config.heartbeat_s
-        self._say_goodbye()
+        self._forget_removed_members()
         self.replicate(is_heartbeat=True)
 
     # Commit and apply.
@@ -431,7 +431,7 @@ class RaftCore(Peers):
             return False
         return not self._SyncObj__otherNodes or max(self._SyncObj__raftMatchIndex.values()) > commit_index
 
-    def _drive(self) -> None:
+    def _tick_pysyncobj(self) -> None:
         self._commit_floor = self.commit_index()
         self.doTick(0.0)
 
@@ -447,15 +447,15 @@ class RaftCore(Peers):
         for index in range(self.applied_index() + 1, commit + 1):
             if index % _ENTRIES_BETWEEN_LOOKS == 0 and self._clock.monotonic_s() > deadline_s:
                 break
-            command, _, term = self.journal.entry(index)
+            command, _, term = self.journal.entry_at(index)
             self._apply(index, term, command)
             self._SyncObj__raftLastApplied = index
         return False
 
     # Conversion between PySyncObj's dictionaries and our messages.
 
-    def _deliver(self, peer: str, **message: Any) -> None:
-        self._SyncObj__onMessageReceived(self._node(peer), message)
+    def _deliver_to_pysyncobj(self, peer: str, **message: Any) -> None:
+        self._SyncObj__onMessageReceived(self._pysyncobj_node(peer), message)
 
     def on_outgoing(self, peer: str, message: dict[str, Any]) -> None:
         """Send what PySyncObj itself sends: requests for votes, and votes."""
@@ -464,10 +464,12 @@ class RaftCore(Peers):
             self._send(peer, RequestVote(term, index, last_term, term == self._transfer_term))
         else:
             assert message["type"] == "response_vote", message["type"]
-            self._send(peer, Vote(message["term"]))
+            self._send(peer, VoteGranted(message["term"]))
 
 
-def make_core(config: RaftConfig, journal: Journal, elections: Elections, clock: Clock, **callbacks: Any) -> RaftCore:
+def make_core(
+    config: RaftConfig, journal: Journal, elections: ElectionState, clock: Clock, **callbacks: Any
+) -> RaftCore:
     """Create the core of a member, with its own copy of PySyncObj that uses `clock`."""
-    bound: type[RaftCore] = type("BoundCore", (RaftCore, load(clock.monotonic_s)), {})
+    bound: type[RaftCore] = type("BoundCore", (RaftCore, load_syncobj_class(clock.monotonic_s)), {})
     return bound(config, journal, elections, clock, **callbacks)

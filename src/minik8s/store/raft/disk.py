@@ -13,22 +13,22 @@ from typing import Any, Protocol
 from minik8s.kit.process.run import StartError
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.errors import LogWriteFailed
-from minik8s.store.raft.journal import State
-from minik8s.store.raft.log_thread import LogThread
-from minik8s.store.raft.snapshots import Draft, Header, Snapshots
+from minik8s.store.raft.journal import RecoveredLogState
+from minik8s.store.raft.log_thread import LogIoThread
+from minik8s.store.raft.snapshots import SnapshotDirectory, SnapshotHeader, TemporarySnapshotFile
 from minik8s.store.raft.wal import LogSegments
 
 
-class SnapshotDraft(Protocol):
-    """A snapshot that is being written. The bytes are encoded by `snapshots.Framer`."""
+class SnapshotWriter(Protocol):
+    """A snapshot that is being written. The bytes are encoded by `snapshots.SnapshotFrameEncoder`."""
 
     async def write(self, data: bytes) -> None:
         """Append bytes. Raises LogWriteFailed, as do the other methods."""
 
-    async def check(self) -> Header:
+    async def verify(self) -> SnapshotHeader:
         """Read and check the whole snapshot, which another member sent. Raises LogCorrupt."""
 
-    async def keep(self, header: Header) -> bool:
+    async def make_current(self, header: SnapshotHeader) -> bool:
         """Make the snapshot durable and current, unless a newer one is current. Returns whether it did."""
 
     def close(self) -> None:
@@ -38,7 +38,7 @@ class SnapshotDraft(Protocol):
 class SnapshotReader(Protocol):
     """Reads the bytes of a snapshot, to send them to another member."""
 
-    header: Header
+    header: SnapshotHeader
 
     async def read(self, offset: int, count: int) -> bytes:
         """Read bytes. Returns empty bytes at the end."""
@@ -47,10 +47,10 @@ class SnapshotReader(Protocol):
         """Close the snapshot's file."""
 
 
-class Disk(Protocol):
+class RaftStorage(Protocol):
     """Stores the log of a member as ordered groups of records, and its current snapshot."""
 
-    async def open(self) -> State:
+    async def open(self) -> RecoveredLogState:
         """Recover the stored state. Raises StartError."""
 
     async def append(self, group: bytes, preamble: bytes, last_index: int) -> None:
@@ -58,23 +58,23 @@ class Disk(Protocol):
         a new segment starts. `last_index` is the index of the group's last entry.
         """
 
-    async def drop(self, index: int) -> None:
+    async def drop_before(self, index: int) -> None:
         """Delete entries before `index`, as far as whole segments can be deleted."""
 
-    def chunks(self) -> Iterator[bytes]:
+    def snapshot_chunks(self) -> Iterator[bytes]:
         """Yield the state in the current snapshot. Raises LogCorrupt."""
 
-    def draft(self, name: str) -> SnapshotDraft:
+    def new_snapshot_draft(self, name: str) -> SnapshotWriter:
         """Start a new snapshot. Drafts with different names can be written at the same time."""
 
-    def reader(self) -> SnapshotReader | None:
+    def open_snapshot(self) -> SnapshotReader | None:
         """Open the current snapshot, which stays readable until it is closed. None if there is no snapshot."""
 
     def close(self) -> None:
         """Close files and release locks."""
 
 
-class FileDisk:
+class FileRaftStorage:
     """Stores log and snapshots in files below the data directory.
 
     The file `initial-cluster-state` contains `new` or `existing`, the flag at the member's first start. As in etcd, the
@@ -92,18 +92,18 @@ class FileDisk:
             segment_bytes=config.segment_bytes,
             is_synced=not config.unsafe_no_fsync,
         )
-        self._snapshots = Snapshots(config.data_dir / "snap")
+        self._snapshots = SnapshotDirectory(config.data_dir / "snap")
         self._first_state = config.data_dir / "initial-cluster-state"
         self._joins = config.joins
         self._writes_in_thread = not config.unsafe_no_fsync or len(config.peers) > 1
         self._is_dropping = False
-        self._log_thread: LogThread | None = None
+        self._log_thread: LogIoThread | None = None
         self._snapshot_thread: ThreadPoolExecutor | None = None
 
-    async def open(self) -> State:
-        self._log_thread = LogThread()
+    async def open(self) -> RecoveredLogState:
+        self._log_thread = LogIoThread()
         self._snapshot_thread = ThreadPoolExecutor(max_workers=1, thread_name_prefix="snap")
-        return await self._log_thread.call(self._open)
+        return await self._log_thread.call(self._recover_state)
 
     async def append(self, group: bytes, preamble: bytes, last_index: int) -> None:
         assert self._log_thread
@@ -112,20 +112,24 @@ class FileDisk:
         else:
             self._segments.append(group, preamble, last_index)
 
-    async def drop(self, index: int) -> None:
+    async def drop_before(self, index: int) -> None:
         assert self._log_thread
         self._is_dropping = True  # Only one thread at a time may use the segments.
-        await self._log_thread.call(self._segments.drop, index)
+        await self._log_thread.call(self._segments.drop_before, index)
         self._is_dropping = False
 
-    def chunks(self) -> Iterator[bytes]:
-        return self._snapshots.chunks()
+    def snapshot_chunks(self) -> Iterator[bytes]:
+        return self._snapshots.read_chunks()
 
-    def draft(self, name: str) -> "FileDraft":
-        return FileDraft(self._in_thread, lambda: self._snapshots.draft(name))
+    def new_snapshot_draft(self, name: str) -> "FileSnapshotWriter":
+        return FileSnapshotWriter(self._run_in_thread, lambda: self._snapshots.new_draft(name))
 
-    def reader(self) -> "FileReader | None":
-        return FileReader(*self._snapshots.reader(), self._in_thread) if self._snapshots.current else None
+    def open_snapshot(self) -> "FileSnapshotReader | None":
+        return (
+            FileSnapshotReader(*self._snapshots.open_current(), self._run_in_thread)
+            if self._snapshots.current
+            else None
+        )
 
     def close(self) -> None:
         if self._log_thread:
@@ -134,17 +138,17 @@ class FileDisk:
             self._snapshot_thread.shutdown(wait=True)
         self._segments.close()
 
-    def _open(self) -> State:
+    def _recover_state(self) -> RecoveredLogState:
         try:
-            self._snapshots.look()  # Fail on an unreadable snapshot before a torn log is cut.
+            self._snapshots.read_newest_header()  # Fail on an unreadable snapshot before a torn log is cut.
             state = self._segments.open()
             state.snapshot = self._snapshots.open()
-            state.joins = self._joined()
+            state.joins = self._was_added_later()
         except OSError as error:
             raise StartError(f"cannot use the data directory: {error}") from error
         return state
 
-    def _joined(self) -> bool | None:
+    def _was_added_later(self) -> bool | None:
         """Return whether the member was added to a running cluster. Its first start records that. Raises OSError."""
         if not self._segments.is_empty:
             text = self._first_state.read_text() if self._first_state.exists() else ""
@@ -155,7 +159,7 @@ class FileDisk:
             os.fsync(file.fileno())
         return self._joins
 
-    async def _in_thread(self, work: Callable[..., Any], *arguments: Any) -> Any:
+    async def _run_in_thread(self, work: Callable[..., Any], *arguments: Any) -> Any:
         try:
             return await asyncio.get_running_loop().run_in_executor(self._snapshot_thread, work, *arguments)
         except OSError as error:
@@ -166,27 +170,27 @@ class FileDisk:
             ) from error
 
 
-class FileDraft:
+class FileSnapshotWriter:
     """A snapshot that is being written to a file. The file is created at the first write."""
 
-    def __init__(self, in_thread: Callable[..., Any], make: Callable[[], Draft]) -> None:
+    def __init__(self, in_thread: Callable[..., Any], make: Callable[[], TemporarySnapshotFile]) -> None:
         self._in_thread = in_thread
         self._make = make
-        self._draft: Draft | None = None
+        self._draft: TemporarySnapshotFile | None = None
 
     async def write(self, data: bytes) -> None:
         if self._draft is None:
             self._draft = await self._in_thread(self._make)
         await self._in_thread(self._draft.write, data)
 
-    async def check(self) -> Header:
+    async def verify(self) -> SnapshotHeader:
         assert self._draft
-        header: Header = await self._in_thread(self._draft.check)
+        header: SnapshotHeader = await self._in_thread(self._draft.verify)
         return header
 
-    async def keep(self, header: Header) -> bool:
+    async def make_current(self, header: SnapshotHeader) -> bool:
         assert self._draft
-        kept: bool = await self._in_thread(self._draft.keep, header)
+        kept: bool = await self._in_thread(self._draft.make_current, header)
         return kept
 
     def close(self) -> None:
@@ -194,10 +198,10 @@ class FileDraft:
             self._draft.close()
 
 
-class FileReader:
+class FileSnapshotReader:
     """Reads a snapshot from an open file, which stays readable when a newer snapshot replaces it."""
 
-    def __init__(self, header: Header, descriptor: int, in_thread: Callable[..., Any]) -> None:
+    def __init__(self, header: SnapshotHeader, descriptor: int, in_thread: Callable[..., Any]) -> None:
         self.header = header
         self._descriptor = descriptor
         self._in_thread = in_thread

@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Callable
 
 from minik8s.store.raft.journal import Journal
-from minik8s.store.raft.messages import Ack, Message, RequestVote, Vote
+from minik8s.store.raft.messages import AppendEntriesReply, Message, RequestVote, VoteGranted
 
 # Many times the acknowledgements that a leader can be waiting for. The next heartbeat makes up for a dropped one.
 _HELD_MAX = 8192
@@ -24,13 +24,13 @@ class DurabilityGate:
 
     def send(self, peer: str, message: Message) -> None:
         """Send a message at once, or when everything recorded so far is durable."""
-        is_promise = isinstance(message, Ack | Vote | RequestVote)
+        is_promise = isinstance(message, AppendEntriesReply | VoteGranted | RequestVote)
         if not is_promise or (not self._held and self._journal.durable_sequence >= self._journal.sequence):
             self._send(peer, message)
         elif len(self._held) < _HELD_MAX:
             self._held.append((self._journal.sequence, peer, message))
 
-    def release(self) -> None:
+    def release_messages(self) -> None:
         """Send the messages that waited for the write that has just finished."""
         while self._held and self._held[0][0] <= self._journal.durable_sequence:
             _, peer, message = self._held.popleft()

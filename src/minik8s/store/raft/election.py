@@ -18,7 +18,7 @@ _FIRST_TRY = 0.3
 _SHORTEST = 1 / 6
 
 
-class Elections:
+class ElectionState:
     """Decides when a member starts an election, and counts its votes. Records when the leader was last heard from."""
 
     def __init__(self, config: RaftConfig, clock: Clock, rng: random.Random) -> None:
@@ -33,12 +33,12 @@ class Elections:
         self._vote_term = 0
         self._voters: set[str] = set()
 
-    def leader_heard(self) -> None:
+    def on_leader_message(self) -> None:
         """Record a message from the current leader."""
         self._heard_s = self._clock.monotonic_s()
         self._vain_tries = 0
 
-    def leader_lost(self) -> None:
+    def on_leader_lost(self) -> None:
         """Record that the leader is gone, because its connection ended."""
         self._heard_s = None
 

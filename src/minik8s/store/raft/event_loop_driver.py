@@ -22,39 +22,39 @@ class EventLoopDriver:
         self._take = take
         self._failure: asyncio.Future[None] | None = None
         self._loop: asyncio.AbstractEventLoop
-        """Is stored by `begin`, as `get_running_loop` makes a system call."""
+        """Is stored by `start`, as `get_running_loop` makes a system call."""
         self._is_due = False
         self._timer: Timer | None = None
 
-    def begin(self) -> asyncio.Future[None]:
+    def start(self) -> asyncio.Future[None]:
         """Start to schedule work. The returned future raises the first error."""
         self._loop = asyncio.get_running_loop()
         self._failure = self._loop.create_future()
         return self._failure
 
     @property
-    def are_taken(self) -> bool:
-        """Whether work is scheduled: `begin` was called, and nothing has failed."""
+    def is_running(self) -> bool:
+        """Whether work is scheduled: `start` was called, and nothing has failed."""
         return self._failure is not None and not self._failure.done()
 
-    def soon(self) -> None:
+    def schedule_soon(self) -> None:
         """Schedule work for the next pass of the event loop."""
-        if not self._is_due and self.are_taken:
+        if not self._is_due and self.is_running:
             self._is_due = True
-            self._loop.call_soon(self._run)
+            self._loop.call_soon(self._run_scheduled_work)
 
-    def after(self, work: Callable[..., None], *args: Any) -> None:
+    def call_and_schedule(self, work: Callable[..., None], *args: Any) -> None:
         """Call `work`, and then schedule the member's work."""
-        if self.are_taken:
-            self._guarded(work, *args)
-            self.soon()
+        if self.is_running:
+            self._call_guarded(work, *args)
+            self.schedule_soon()
 
-    def after_if(self, work: Callable[..., bool], *args: Any) -> None:
+    def call_and_schedule_if(self, work: Callable[..., bool], *args: Any) -> None:
         """Call `work`, and then schedule the member's work if it has returned True."""
-        if self.are_taken and self._guarded(work, *args):
-            self.soon()
+        if self.is_running and self._call_guarded(work, *args):
+            self.schedule_soon()
 
-    def within(self, wait_s: float) -> None:
+    def schedule_within(self, wait_s: float) -> None:
         """Schedule work after at most `wait_s`."""
         loop = self._loop
         at_s = loop.time() + (wait_s + _SHORTEST_WAIT_S if wait_s > _LONG_WAIT_S else max(_SHORTEST_WAIT_S, wait_s))
@@ -70,7 +70,7 @@ class EventLoopDriver:
         if self._failure is not None and not self._failure.done():
             self._failure.set_exception(error)
 
-    def end(self) -> None:
+    def stop(self) -> None:
         """Stop scheduling work."""
         if self._timer:
             self._timer.cancel()
@@ -79,14 +79,14 @@ class EventLoopDriver:
 
     def _on_timer(self) -> None:
         self._timer = None
-        self.soon()
+        self.schedule_soon()
 
-    def _run(self) -> None:
+    def _run_scheduled_work(self) -> None:
         self._is_due = False
-        if self.are_taken:
-            self._guarded(self._take)
+        if self.is_running:
+            self._call_guarded(self._take)
 
-    def _guarded(self, work: Callable[..., bool | None], *args: Any) -> bool | None:
+    def _call_guarded(self, work: Callable[..., bool | None], *args: Any) -> bool | None:
         try:
             return work(*args)
         except Exception as error:  # A bug must stop the whole member, not only a callback.

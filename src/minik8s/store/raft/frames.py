@@ -17,18 +17,18 @@ _HEAD_CRC = struct.Struct("<I")
 HEAD_BYTES = _HEAD.size + _HEAD_CRC.size
 
 
-def frame(number: int, payload: bytes) -> bytes:
+def encode_frame(number: int, payload: bytes) -> bytes:
     """Encode a frame."""
     head = _HEAD.pack(len(payload), number, zlib.crc32(payload))
     return head + _HEAD_CRC.pack(zlib.crc32(head)) + payload
 
 
-def number_bytes(number: int) -> bytes:
+def encode_frame_number(number: int) -> bytes:
     """Encode the number of a frame, as stored at NUMBER_OFFSET of the frame."""
     return _NUMBER.pack(number)
 
 
-def head_length(data: bytes, offset: int) -> int | None:
+def payload_length(data: bytes, offset: int) -> int | None:
     """Decode the length of the payload from the header at `offset`; None if the header is incomplete or damaged."""
     head = data[offset : offset + _HEAD.size]
     if offset + HEAD_BYTES > len(data) or _HEAD_CRC.unpack_from(data, offset + _HEAD.size)[0] != zlib.crc32(head):
@@ -36,7 +36,7 @@ def head_length(data: bytes, offset: int) -> int | None:
     return int(_HEAD.unpack(head)[0])
 
 
-def frame_at(data: bytes, offset: int) -> tuple[int, bytes] | None:
+def decode_frame_at(data: bytes, offset: int) -> tuple[int, bytes] | None:
     """Decode the frame at `offset` as (number, payload); None if it is incomplete or damaged."""
     if offset + HEAD_BYTES > len(data):
         return None
@@ -48,7 +48,7 @@ def frame_at(data: bytes, offset: int) -> tuple[int, bytes] | None:
     return (number, payload) if len(payload) == length and zlib.crc32(payload) == crc else None
 
 
-def read_head(path: Path, offset: int, data: bytes, number: int) -> int:
+def read_frame_header(path: Path, offset: int, data: bytes, number: int) -> int:
     """Check the header at the start of `data`, which must be of frame `number`. Returns the payload's length. Raises
     LogCorrupt."""
     head = data[: _HEAD.size]
@@ -62,7 +62,7 @@ def read_head(path: Path, offset: int, data: bytes, number: int) -> int:
 
 def read_payload(path: Path, offset: int, data: bytes) -> bytes:
     """Return the payload of the frame at the start of `data`. Raises LogCorrupt."""
-    entry = frame_at(data, 0)
+    entry = decode_frame_at(data, 0)
     if entry is None:
         raise LogCorrupt(path, offset, "a frame is damaged")
     return entry[1]

@@ -1,7 +1,8 @@
 """The Raft log of a member in memory, with its term and vote, and the records that store them on disk.
 
-Raft changes this log at once. `take` returns all new records as one group for the writer, and `synced` marks the group
-as durable. Which messages may be sent depends on it: `sequence` counts records, `durable_index` entries.
+Raft changes this log at once. `take_new_records` returns all new records as one group for the writer, and
+`mark_durable` marks the group as durable. Which messages may be sent depends on it: `sequence` counts records,
+`durable_index` entries.
 
 Once a snapshot covers the start of the log, it is dropped. The first entry that is left is kept for its term, which is
 needed to compare logs; its command may be empty. A new log starts with entry 1, which is the same on every member.
@@ -14,13 +15,13 @@ import msgspec
 from pysyncobj.journal import Journal as PySyncObjJournal
 
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration, decode_entry
-from minik8s.store.raft.snapshots import Header
+from minik8s.store.raft.snapshots import SnapshotHeader
 
 Entry = tuple[bytes, int, int]
 """(command, index, term), PySyncObj's order."""
 
 
-class Added(msgspec.Struct, frozen=True, array_like=True, tag=1):
+class EntryAppended(msgspec.Struct, frozen=True, array_like=True, tag=1):
     """Record: an entry was appended to the log."""
 
     index: int
@@ -28,7 +29,7 @@ class Added(msgspec.Struct, frozen=True, array_like=True, tag=1):
     command: bytes
 
 
-class Truncated(msgspec.Struct, frozen=True, array_like=True, tag=2):
+class LogTruncated(msgspec.Struct, frozen=True, array_like=True, tag=2):
     """Record: all entries from `index` on were dropped, because another leader's entries replaced them."""
 
     index: int
@@ -41,33 +42,33 @@ class HardState(msgspec.Struct, frozen=True, array_like=True, tag=3):
     vote: str | None
 
 
-class Committed(msgspec.Struct, frozen=True, array_like=True, tag=4):
+class EntriesCommitted(msgspec.Struct, frozen=True, array_like=True, tag=4):
     """Record: entries up to `index` are committed. A restarted member can apply them at once. Not needed for safety."""
 
     index: int
 
 
-class Installed(msgspec.Struct, frozen=True, array_like=True, tag=5):
+class SnapshotInstalled(msgspec.Struct, frozen=True, array_like=True, tag=5):
     """Record: a snapshot that ends with this entry replaced the whole log."""
 
     index: int
     term: int
 
 
-Record = Added | Truncated | HardState | Committed | Installed
+Record = EntryAppended | LogTruncated | HardState | EntriesCommitted | SnapshotInstalled
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(list[Record]).decode
 
 
 @dataclass(slots=True)
-class State:
+class RecoveredLogState:
     """The log, term, vote and commit index of a member, as its records on disk describe them."""
 
     entries: list[Entry] = field(default_factory=list)
     term: int = 0
     vote: str | None = None
     commit_index: int = 0
-    snapshot: Header | None = None
+    snapshot: SnapshotHeader | None = None
     joins: bool | None = None
     """Whether the member was added to a running cluster when it first started; None for data of releases that did not
     record this."""
@@ -78,23 +79,23 @@ class State:
         """Apply a group of records. Raises ValueError if they contradict earlier ones."""
         for record in _decode(group):
             match record:
-                case Added(index, term, command):
+                case EntryAppended(index, term, command):
                     # The start of the log may have been dropped.
                     expected = self.entries[-1][1] + 1 if self.entries else index
                     if index != expected or index < 1:
                         raise ValueError(f"found entry {index}, expected {expected}")
                     self.entries.append((command, index, term))
                     self.highest = max(self.highest, index)
-                case Truncated(index):
+                case LogTruncated(index):
                     if index <= self.commit_index:
                         raise ValueError(f"truncation from {index}, but {self.commit_index} is committed")
                     if self.entries:
                         del self.entries[max(0, index - self.entries[0][1]) :]
                 case HardState(term, vote):
                     self.term, self.vote = term, vote
-                case Committed(index):
+                case EntriesCommitted(index):
                     self.commit_index = index
-                case Installed(index, term):
+                case SnapshotInstalled(index, term):
                     self.entries = [(b"", index, term)]
                     self.commit_index = max(self.commit_index, index)
                     self.highest = max(self.highest, index)
@@ -121,17 +122,17 @@ class State:
         return True
 
 
-class TruncatesCommitted(Exception):
+class CommittedEntryOverwritten(Exception):
     """A leader wants to replace an entry that this member knows to be committed. This is a bug, so the member stops."""
 
 
 class Journal(PySyncObjJournal):
     """The Raft log of one member, with its term and vote, for PySyncObj. Entries are numbered from 1 without gaps."""
 
-    def __init__(self, state: State | None = None, bootstrap: ClusterConfiguration | None = None) -> None:
+    def __init__(self, state: RecoveredLogState | None = None, bootstrap: ClusterConfiguration | None = None) -> None:
         """`bootstrap` is the configuration of the members until the log or the snapshot contains one. Raises
         ValueError."""
-        state = state or State()
+        state = state or RecoveredLogState()
         gives_way = state.combine_with_snapshot()
         self._entries = state.entries
         self._term = state.term
@@ -139,7 +140,7 @@ class Journal(PySyncObjJournal):
         # A commit index after the end of the log would make later, uncommitted entries look committed.
         self._commit_index = min(state.commit_index, self.last_index)
         self._commit_written = self._commit_index
-        self._state_taken = self._state_before = self._state_records()
+        self._state_taken = self._state_before = self._encode_hard_state()
         self._records: list[Record] = []
         self.sequence = 0
         """The number of records made in this process."""
@@ -156,7 +157,7 @@ class Journal(PySyncObjJournal):
         for command, index, _ in self._entries:
             self._note_configuration(command, index)
         if gives_way:
-            self._record(Installed(self.first_index, self._entries[0][2]))
+            self._queue_record(SnapshotInstalled(self.first_index, self._entries[0][2]))
 
     @property
     def first_index(self) -> int:
@@ -167,21 +168,21 @@ class Journal(PySyncObjJournal):
     def last_index(self) -> int:
         return self._entries[-1][1] if self._entries else 0
 
-    def entry(self, index: int) -> Entry:
+    def entry_at(self, index: int) -> Entry:
         """Return the entry at an index of the log."""
         assert self.first_index <= index <= self.last_index, index
         return self._entries[index - self._entries[0][1]]
 
     def term_at(self, index: int) -> int:
-        return self.entry(index)[2]
+        return self.entry_at(index)[2]
 
-    def holds(self, index: int, term: int) -> bool:
+    def contains_entry(self, index: int, term: int) -> bool:
         """Whether this log, or a snapshot before it, contains all entries up to this one. If two logs agree on an
         entry's index and term, they agree on all entries before it.
         """
         return index < self.first_index or (index <= self.last_index and self.term_at(index) == term)
 
-    def between(self, first: int, count: int) -> list[Entry]:
+    def read_entries(self, first: int, count: int) -> list[Entry]:
         """Return up to `count` entries from `first` on; none if the log does not contain `first`."""
         place = first - self.first_index
         return self._entries[place : place + count] if place >= 0 else []
@@ -212,7 +213,7 @@ class Journal(PySyncObjJournal):
         return self._configurations[-1][1]
 
     @property
-    def configured_at(self) -> int:
+    def configuration_index(self) -> int:
         """The index of the entry with the current configuration; 0 for the configuration at the start of the
         cluster."""
         return self._configurations[-1][0]
@@ -238,10 +239,10 @@ class Journal(PySyncObjJournal):
             self.size_bytes -= sum(len(command) for command, _, _ in self._entries[:place])
             del self._entries[:place]
 
-    def install(self, header: Header) -> None:
+    def install_snapshot(self, header: SnapshotHeader) -> None:
         """Replace the whole log by a leader's snapshot. The log must not contain the snapshot's last entry."""
         assert header.index > self._commit_index
-        assert not self.holds(header.index, header.term)
+        assert not self.contains_entry(header.index, header.term)
         self._entries = [(b"", header.index, header.term)]
         self.size_bytes = 0
         self._commit_index = header.index
@@ -249,7 +250,7 @@ class Journal(PySyncObjJournal):
         del self._configurations[1:]
         if header.configuration:
             self._configurations.append((header.index, header.configuration))
-        self._record(Installed(header.index, header.term))
+        self._queue_record(SnapshotInstalled(header.index, header.term))
 
     # For the writer.
 
@@ -258,20 +259,20 @@ class Journal(PySyncObjJournal):
         """Whether there are records to write. The commit index alone is written only with the next group."""
         return bool(self._records)
 
-    def take(self) -> bytes:
+    def take_new_records(self) -> bytes:
         """Return all new records as one group; empty if there are none. Only one group is written at a time."""
         if not self._records:
             return b""
         records, self._records = self._records, []
         if self._commit_index > self._commit_written:
             self._commit_written = self._commit_index
-            records.append(Committed(self._commit_index))
+            records.append(EntriesCommitted(self._commit_index))
         self._taken_index = self.last_index
         self._taken_sequence = self.sequence
-        self._state_before, self._state_taken = self._state_taken, self._state_records()
+        self._state_before, self._state_taken = self._state_taken, self._encode_hard_state()
         return _encode(records)
 
-    def synced(self) -> None:
+    def mark_durable(self) -> None:
         """Mark the group that was taken last as durable."""
         self.durable_index = self._taken_index
         self.durable_sequence = self._taken_sequence
@@ -282,15 +283,15 @@ class Journal(PySyncObjJournal):
         """
         return self._state_before
 
-    def _state_records(self) -> bytes:
-        return _encode([HardState(self._term, self._vote), Committed(self._commit_written)])
+    def _encode_hard_state(self) -> bytes:
+        return _encode([HardState(self._term, self._vote), EntriesCommitted(self._commit_written)])
 
     def record_commit(self) -> None:
         """Record the commit index even if there is nothing else to write."""
         self._commit_written = self._commit_index
-        self._record(Committed(self._commit_index))
+        self._queue_record(EntriesCommitted(self._commit_index))
 
-    def _record(self, record: Record) -> None:
+    def _queue_record(self, record: Record) -> None:
         self._records.append(record)
         self.sequence += 1
 
@@ -301,7 +302,7 @@ class Journal(PySyncObjJournal):
         would truncate everything after the previous entry, and lose entries that it has acknowledged.
         """
         if idx <= self.last_index:
-            if self.holds(idx, term):
+            if self.contains_entry(idx, term):
                 return
             self._truncate(idx)
         assert idx == self.last_index + 1, f"entry {idx} after {self.last_index}"
@@ -309,11 +310,13 @@ class Journal(PySyncObjJournal):
         self._entries.append((command, idx, term))
         self.size_bytes += len(command)
         self._note_configuration(command, idx)
-        self._record(Added(idx, term, command))
+        self._queue_record(EntryAppended(idx, term, command))
 
     def _truncate(self, index: int) -> None:
         if index <= self._commit_index:
-            raise TruncatesCommitted(f"entry {index} conflicts with a leader's, but {self._commit_index} is committed")
+            raise CommittedEntryOverwritten(
+                f"entry {index} conflicts with a leader's, but {self._commit_index} is committed"
+            )
         place = index - self.first_index
         self.size_bytes -= sum(len(command) for command, _, _ in self._entries[place:])
         del self._entries[place:]
@@ -321,13 +324,13 @@ class Journal(PySyncObjJournal):
             del self._configurations[-1]
         self.durable_index = min(self.durable_index, index - 1)
         self._taken_index = min(self._taken_index, index - 1)
-        self._record(Truncated(index))
+        self._queue_record(LogTruncated(index))
 
     def setCurrentTerm(self, term: int, votedForNodeId: str | None) -> None:
         if (term, votedForNodeId) != (self._term, self._vote):
             assert term >= self._term, "terms never decrease"
             self._term, self._vote = term, votedForNodeId
-            self._record(HardState(term, votedForNodeId))
+            self._queue_record(HardState(term, votedForNodeId))
 
     def getCurrentTerm(self) -> int:
         return self._term
@@ -364,9 +367,9 @@ class Journal(PySyncObjJournal):
         raise AssertionError("only a snapshot may drop the head of the log")
 
 
-def replay(groups: Iterable[bytes]) -> State:
+def replay_records(groups: Iterable[bytes]) -> RecoveredLogState:
     """Combine groups of records, oldest first, into a state. Raises ValueError, msgspec.DecodeError."""
-    state = State()
+    state = RecoveredLogState()
     for group in groups:
         state.replay(group)
     return state

@@ -10,7 +10,7 @@ log = get_logger(__name__)
 Listener = Callable[[bool, int], None]
 
 
-class Leadership:
+class LeadershipNotifier:
     """Notifies listeners when this member becomes the Raft leader, and when it stops being the leader.
 
     A new leader is reported once all entries of earlier terms are applied. The end of a term is reported before the
@@ -22,7 +22,7 @@ class Leadership:
         self._name = name
         self._last_state = (False, 0)
 
-    def tell(self, core: RaftCore) -> None:
+    def notify_if_changed(self, core: RaftCore) -> None:
         """Notify the listeners if the state has changed since the last call."""
         leads = core.is_leader() and core.applied_index() >= core.own_term_index()
         now = (leads, core.term() if leads else 0)

@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 _T = TypeVar("_T")
 
 
-class LogThread:
+class LogIoThread:
     """Calls blocking functions in their order. The queue has no limit, as each caller waits for its result."""
 
     def __init__(self) -> None:
@@ -39,13 +39,13 @@ class LogThread:
             try:
                 result = function(*arguments)
             except Exception as error:  # The caller raises it.
-                self._loop.call_soon_threadsafe(_settle, outcome, None, error)
+                self._loop.call_soon_threadsafe(_resolve_future, outcome, None, error)
             else:
-                self._loop.call_soon_threadsafe(_settle, outcome, result, None)
+                self._loop.call_soon_threadsafe(_resolve_future, outcome, result, None)
                 del result  # The first result is the whole log.
 
 
-def _settle(outcome: asyncio.Future[Any], result: Any, error: Exception | None) -> None:
+def _resolve_future(outcome: asyncio.Future[Any], result: Any, error: Exception | None) -> None:
     if outcome.done():
         return
     if error is None:

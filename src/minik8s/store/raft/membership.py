@@ -29,7 +29,7 @@ from minik8s.store.raft.errors import (
     RaftError,
     TransferFailed,
 )
-from minik8s.store.raft.messages import Change, Changed, Message
+from minik8s.store.raft.messages import MembershipChange, MembershipChangeReply, Message
 
 log = get_logger(__name__)
 
@@ -56,9 +56,9 @@ class RaftMembership:
     is_handing_over: bool = False
     """While True, no new entries are logged, so that the next leader's log can become equal to this one."""
     _number: int = 0
-    _replies: dict[int, asyncio.Future[Changed]] = field(default_factory=dict)
+    _replies: dict[int, asyncio.Future[MembershipChangeReply]] = field(default_factory=dict)
 
-    async def change(self, kind: str, name: str, address: tuple[str, int] = ("", 0)) -> None:
+    async def change_members(self, kind: str, name: str, address: tuple[str, int] = ("", 0)) -> None:
         """Ask the leader to change the members. Returns when the change is committed, and applied on this member.
         Raises subclasses of MembershipRefused, NoLeader, ProposalTimeout.
         """
@@ -69,8 +69,8 @@ class RaftMembership:
         while True:
             # A leader that did not respond may have made the change.
             nobody = unknown if is_repeated else NoLeader("no leader took the change")
-            await self._until(lambda: self.core().leader() is not None, deadline_s, nobody)
-            reply = await self._send_to_leader(Change(0, kind, name, *address), deadline_s)
+            await self._wait_until(lambda: self.core().leader() is not None, deadline_s, nobody)
+            reply = await self._send_to_leader(MembershipChange(0, kind, name, *address), deadline_s)
             if reply is None:
                 is_repeated = True
                 continue
@@ -91,21 +91,21 @@ class RaftMembership:
                     # An earlier attempt succeeded, but its response was lost.
                     return
                 raise refusal(reply.why)
-            await self._until(partial(self._has_applied, reply.index), deadline_s, unknown)
+            await self._wait_until(partial(self._has_applied, reply.index), deadline_s, unknown)
             journal = self.core().journal
-            if not journal.holds(reply.index, reply.term):
+            if not journal.contains_entry(reply.index, reply.term):
                 # Another leader has replaced the entry.
                 continue
             return
 
-    async def transfer(self, to: str) -> None:
+    async def transfer_leadership(self, to: str) -> None:
         """Transfer leadership to the member `to`. Raises NotLeader, TransferFailed."""
         core = self.core()
         if not core.is_leader():
             raise NotLeader("only the leader can transfer leadership")
         if to == self.config.name:
             return
-        if to not in core.journal.configuration.voters or to not in core.connected():
+        if to not in core.journal.configuration.voters or to not in core.connected_peers():
             raise TransferFailed(f"{to!r} is not a voter that can be reached")
         if self.is_handing_over:
             raise TransferFailed("another transfer is under way")
@@ -114,42 +114,42 @@ class RaftMembership:
         self.is_handing_over = True
         try:
             self.wake()
-            await self._until(
+            await self._wait_until(
                 lambda: not core.is_leader() or core.match_index(to) == core.journal.last_index, deadline_s, failed
             )
             if core.is_leader():
-                core.hand_over(to)
-            await self._until(lambda: not core.is_leader(), deadline_s, failed)
+                core.send_timeout_now(to)
+            await self._wait_until(lambda: not core.is_leader(), deadline_s, failed)
         finally:
             self.is_handing_over = False
             self.wake()
-        await self._until(lambda: core.leader() is not None, deadline_s, failed)
+        await self._wait_until(lambda: core.leader() is not None, deadline_s, failed)
         if core.leader() != to:
             raise TransferFailed(f"{core.leader()!r} became leader instead of {to!r}")
 
-    async def hand_over(self) -> None:
+    async def transfer_before_stop(self) -> None:
         """Transfer leadership before this member stops, so that the others need no election."""
         limit_s, name = self.config.hand_over_s, self.config.name
-        if not (limit_s and (heir := self._heir())):
+        if not (limit_s and (heir := self._best_transferee())):
             return
         try:
             async with asyncio.timeout(limit_s):
-                await self.transfer(heir)
+                await self.transfer_leadership(heir)
             log.info("transferred leadership", member=name, to=heir)
         except (RaftError, TimeoutError) as error:
             log.info("could not transfer leadership", member=name, to=heir, why=str(error))
 
-    def _heir(self) -> str | None:
+    def _best_transferee(self) -> str | None:
         """Return the voter to transfer leadership to: of those that respond, the one with the most complete log."""
         core = self.core()
-        voters = [peer for peer in core.connected() if peer in core.journal.configuration.voters]
+        voters = [peer for peer in core.connected_peers() if peer in core.journal.configuration.voters]
         return max(voters, key=lambda peer: (core.is_responsive(peer), core.match_index(peer)), default=None)
 
     def on_message(self, peer: str, message: Message) -> None:
         match message:
-            case Change():
-                self.send(peer, self._decide(message))
-            case Changed():
+            case MembershipChange():
+                self.send(peer, self._accept_or_refuse_change(message))
+            case MembershipChangeReply():
                 future = self._replies.get(message.number)
                 if future and not future.done():
                     future.set_result(message)
@@ -159,12 +159,12 @@ class RaftMembership:
             if not future.done():
                 future.set_exception(ProposalTimeout("the member is stopping"))
 
-    async def _send_to_leader(self, change: Change, deadline_s: float) -> Changed | None:
+    async def _send_to_leader(self, change: MembershipChange, deadline_s: float) -> MembershipChangeReply | None:
         """Send a change to the leader. Returns its response, or None if the request must be repeated."""
         core = self.core()
         leader = core.leader()
         if core.is_leader():
-            return self._decide(change)
+            return self._accept_or_refuse_change(change)
         if leader is None:
             return None
         self._number += 1
@@ -181,62 +181,64 @@ class RaftMembership:
         finally:
             del self._replies[change.number]
 
-    def _decide(self, change: Change) -> Changed:
+    def _accept_or_refuse_change(self, change: MembershipChange) -> MembershipChangeReply:
         """As leader: add the change to the log, or return why it is refused."""
         core = self.core()
         journal = core.journal
         if not core.is_leader():
-            return Changed(change.number, 0, 0, _HANDS_OVER)
+            return MembershipChangeReply(change.number, 0, 0, _HANDS_OVER)
         before = journal.configuration
         try:
             if change.kind == "remove" and change.name == self.config.name:
-                before.without(change.name)
-                return self._leave(change)
-            self._check_ready(change)
-            after = _changed(change, before)
+                before.without_member(change.name)
+                return self._transfer_before_removal(change)
+            self._check_change_possible(change)
+            after = _apply_change(change, before)
         except MembershipRefused as error:
-            return Changed(change.number, 0, 0, type(error).__name__, str(error))
-        index = core.change(after, encode_entry(after))
+            return MembershipChangeReply(change.number, 0, 0, type(error).__name__, str(error))
+        index = core.propose_configuration(after, encode_entry(after))
         self.wake()
-        return Changed(change.number, index, core.term())
+        return MembershipChangeReply(change.number, index, core.term())
 
-    def _check_ready(self, change: Change) -> None:
+    def _check_change_possible(self, change: MembershipChange) -> None:
         """Check that the change is possible now. Raises ChangeUnderWay, LearnerNotReady, QuorumAtRisk."""
         core = self.core()
         journal = core.journal
-        if core.commit_index() < max(core.own_term_index(), journal.configured_at) or self.is_handing_over:
+        if core.commit_index() < max(core.own_term_index(), journal.configuration_index) or self.is_handing_over:
             raise ChangeUnderWay("an earlier change is not committed yet: try again")
         is_known = change.name in journal.configuration.members
         if change.kind == "promote" and is_known and core.match_index(change.name) < _READY_SHARE * journal.last_index:
             raise LearnerNotReady("can only promote a learner member which is in sync with leader")
         if change.kind == "remove" and change.name in journal.configuration.voters:
-            left = journal.configuration.without(change.name)
-            alive = {self.config.name, *(name for name in core.connected() if core.is_responsive(name))}
+            left = journal.configuration.without_member(change.name)
+            alive = {self.config.name, *(name for name in core.connected_peers() if core.is_responsive(name))}
             if not left.is_majority(alive):
                 raise QuorumAtRisk(f"without {change.name!r} no majority of voters could be reached")
 
-    def _leave(self, change: Change) -> Changed:
+    def _transfer_before_removal(self, change: MembershipChange) -> MembershipChangeReply:
         """Transfer leadership, as this member is to be removed. The next leader removes it."""
-        heir = self._heir()
+        heir = self._best_transferee()
         if heir is None:
-            return Changed(change.number, 0, 0, QuorumAtRisk.__name__, "no other voter can be reached to lead")
+            return MembershipChangeReply(
+                change.number, 0, 0, QuorumAtRisk.__name__, "no other voter can be reached to lead"
+            )
         if not self.is_handing_over:
-            task = asyncio.ensure_future(self.transfer(heir))
+            task = asyncio.ensure_future(self.transfer_leadership(heir))
             # The requesting member tries again, whatever the result is.
             task.add_done_callback(lambda done: done.cancelled() or done.exception())
-        return Changed(change.number, 0, 0, _HANDS_OVER)
+        return MembershipChangeReply(change.number, 0, 0, _HANDS_OVER)
 
     def _has_applied(self, index: int) -> bool:
         return self.core().applied_index() >= index
 
-    async def _until(self, condition: Callable[[], bool], deadline_s: float, error: Exception) -> None:
+    async def _wait_until(self, condition: Callable[[], bool], deadline_s: float, error: Exception) -> None:
         while not condition():
             if self.clock.monotonic_s() >= deadline_s:
                 raise error
             await asyncio.sleep(_LOOK_S)
 
 
-def _changed(change: Change, before: ClusterConfiguration) -> ClusterConfiguration:
+def _apply_change(change: MembershipChange, before: ClusterConfiguration) -> ClusterConfiguration:
     """Return the configuration after a change. Raises subclasses of MembershipRefused."""
     match change.kind:
         case "add learner" | "add voter":
@@ -245,5 +247,5 @@ def _changed(change: Change, before: ClusterConfiguration) -> ClusterConfigurati
         case "promote":
             return before.with_voter(change.name)
         case "remove":
-            return before.without(change.name)
+            return before.without_member(change.name)
     raise MembershipRefused(f"there is no change {change.kind!r}")

@@ -12,7 +12,7 @@ class Message(msgspec.Struct, array_like=True, forbid_unknown_fields=True):
     """The base class of all messages between members."""
 
 
-class Hello(Message, tag=1):
+class PeerHandshake(Message, tag=1):
     """The first message of a connection, in both directions: identifies the sender, its cluster and its version."""
 
     version: int
@@ -25,7 +25,7 @@ class Hello(Message, tag=1):
     """As far as the sender knows, the receiver has been part of this cluster."""
 
 
-class Append(Message, tag=2):
+class AppendEntries(Message, tag=2):
     """AppendEntries of Raft. `entries` are (term, command) from prev_index + 1 on; a heartbeat has none."""
 
     term: int
@@ -38,7 +38,7 @@ class Append(Message, tag=2):
     entries: list[tuple[int, bytes]]
 
 
-class Ack(Message, tag=3):
+class AppendEntriesReply(Message, tag=3):
     """The response to Append, sent once everything it promises is durable.
 
     `success`: all entries before next_index match the leader's. Otherwise the leader continues from next_index.
@@ -60,7 +60,7 @@ class RequestVote(Message, tag=4):
     """Whether the leader requested this election. Then members vote although they hear from a leader."""
 
 
-class Vote(Message, tag=5):
+class VoteGranted(Message, tag=5):
     """A vote for the receiver, which is durable. There is no message to refuse a vote."""
 
     term: int
@@ -88,7 +88,7 @@ class PreVoteReply(Message, tag=8):
     round: int
 
 
-class Propose(Message, tag=9):
+class ProposeBatch(Message, tag=9):
     """A follower's batch of commands, for the leader of `term` only."""
 
     term: int
@@ -97,21 +97,21 @@ class Propose(Message, tag=9):
     command: bytes
 
 
-class Refused(Message, tag=10):
+class ProposalRefused(Message, tag=10):
     """The response to Propose if the batch was not logged, and never will be."""
 
     incarnation: int
     sequence: int
 
 
-class Confirm(Message, tag=11):
+class ConfirmLeadership(Message, tag=11):
     """Asks a follower whether the sender is still its leader, before a linearizable read (ReadIndex)."""
 
     term: int
     round: int
 
 
-class Confirmed(Message, tag=12):
+class LeadershipConfirmed(Message, tag=12):
     """The positive response to Confirm: the receiver still leads its term."""
 
     term: int
@@ -137,7 +137,7 @@ class TimeoutNow(Message, tag=15):
     term: int
 
 
-class Chunk(Message, tag=16):
+class SnapshotChunk(Message, tag=16):
     """A part of the leader's snapshot file; empty at the end."""
 
     term: int
@@ -147,7 +147,7 @@ class Chunk(Message, tag=16):
     data: bytes
 
 
-class ChunkAck(Message, tag=17):
+class SnapshotChunkAck(Message, tag=17):
     """The response to Chunk: all bytes before `next_offset` were received. The leader continues from there."""
 
     term: int
@@ -155,7 +155,7 @@ class ChunkAck(Message, tag=17):
     next_offset: int
 
 
-class Change(Message, tag=18):
+class MembershipChange(Message, tag=18):
     """Asks the leader to add a learner or a voter, or to promote or remove a member."""
 
     number: int
@@ -165,7 +165,7 @@ class Change(Message, tag=18):
     port: int = 0
 
 
-class Changed(Message, tag=19):
+class MembershipChangeReply(Message, tag=19):
     """The response to Change: its entry is in the log at `index` and `term`, or it was refused, with the reason."""
 
     number: int
@@ -176,29 +176,29 @@ class Changed(Message, tag=19):
 
 
 AnyMessage: TypeAlias = (
-    Hello
-    | Append
-    | Ack
+    PeerHandshake
+    | AppendEntries
+    | AppendEntriesReply
     | RequestVote
-    | Vote
+    | VoteGranted
     | StaleTerm
     | PreVote
     | PreVoteReply
-    | Propose
-    | Refused
-    | Confirm
-    | Confirmed
+    | ProposeBatch
+    | ProposalRefused
+    | ConfirmLeadership
+    | LeadershipConfirmed
     | ReadRequest
     | ReadReply
     | TimeoutNow
-    | Chunk
-    | ChunkAck
-    | Change
-    | Changed
+    | SnapshotChunk
+    | SnapshotChunkAck
+    | MembershipChange
+    | MembershipChangeReply
 )
 
 
-class Batch(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class CommandBatch(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """The commands of one log entry, and the member whose callers wait for the results."""
 
     member: str
@@ -223,15 +223,15 @@ def decode_message(data: bytes | memoryview) -> AnyMessage:
 
 # The first byte of an entry is PySyncObj's command type. PySyncObj writes a single 1 for the no-op of a new leader.
 _REGULAR = b"\x00"
-_batch_decoder = msgspec.msgpack.Decoder(Batch)
+_batch_decoder = msgspec.msgpack.Decoder(CommandBatch)
 
 
-def encode_batch(batch: Batch) -> bytes:
+def encode_batch(batch: CommandBatch) -> bytes:
     """Encode a batch as the command of a log entry."""
     return _REGULAR + encode(batch)
 
 
-def decode_batch(command: bytes) -> Batch | None:
+def decode_batch(command: bytes) -> CommandBatch | None:
     """Decode the batch of a log entry; None for a no-op. Raises msgspec.DecodeError."""
     if command[:1] != _REGULAR:
         return None

@@ -6,7 +6,7 @@ from typing import Protocol
 from minik8s.store.raft.messages import Message
 
 
-class Receiver(Protocol):
+class MessageReceiver(Protocol):
     """Receives messages and connection events from the network. RaftNode implements it."""
 
     def on_connected(self, peer: str) -> None:
@@ -18,10 +18,10 @@ class Receiver(Protocol):
     def on_message(self, peer: str, message: Message) -> None:
         """Process a message from `peer`, whose identity is verified."""
 
-    def is_blank(self) -> bool:
+    def has_no_state(self) -> bool:
         """Whether this member has no term, vote or entry."""
 
-    def has_run(self, peer: str) -> bool:
+    def was_in_cluster(self, peer: str) -> bool:
         """Whether `peer` has been part of the cluster, so that it should have data."""
 
     def on_data_lost(self, peer: str) -> None:
@@ -31,7 +31,7 @@ class Receiver(Protocol):
 class MessageNetwork(Protocol):
     """Connects a member with all of its peers, and reconnects while it runs."""
 
-    async def run(self, receiver: Receiver) -> None:
+    async def run(self, receiver: MessageReceiver) -> None:
         """Accept connections, connect to peers, and deliver messages, until cancelled. Raises StartError."""
 
     def set_peers(self, peers: Mapping[str, tuple[str, int]]) -> None:

@@ -4,8 +4,8 @@
                   ▲            │    ▲ └──▶ Gate ─▶ Network ─▶ peers
     result ◀──────┴── apply ◀──┘    └───────────── Network ◀─ peers
 
-The node passes data between these parts and makes no decisions. Everything runs on the event loop's thread, in `_turn`,
-which EventLoopDriver calls after new input and when the next deadline is due.
+The node passes data between these parts and makes no decisions. Everything runs on the event loop's thread, in
+`_process_pending_work`, which EventLoopDriver calls after new input and when the next deadline is due.
 """
 
 import asyncio
@@ -21,35 +21,35 @@ from minik8s.kit.time.clock import Clock
 from minik8s.store.raft.cluster_configuration import decode_entry
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.core import RaftCore, make_core
-from minik8s.store.raft.disk import Disk, FileDisk
+from minik8s.store.raft.disk import FileRaftStorage, RaftStorage
 from minik8s.store.raft.durability_gate import DurabilityGate
-from minik8s.store.raft.election import Elections
+from minik8s.store.raft.election import ElectionState
 from minik8s.store.raft.errors import DataLost, MemberRemoved, NotStarted
 from minik8s.store.raft.event_loop_driver import EventLoopDriver
-from minik8s.store.raft.journal import Journal, State
-from minik8s.store.raft.leadership import Leadership
+from minik8s.store.raft.journal import Journal, RecoveredLogState
+from minik8s.store.raft.leadership import LeadershipNotifier
 from minik8s.store.raft.membership import RaftMembership
 from minik8s.store.raft.messages import (
-    Ack,
-    Append,
-    Change,
-    Changed,
-    Chunk,
-    ChunkAck,
-    Confirm,
-    Confirmed,
+    AppendEntries,
+    AppendEntriesReply,
+    ConfirmLeadership,
+    LeadershipConfirmed,
+    MembershipChange,
+    MembershipChangeReply,
     Message,
-    Propose,
+    ProposalRefused,
+    ProposeBatch,
     ReadReply,
     ReadRequest,
-    Refused,
+    SnapshotChunk,
+    SnapshotChunkAck,
     decode_batch,
 )
 from minik8s.store.raft.network import MessageNetwork
 from minik8s.store.raft.proposer import Proposer
-from minik8s.store.raft.read_index import ReadIndex, view_of
+from minik8s.store.raft.read_index import ReadIndex, read_core_state
 from minik8s.store.raft.snapshot_transfer import SnapshotReceiver, SnapshotSender
-from minik8s.store.raft.snapshots import Header
+from minik8s.store.raft.snapshots import SnapshotHeader
 from minik8s.store.raft.snapshotter import RaftSnapshotter
 from minik8s.store.raft.state_machine import ReplicatedStateMachine
 from minik8s.store.raft.transport import SocketNetwork
@@ -70,12 +70,12 @@ class RaftNode:
         *,
         clock: Clock,
         rng: random.Random,
-        disk: Disk | None = None,
+        disk: RaftStorage | None = None,
         network: MessageNetwork | None = None,
         has_run: Callable[[str], bool] = lambda name: False,
     ) -> None:
         """`has_run` returns whether a member was part of the cluster before, according to the state machine."""
-        assert config.name in config.peers, f"{config.name} is not among the peers {config.members}"
+        assert config.name in config.peers, f"{config.name} is not among the peers {config.member_names}"
         self.config = config
         self.name = config.name
         self.opened = asyncio.Event()
@@ -83,30 +83,32 @@ class RaftNode:
         self._machine = machine
         self._has_run = has_run
         self._clock = clock
-        self._disk: Disk = disk or FileDisk(config)
+        self._disk: RaftStorage = disk or FileRaftStorage(config)
         self._network: MessageNetwork = network or SocketNetwork(config, rng)
-        self._elections = Elections(config, clock, rng)
+        self._elections = ElectionState(config, clock, rng)
         self._proposer = Proposer(
-            config, clock, incarnation=rng.getrandbits(63), append=self._append, send=self._network.send
+            config, clock, incarnation=rng.getrandbits(63), append=self._append_entry, send=self._network.send
         )
         self._reads = ReadIndex(
-            config, clock, send=self._network.send, view=lambda: view_of(self._core), hurry=self._hurry
+            config, clock, send=self._network.send, view=lambda: read_core_state(self._core), hurry=self._replicate_now
         )
-        self._leadership = Leadership(self.name)
+        self._leadership = LeadershipNotifier(self.name)
         self._restored_callbacks: list[Callable[[], None]] = []
         self._connections: dict[str, int] = {}
         self._core_or_none: RaftCore | None = None
         self._journal = Journal()
-        self._turns = EventLoopDriver(self._turn)
+        self._turns = EventLoopDriver(self._process_pending_work)
         self._expired_s = 0.0
         self._linked: dict[str, tuple[str, int]] = {}
         self._group: asyncio.TaskGroup | None = None
         self._removal: MemberRemoved | None = None
-        self._held: list[tuple[str, Propose]] = []
+        self._held: list[tuple[str, ProposeBatch]] = []
         """Batches of followers that arrived during a transfer of leadership."""
-        self._membership = RaftMembership(config, clock, self._network.send, self._turns.soon, lambda: self._core)
+        self._membership = RaftMembership(
+            config, clock, self._network.send, self._turns.schedule_soon, lambda: self._core
+        )
         self._sender = SnapshotSender(config, self._disk, clock, self._network.send)
-        self._receiver = SnapshotReceiver(config, self._disk, self._network.send, self._install)
+        self._receiver = SnapshotReceiver(config, self._disk, self._network.send, self._install_snapshot)
         self._keeper: RaftSnapshotter | None = None
 
     # Called by the store.
@@ -114,21 +116,21 @@ class RaftNode:
     async def run(self) -> None:
         """Take part in the cluster until cancelled. Raises StartError (damaged or unwritable log, port in use, bad
         certificate)."""
-        life = asyncio.ensure_future(self._live())
+        life = asyncio.ensure_future(self._run_member())
         try:
             await asyncio.shield(life)
         finally:
             if not life.done():
                 if self.is_leader:
-                    await self._membership.hand_over()
+                    await self._membership.transfer_before_stop()
                 life.cancel()
                 await asyncio.wait([life])
 
-    async def _live(self) -> None:
+    async def _run_member(self) -> None:
         try:
             state = await self._disk.open()
-            self._open(state)
-            error = self._turns.begin()
+            self._recover_state(state)
+            error = self._turns.start()
             log.info("raft started", member=self.name, term=self.term, log=self.last_index, commit=self.commit_index)
             self._proposer.is_open = self._reads.is_open = True
             self.opened.set()
@@ -139,26 +141,26 @@ class RaftNode:
                 group.create_task(self._network.run(self))
                 group.create_task(self._receiver.run())
                 group.create_task(self._keeper.run(lambda: self.applied_index))
-                self._turns.soon()
+                self._turns.schedule_soon()
                 await error
         finally:
             self._stop()
 
-    def _open(self, state: State) -> None:
+    def _recover_state(self, state: RecoveredLogState) -> None:
         """Restore the state on disk, and create the parts of the node. Raises StartError."""
         if state.joins is not None:
             self.config = msgspec.structs.replace(self.config, joins=state.joins)
         try:
-            self._journal = Journal(state, self.config.bootstrap)
+            self._journal = Journal(state, self.config.initial_configuration)
         except ValueError as error:
             raise StartError(f"{self.config.data_dir}: log and snapshot do not match: {error}") from error
         snapshot_index = state.snapshot.index if state.snapshot else 0
         if state.snapshot:
-            self._restore()
+            self._restore_snapshot()
             if snapshot_index > self._journal.first_index:
                 self._journal.compact(snapshot_index)
         gate = DurabilityGate(self._journal, self._network.send)
-        self._writer = JournalWriter(self._journal, self._disk, gate, self._written)
+        self._writer = JournalWriter(self._journal, self._disk, gate, self._on_log_written)
         self._keeper = RaftSnapshotter(
             self.config,
             self._journal,
@@ -166,7 +168,7 @@ class RaftNode:
             self._machine,
             self._clock,
             snapshot_index=snapshot_index,
-            sending=self._sender.oldest,
+            sending=self._sender.oldest_sent_index,
         )
         self._core_or_none = make_core(
             self.config,
@@ -174,14 +176,14 @@ class RaftNode:
             self._elections,
             self._clock,
             send=gate.send,
-            apply=self._apply,
+            apply=self._apply_entry,
             is_writable=self._network.is_writable,
             needs_snapshot=self._send_snapshot,
         )
 
-    def _restore(self) -> None:
+    def _restore_snapshot(self) -> None:
         try:
-            self._machine.restore(self._disk.chunks())
+            self._machine.restore(self._disk.snapshot_chunks())
         except ValueError as error:
             raise StartError(f"{self.config.data_dir}: {error}") from error
 
@@ -190,9 +192,9 @@ class RaftNode:
 
         Raises subclasses of NotProposed if it was certainly not applied, and ProposalTimeout if the outcome is unknown.
         """
-        outcome = self._proposer.add(command)
-        if not self._proposer.is_gathering:
-            self._turns.soon()
+        outcome = self._proposer.queue_command(command)
+        if not self._proposer.is_batching:
+            self._turns.schedule_soon()
         return await outcome
 
     async def read_index(self) -> None:
@@ -200,9 +202,9 @@ class RaftNode:
 
         Raises ReadTimeout, NotStarted.
         """
-        done = self._reads.add()
-        if not self._reads.is_gathering:
-            self._turns.soon()
+        done = self._reads.register_read()
+        if not self._reads.is_batching:
+            self._turns.schedule_soon()
         await done
 
     def on_leadership(self, callback: Callable[[bool, int], None]) -> None:
@@ -217,24 +219,24 @@ class RaftNode:
 
     async def add_member(self, name: str, address: tuple[str, int], *, learner: bool) -> None:
         """Add a member, through any member. Raises subclasses of MembershipRefused, NoLeader, ProposalTimeout."""
-        await self._membership.change("add learner" if learner else "add voter", name, address)
+        await self._membership.change_members("add learner" if learner else "add voter", name, address)
 
-    async def promote(self, name: str) -> None:
+    async def promote_learner(self, name: str) -> None:
         """Make a learner a voter. Raises the same errors as `add_member`."""
-        await self._membership.change("promote", name)
+        await self._membership.change_members("promote", name)
 
     async def remove_member(self, name: str) -> None:
         """Remove a member. A leader transfers leadership first. Raises the same errors as `add_member`."""
-        await self._membership.change("remove", name)
+        await self._membership.change_members("remove", name)
 
     async def transfer_leadership(self, to: str) -> None:
         """Make `to` the leader. This member must be the leader. Raises NotLeader, TransferFailed."""
-        await self._membership.transfer(to)
+        await self._membership.transfer_leadership(to)
 
     @property
     def configuration(self) -> Mapping[str, tuple[tuple[str, int], bool]]:
         """The members by name: address, and whether it is a learner. As of the end of the log."""
-        configuration = self._journal.configuration if self._core_or_none else self.config.bootstrap
+        configuration = self._journal.configuration if self._core_or_none else self.config.initial_configuration
         return {name: (place.address, place.is_learner) for name, place in configuration.members.items()}
 
     @property
@@ -272,24 +274,24 @@ class RaftNode:
     def on_connected(self, peer: str) -> None:
         log.debug("peer connected", member=self.name, peer=peer)
         self._connections[peer] = self._connections.get(peer, 0) + 1
-        self._turns.after(self._core.on_connected, peer)
+        self._turns.call_and_schedule(self._core.on_connected, peer)
 
     def on_disconnected(self, peer: str) -> None:
         log.debug("peer disconnected", member=self.name, peer=peer)
-        self._turns.after(self._core.on_disconnected, peer)
+        self._turns.call_and_schedule(self._core.on_disconnected, peer)
 
     def on_message(self, peer: str, message: Message) -> None:
-        if isinstance(message, Append):
-            self._turns.after_if(self._core.on_append, peer, message)
-        elif isinstance(message, Ack):
-            self._turns.after_if(self._core.on_ack, peer, message)
+        if isinstance(message, AppendEntries):
+            self._turns.call_and_schedule_if(self._core.on_append, peer, message)
+        elif isinstance(message, AppendEntriesReply):
+            self._turns.call_and_schedule_if(self._core.on_ack, peer, message)
         else:
-            self._turns.after(self._dispatch, peer, message)
+            self._turns.call_and_schedule(self._dispatch_message, peer, message)
 
-    def is_blank(self) -> bool:
+    def has_no_state(self) -> bool:
         return self.term == 0 and self.last_index <= 1  # PySyncObj begins every log with an entry of its own
 
-    def has_run(self, peer: str) -> bool:
+    def was_in_cluster(self, peer: str) -> bool:
         return self._has_run(peer)
 
     def on_data_lost(self, peer: str) -> None:
@@ -303,37 +305,37 @@ class RaftNode:
             raise NotStarted("the member is not running")
         return self._core_or_none
 
-    def _dispatch(self, peer: str, message: Message) -> None:
+    def _dispatch_message(self, peer: str, message: Message) -> None:
         match message:
-            case Propose() if self._membership.is_handing_over:
+            case ProposeBatch() if self._membership.is_handing_over:
                 self._held.append((peer, message))
-            case Propose():
+            case ProposeBatch():
                 self._on_propose(peer, message)
-            case Refused():
+            case ProposalRefused():
                 self._proposer.on_refused(message)
-            case Confirm() | Confirmed() | ReadRequest() | ReadReply():
+            case ConfirmLeadership() | LeadershipConfirmed() | ReadRequest() | ReadReply():
                 self._reads.on_message(peer, message)
-            case Change() | Changed():
+            case MembershipChange() | MembershipChangeReply():
                 self._membership.on_message(peer, message)
-            case Chunk():
-                self._on_chunk(peer, message)
-            case ChunkAck():
+            case SnapshotChunk():
+                self._on_snapshot_chunk(peer, message)
+            case SnapshotChunkAck():
                 self._sender.on_ack(peer, message)
             case _:
                 self._core.step(peer, message)
 
-    def _on_propose(self, peer: str, message: Propose) -> None:
+    def _on_propose(self, peer: str, message: ProposeBatch) -> None:
         self._proposer.on_propose(peer, message, term=self.term, is_leader=self.is_leader)
-        self._hurry(peer, self.last_index)
+        self._replicate_now(peer, self.last_index)
 
-    def _hurry(self, peer: str, index: int) -> None:
-        self._core.hurry(peer, index)
+    def _replicate_now(self, peer: str, index: int) -> None:
+        self._core.replicate_now(peer, index)
 
-    def _turn(self) -> None:
+    def _process_pending_work(self) -> None:
         core = self._core
         core.advance()
-        self._leadership.tell(core)
-        self._link()
+        self._leadership.notify_if_changed(core)
+        self._update_network_peers()
         leader = core.leader()
         connection = self._connections.get(leader or "", 0)
         if self._membership.is_handing_over:
@@ -342,12 +344,12 @@ class RaftNode:
             held, self._held = self._held, []
             for peer, message in held:
                 self._on_propose(peer, message)
-        linger_until_s = self._proposer.pump(term=core.term(), leader=leader, connection=connection)
-        gather_until_s = self._reads.pump()
+        linger_until_s = self._proposer.send_batches(term=core.term(), leader=leader, connection=connection)
+        gather_until_s = self._reads.process_reads()
         core.replicate()
         self._writer.wake()
         if core.applied_index() < core.commit_index():
-            self._turns.soon()
+            self._turns.schedule_soon()
         self._set_timer(core.next_wake_s(), linger_until_s, gather_until_s)
 
     def _set_timer(self, due_s: float, *others_s: float | None) -> None:
@@ -358,31 +360,31 @@ class RaftNode:
         if self._proposer.has_work or self._reads.has_work:
             if now_s - self._expired_s >= _EXPIRY_S:
                 self._expired_s = now_s
-                self._proposer.expire()
-                self._reads.expire()
+                self._proposer.fail_timed_out()
+                self._reads.fail_timed_out()
             due_s = min(due_s, self._expired_s + _EXPIRY_S)
-        self._turns.within(due_s - now_s)
+        self._turns.schedule_within(due_s - now_s)
 
-    def _written(self) -> None:
+    def _on_log_written(self) -> None:
         if self._removal and not self._journal.is_dirty:
             self._turns.fail(self._removal)
         if self._core.is_leader():  # Only a leader's commit index depends on its own disk.
-            self._turns.soon()
+            self._turns.schedule_soon()
 
-    def _append(self, entry: bytes) -> None:
+    def _append_entry(self, entry: bytes) -> None:
         self._core.append(entry)
 
-    def _apply(self, index: int, term: int, entry: bytes) -> None:
+    def _apply_entry(self, index: int, term: int, entry: bytes) -> None:
         batch = decode_batch(entry)
-        self._proposer.passed_term(term)
+        self._proposer.requeue_before_term(term)
         if batch:
-            self._proposer.applied(batch, [self._machine.apply(command) for command in batch.commands])
+            self._proposer.on_batch_applied(batch, [self._machine.apply(command) for command in batch.commands])
         elif configuration := decode_entry(entry):
-            self._check_stays(index, set(configuration.members))
+            self._on_members_changed(index, set(configuration.members))
         assert self._keeper
-        self._keeper.applied(index, len(entry))
+        self._keeper.on_entry_applied(index, len(entry))
 
-    def _check_stays(self, index: int, members: set[str]) -> None:
+    def _on_members_changed(self, index: int, members: set[str]) -> None:
         """React to a change of the members. If this member was removed, this is its last entry."""
         log.info("members changed", member=self.name, members=",".join(sorted(members)))
         before = self._journal.configuration_at(index - 1)
@@ -392,9 +394,9 @@ class RaftNode:
             self._journal.record_commit()
             self._removal = MemberRemoved(self.name, self.config.data_dir)
 
-    def _link(self) -> None:
+    def _update_network_peers(self) -> None:
         """Set the members that the network keeps connections to."""
-        if (linked := self._core.linked()) is not self._linked:
+        if (linked := self._core.peer_addresses()) is not self._linked:
             self._linked = linked
             self._network.set_peers(linked)
 
@@ -405,38 +407,38 @@ class RaftNode:
         if self._group:
             term = core.term()
             self._sender.start(
-                self._group, peer, term, lambda: core.term() == term and core.is_leader() and core.lacks_log(peer)
+                self._group, peer, term, lambda: core.term() == term and core.is_leader() and core.needs_snapshot(peer)
             )
 
-    def _on_chunk(self, peer: str, chunk: Chunk) -> None:
+    def _on_snapshot_chunk(self, peer: str, chunk: SnapshotChunk) -> None:
         """Process a part of a snapshot, if it is from the current leader."""
         if chunk.term == self.term and peer == self.leader:
-            if self._journal.holds(chunk.index, chunk.snapshot_term):
+            if self._journal.contains_entry(chunk.index, chunk.snapshot_term):
                 # The log has received these entries in the meantime.
                 self._core.acknowledge(peer, min(chunk.index, self._journal.last_index))
             else:
                 self._receiver.on_chunk(peer, chunk)
 
-    def _install(self, peer: str, header: Header) -> None:
+    def _install_snapshot(self, peer: str, header: SnapshotHeader) -> None:
         """Replace log and state by a leader's snapshot, which is complete and on disk."""
         core, keeper = self._core, self._keeper
         assert keeper
-        if header.index > core.commit_index() and not self._journal.holds(header.index, header.term):
+        if header.index > core.commit_index() and not self._journal.contains_entry(header.index, header.term):
             log.info("installing a snapshot", member=self.name, index=header.index, was=core.applied_index())
-            self._restore()
-            self._journal.install(header)
-            core.installed(header.index)
-            keeper.installed(header.index)
+            self._restore_snapshot()
+            self._journal.install_snapshot(header)
+            core.on_snapshot_installed(header.index)
+            keeper.on_snapshot_installed(header.index)
             # The snapshot may contain commands that are in flight.
-            self._proposer.skipped()
+            self._proposer.on_entries_skipped()
             for callback in self._restored_callbacks:
                 callback()
         if peer == core.leader():
             core.acknowledge(peer, min(header.index, core.commit_index()))
-        self._turns.soon()
+        self._turns.schedule_soon()
 
     def _stop(self) -> None:
-        self._turns.end()
+        self._turns.stop()
         self._proposer.close()
         self._membership.close()
         self._reads.close()

@@ -12,7 +12,7 @@ from minik8s.kit.time.clock import Clock
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.journal import Entry, Journal
-from minik8s.store.raft.pysync import Member, Outbox
+from minik8s.store.raft.pysyncobj_loader import OutgoingMessageAdapter, PySyncObjNode
 
 if TYPE_CHECKING:
     from pysyncobj import SyncObj as _SyncObj  # any copy of the class: see pysync
@@ -47,22 +47,22 @@ class RemovedPeer:
     heartbeats: int = 0
 
 
-class Peers(_SyncObj):
+class PeerTrackingMixin(_SyncObj):
     """The peers of a member. RaftCore inherits from this class and from a copy of PySyncObj's SyncObj."""
 
     def __init__(self, config: RaftConfig, journal: Journal, clock: Clock) -> None:
         self.config = config
         self.journal = journal
         self._clock = clock
-        self._nodes: dict[str, Member] = {}
+        self._nodes: dict[str, PySyncObjNode] = {}
         self._progress: dict[str, FollowerProgress] = {}
-        self._followers: list[tuple[str, Member]] = []
+        self._followers: list[tuple[str, PySyncObjNode]] = []
         """The connected members to which this one replicates its log if it leads."""
         self._leaving: dict[str, RemovedPeer] = {}
         self._configuration = ClusterConfiguration({})
         self._linked: dict[str, tuple[str, int]] = {}
         super().__init__(
-            Member(config.name),
+            PySyncObjNode(config.name),
             [],
             SyncObjConf(
                 autoTick=False,
@@ -75,12 +75,12 @@ class Peers(_SyncObj):
                 leaderFallbackTimeout=1.5 * config.election_timeout_s,
                 useFork=False,
             ),
-            nodeClass=Member,
-            transportClass=Outbox,
+            nodeClass=PySyncObjNode,
+            transportClass=OutgoingMessageAdapter,
         )
         # The snapshot, or PySyncObj's first entry, counts as applied.
         self._SyncObj__raftLastApplied = journal.first_index
-        self._reconfigure()
+        self._apply_configuration()
 
     # State. These are methods, as the constructor of SyncObj evaluates every property.
 
@@ -104,40 +104,40 @@ class Peers(_SyncObj):
         """The index of the no-op entry that started this leader's term."""
         return self._SyncObj__noopIDx
 
-    def connected(self) -> list[str]:
+    def connected_peers(self) -> list[str]:
         """The connected members. May include peers that are not known to be members yet."""
         return [name for name, node in self._nodes.items() if node in self._SyncObj__connectedNodes]
 
-    def linked(self) -> dict[str, tuple[str, int]]:
+    def peer_addresses(self) -> dict[str, tuple[str, int]]:
         """The peers to keep connections to, with their addresses. A new dictionary at each change."""
         return self._linked
 
-    def _find_linked(self) -> dict[str, tuple[str, int]]:
+    def _compute_peer_addresses(self) -> dict[str, tuple[str, int]]:
         addresses = {name: place.address for name, place in self._configuration.members.items()}
-        if self.config.name not in addresses or not self.journal.configured_at:
+        if self.config.name not in addresses or not self.journal.configuration_index:
             # Our log may not yet contain the current members, so connect to those from the settings, too.
             addresses = {**addresses, **self.config.peers}
         addresses |= {name: leaving.address for name, leaving in self._leaving.items()}
         addresses.pop(self.config.name, None)
         return addresses
 
-    def lacks_log(self, peer: str) -> bool:
+    def needs_snapshot(self, peer: str) -> bool:
         """As leader: whether a member needs entries that only the snapshot contains."""
-        next_index = self._SyncObj__raftNextIndex.get(self._node(peer))
-        return next_index is not None and next_index <= self.journal.first_index and peer in self.connected()
+        next_index = self._SyncObj__raftNextIndex.get(self._pysyncobj_node(peer))
+        return next_index is not None and next_index <= self.journal.first_index and peer in self.connected_peers()
 
     def match_index(self, peer: str) -> int:
         """As leader: the index up to which a member's log is known to match."""
-        return self._SyncObj__raftMatchIndex.get(self._node(peer), 0)
+        return self._SyncObj__raftMatchIndex.get(self._pysyncobj_node(peer), 0)
 
     def is_responsive(self, peer: str) -> bool:
         """As leader: whether a member has responded within the shortest election timeout."""
-        heard_s = self._SyncObj__lastResponseTime.get(self._node(peer), float("-inf"))
+        heard_s = self._SyncObj__lastResponseTime.get(self._pysyncobj_node(peer), float("-inf"))
         return self._clock.monotonic_s() - heard_s < self.config.election_timeout_s
 
     # Configuration of the members.
 
-    def _reconfigure(self) -> None:
+    def _apply_configuration(self) -> None:
         """Apply the last configuration in the log."""
         configuration = self.journal.configuration
         if configuration is self._configuration:
@@ -148,7 +148,7 @@ class Peers(_SyncObj):
             for gone in sorted(before.members.keys() - configuration.members.keys()):
                 place = before.members[gone]
                 self._leaving[gone] = RemovedPeer(
-                    place.address, self.journal.configured_at, self._clock.monotonic_s() + 5
+                    place.address, self.journal.configuration_index, self._clock.monotonic_s() + 5
                 )
         # A member that returns under the same name, or with another address, may have no log: forget the old one's
         # progress.
@@ -161,21 +161,23 @@ class Peers(_SyncObj):
         for other in anew:
             self._leaving.pop(other, None)
         for other in sorted(configuration.members):
-            self._node(other)
-        voters = {self._node(other) for other in configuration.voters if other != name}
+            self._pysyncobj_node(other)
+        voters = {self._pysyncobj_node(other) for other in configuration.voters if other != name}
         # PySyncObj replicates to its "read-only" nodes, and does not count them for a majority.
         learners = {
-            self._node(other) for other in configuration.members.keys() - configuration.voters if other != name
-        } | {self._node(other) for other in self._leaving}
-        reachable = self._targets() - {self._node(other) for other in anew}
-        self._SyncObj__otherNodes: set[Member] = voters
-        self._SyncObj__readonlyNodes: set[Member] = learners
-        self._linked = self._find_linked()
+            self._pysyncobj_node(other)
+            for other in configuration.members.keys() - configuration.voters
+            if other != name
+        } | {self._pysyncobj_node(other) for other in self._leaving}
+        reachable = self._replication_targets() - {self._pysyncobj_node(other) for other in anew}
+        self._SyncObj__otherNodes: set[PySyncObjNode] = voters
+        self._SyncObj__readonlyNodes: set[PySyncObjNode] = learners
+        self._linked = self._compute_peer_addresses()
         for node in (voters | learners) - reachable:
             self._SyncObj__raftNextIndex[node] = self.journal.last_index + 1
             self._SyncObj__raftMatchIndex[node] = 0
             self._SyncObj__lastResponseTime[node] = self._clock.monotonic_s()
-            self._rewind(node.id)
+            self._reset_progress(node.id)
         for node in reachable - (voters | learners):
             for facts in (
                 self._SyncObj__raftNextIndex,
@@ -183,44 +185,44 @@ class Peers(_SyncObj):
                 self._SyncObj__lastResponseTime,
             ):
                 facts.pop(node, None)
-        self._find_followers()
+        self._update_followers()
 
-    def _say_goodbye(self) -> None:
+    def _forget_removed_members(self) -> None:
         """At each heartbeat: forget removed members that know of their removal, or do not respond."""
         for name, leaving in list(self._leaving.items()):
             knows_of_removal = min(self.match_index(name), self.commit_index()) >= leaving.index
             leaving.heartbeats += knows_of_removal
             if leaving.heartbeats > 3 or self._clock.monotonic_s() > leaving.until_s or not self.is_leader():
                 del self._leaving[name]
-                self._SyncObj__readonlyNodes.discard(self._node(name))
-                self._linked = self._find_linked()
-                self._find_followers()
+                self._SyncObj__readonlyNodes.discard(self._pysyncobj_node(name))
+                self._linked = self._compute_peer_addresses()
+                self._update_followers()
 
-    def _find_followers(self) -> None:
-        targets = self._targets()
-        self._followers = [(name, self._nodes[name]) for name in self.connected() if self._nodes[name] in targets]
+    def _update_followers(self) -> None:
+        targets = self._replication_targets()
+        self._followers = [(name, self._nodes[name]) for name in self.connected_peers() if self._nodes[name] in targets]
 
-    def _node(self, name: str) -> Member:
+    def _pysyncobj_node(self, name: str) -> PySyncObjNode:
         if name not in self._nodes:
-            self._nodes[name] = Member(name)
+            self._nodes[name] = PySyncObjNode(name)
             self._progress[name] = FollowerProgress()
         return self._nodes[name]
 
-    def _targets(self) -> set[Member]:
+    def _replication_targets(self) -> set[PySyncObjNode]:
         """The members to which a leader replicates its log."""
         return self._SyncObj__otherNodes | self._SyncObj__readonlyNodes
 
     def _is_voter(self) -> bool:
         return self.config.name in self._configuration.voters
 
-    def _is_alone(self) -> bool:
+    def _is_only_voter(self) -> bool:
         return self._configuration.voters == {self.config.name}
 
-    def _can_win(self) -> bool:
+    def _can_win_election(self) -> bool:
         """Whether enough voters are connected to win an election."""
-        return self._is_voter() and self._configuration.is_majority({self.config.name, *self.connected()})
+        return self._is_voter() and self._configuration.is_majority({self.config.name, *self.connected_peers()})
 
-    def _rewind(self, peer: str) -> None:
+    def _reset_progress(self, peer: str) -> None:
         """Search again for the last matching entry of a follower's log."""
         self._progress[peer] = FollowerProgress(epoch=self._progress[peer].epoch + 1)
 
@@ -239,7 +241,7 @@ class Peers(_SyncObj):
         assert maxSizeBytes is None
         if fromIDx is None or fromIDx < 1:
             return []
-        return self.journal.between(fromIDx, 1 if count is None else count)
+        return self.journal.read_entries(fromIDx, 1 if count is None else count)
 
     def _checkCommandsToApply(self) -> None:
         """Does nothing: commands come through `append`, many in one entry (S9, S10)."""

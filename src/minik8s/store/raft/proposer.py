@@ -20,7 +20,7 @@ from typing import Any
 from minik8s.kit.time.clock import Clock
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.errors import CommandTooLarge, NoLeader, NotStarted, ProposalTimeout, TooManyProposals
-from minik8s.store.raft.messages import Batch, Propose, Refused, encode_batch
+from minik8s.store.raft.messages import CommandBatch, ProposalRefused, ProposeBatch, encode_batch
 
 
 @dataclass(slots=True)
@@ -63,7 +63,7 @@ class Proposer:
     clock: Clock
     incarnation: int
     append: Callable[[bytes], None]
-    send: Callable[[str, Propose | Refused], None]
+    send: Callable[[str, ProposeBatch | ProposalRefused], None]
     is_open: bool = False
     _queue: deque[Proposal] = field(default_factory=deque)
     _in_flight: dict[int, SentBatch] = field(default_factory=dict)
@@ -77,7 +77,7 @@ class Proposer:
 
     # Called by RaftNode for its callers.
 
-    def add(self, command: bytes) -> asyncio.Future[Any]:
+    def queue_command(self, command: bytes) -> asyncio.Future[Any]:
         """Queue a command. Raises a subclass of NotProposed if it cannot be proposed."""
         if not self.is_open:
             raise NotStarted("the member is not running")
@@ -94,7 +94,7 @@ class Proposer:
         return outcome
 
     @property
-    def is_gathering(self) -> bool:
+    def is_batching(self) -> bool:
         """Whether another command would have to wait: the batches in flight must finish, or the next batch is
         growing."""
         return len(self._in_flight) >= self.config.batches_in_flight or self._linger_until_s is not None
@@ -106,35 +106,35 @@ class Proposer:
 
     # Called by RaftNode.
 
-    def pump(self, *, term: int, leader: str | None, connection: int) -> float | None:
+    def send_batches(self, *, term: int, leader: str | None, connection: int) -> float | None:
         """Send batches to `leader`, which may be this member. Returns when to call again, if a batch waits to grow.
 
         `connection` is the number of the connection to that leader, over which it announced `term`.
         """
         if leader is None or not (self._queue or self._in_flight):
             return None
-        self._send_again(term, leader, connection)
+        self._resend_batches(term, leader, connection)
         while self._queue and len(self._in_flight) < self.config.batches_in_flight:
-            wait_until_s = self._lingers()
+            wait_until_s = self._batch_deadline_s()
             if wait_until_s is not None:
                 return wait_until_s
             self._send_batch(self._take_batch(), term=term, leader=leader, connection=connection)
         return None
 
-    def expire(self) -> None:
+    def fail_timed_out(self) -> None:
         """Fail commands whose time is up: NoLeader if they are still queued, ProposalTimeout if they were sent."""
         now_s = self.clock.monotonic_s()
         while self._queue and (self._queue[0].deadline_s <= now_s or self._queue[0].outcome.done()):
             proposal = self._queue.popleft()
-            self._settle(proposal, error=NoLeader("no leader took the command in time"))
+            self._resolve_proposal(proposal, error=NoLeader("no leader took the command in time"))
         for sequence, sent in list(self._in_flight.items()):
             for proposal in sent.proposals:
                 if proposal.deadline_s <= now_s:
-                    self._settle(proposal, error=ProposalTimeout("request timed out"))
+                    self._resolve_proposal(proposal, error=ProposalTimeout("request timed out"))
             if all(proposal.is_settled for proposal in sent.proposals):
                 del self._in_flight[sequence]
 
-    def applied(self, batch: Batch, results: Sequence[Any]) -> None:
+    def on_batch_applied(self, batch: CommandBatch, results: Sequence[Any]) -> None:
         """Return the results of an applied entry to the callers, if it is a batch of this member."""
         if batch.member != self.config.name or batch.incarnation != self.incarnation:
             return
@@ -142,23 +142,23 @@ class Proposer:
         if sent is None:
             return
         for proposal, result in zip(sent.proposals, results, strict=True):
-            self._settle(proposal, result=result)
+            self._resolve_proposal(proposal, result=result)
 
-    def passed_term(self, term: int) -> None:
+    def requeue_before_term(self, term: int) -> None:
         """Queue batches of terms before `term` again: an entry of `term` was applied, so they cannot be committed any
         more."""
         if term == self._passed_term:
             return
         self._passed_term = term
         for sequence in [sequence for sequence, sent in self._in_flight.items() if sent.term < term]:
-            self._take_back(sequence)
+            self._requeue_batch(sequence)
 
-    def skipped(self) -> None:
+    def on_entries_skipped(self) -> None:
         """Fail the batches in flight with an unknown outcome: a snapshot replaced entries that may have contained
         them."""
         for sent in self._in_flight.values():
             for proposal in sent.proposals:
-                self._settle(
+                self._resolve_proposal(
                     proposal,
                     error=ProposalTimeout(
                         "a snapshot replaced the log meanwhile: the outcome of the command is unknown"
@@ -166,12 +166,12 @@ class Proposer:
                 )
         self._in_flight.clear()
 
-    def on_refused(self, message: Refused) -> None:
+    def on_refused(self, message: ProposalRefused) -> None:
         """Queue a batch again that the leader did not log."""
         if message.incarnation == self.incarnation and message.sequence in self._in_flight:
-            self._take_back(message.sequence)
+            self._requeue_batch(message.sequence)
 
-    def on_propose(self, peer: str, message: Propose, *, term: int, is_leader: bool) -> None:
+    def on_propose(self, peer: str, message: ProposeBatch, *, term: int, is_leader: bool) -> None:
         """Log a peer's batch, if this member leads the batch's term. Otherwise refuse it."""
         seen = self._accepted.get(peer)
         if seen and seen.incarnation == message.incarnation and message.sequence <= seen.sequence:
@@ -181,19 +181,19 @@ class Proposer:
             self._accepted[peer] = AcceptedBatch(message.incarnation, message.sequence)
             self.append(message.command)
         else:
-            self.send(peer, Refused(message.incarnation, message.sequence))
+            self.send(peer, ProposalRefused(message.incarnation, message.sequence))
 
     def close(self) -> None:
         """Fail all commands, as the member stops."""
         self.is_open = False
         while self._queue:
-            self._settle(self._queue.popleft(), error=NotStarted("the member is stopping"))
+            self._resolve_proposal(self._queue.popleft(), error=NotStarted("the member is stopping"))
         for sent in self._in_flight.values():
             for proposal in sent.proposals:
-                self._settle(proposal, error=ProposalTimeout("the member is stopping"))
+                self._resolve_proposal(proposal, error=ProposalTimeout("the member is stopping"))
         self._in_flight.clear()
 
-    def _lingers(self) -> float | None:
+    def _batch_deadline_s(self) -> float | None:
         """Until when the next batch should wait for more commands; None if few commands are in flight."""
         under_way = max(self._pending_count, 2 * self._last_batch_count)
         if under_way < self.config.linger_above or not self._in_flight:
@@ -214,7 +214,7 @@ class Proposer:
         while self._queue and size < self.config.max_batch_bytes:
             proposal = self._queue.popleft()
             if proposal.outcome.done():
-                self._settle(proposal)
+                self._resolve_proposal(proposal)
                 continue
             batch.append(proposal)
             size += len(proposal.command)
@@ -225,27 +225,27 @@ class Proposer:
             return
         self._sequence += 1
         commands = [proposal.command for proposal in proposals]
-        entry = encode_batch(Batch(self.config.name, self.incarnation, self._sequence, commands))
+        entry = encode_batch(CommandBatch(self.config.name, self.incarnation, self._sequence, commands))
         self._last_batch_count = len(proposals)
         self._in_flight[self._sequence] = SentBatch(term, leader, connection, entry, proposals)
         if leader == self.config.name:
             self.append(entry)
         else:
-            self.send(leader, Propose(term, self.incarnation, self._sequence, entry))
+            self.send(leader, ProposeBatch(term, self.incarnation, self._sequence, entry))
 
-    def _send_again(self, term: int, leader: str, connection: int) -> None:
+    def _resend_batches(self, term: int, leader: str, connection: int) -> None:
         """Repeat batches that a broken connection may have lost. Only the same leader of the same term remembers which
         batches it has logged. Another leader would refuse a batch that its predecessor logged.
         """
         for sequence, sent in self._in_flight.items():
             if (sent.term, sent.leader) == (term, leader) and sent.connection != connection:
                 sent.connection = connection
-                self.send(leader, Propose(term, self.incarnation, sequence, sent.entry))
+                self.send(leader, ProposeBatch(term, self.incarnation, sequence, sent.entry))
 
-    def _take_back(self, sequence: int) -> None:
+    def _requeue_batch(self, sequence: int) -> None:
         self._queue.extendleft(reversed(self._in_flight.pop(sequence).proposals))
 
-    def _settle(self, proposal: Proposal, *, result: Any = None, error: Exception | None = None) -> None:
+    def _resolve_proposal(self, proposal: Proposal, *, result: Any = None, error: Exception | None = None) -> None:
         if proposal.is_settled:
             return
         proposal.is_settled = True

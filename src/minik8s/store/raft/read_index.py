@@ -16,7 +16,7 @@ from minik8s.store.raft.cluster_configuration import ClusterConfiguration
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.core import RaftCore
 from minik8s.store.raft.errors import NotStarted, ReadTimeout, TooManyProposals
-from minik8s.store.raft.messages import Confirm, Confirmed, Message, ReadReply, ReadRequest
+from minik8s.store.raft.messages import ConfirmLeadership, LeadershipConfirmed, Message, ReadReply, ReadRequest
 
 _LINGER_PER_ASKER_S = 0.0005
 _FORGETTING = 0.9
@@ -24,7 +24,7 @@ _FORGETTING = 0.9
 
 
 @dataclass(slots=True)
-class Read:
+class PendingRead:
     """A linearizable read that waits until this member has applied all earlier writes."""
 
     deadline_s: float
@@ -38,14 +38,14 @@ class ReadIndexRequest:
     number: int
     leader: str
     sent_s: float
-    reads: list[Read]
+    reads: list[PendingRead]
 
 
 @dataclass(slots=True)
 class PendingReads:
     """The reads that wait for a read index from this member as leader: its own ones, and those of followers."""
 
-    reads: list[Read] = field(default_factory=list)
+    reads: list[PendingRead] = field(default_factory=list)
     questions: list[tuple[str, int]] = field(default_factory=list)
 
 
@@ -61,7 +61,7 @@ class LeadershipConfirmation:
 
 
 @dataclass(slots=True)
-class CoreState:
+class RaftStateForReads:
     """The state of the Raft core that reads depend on, at the time of a call."""
 
     term: int
@@ -74,16 +74,16 @@ class CoreState:
     configuration: ClusterConfiguration
 
 
-def view_of(core: RaftCore) -> CoreState:
+def read_core_state(core: RaftCore) -> RaftStateForReads:
     """Read the state of a core."""
-    return CoreState(
+    return RaftStateForReads(
         term=core.term(),
         leader=core.leader(),
         is_leader=core.is_leader(),
         commit_index=core.commit_index(),
         own_term_index=core.own_term_index(),
         applied_index=core.applied_index(),
-        peers=core.connected(),
+        peers=core.connected_peers(),
         configuration=core.journal.configuration,
     )
 
@@ -95,11 +95,11 @@ class ReadIndex:
     config: RaftConfig
     clock: Clock
     send: Callable[[str, Message], None]
-    view: Callable[[], CoreState]
+    view: Callable[[], RaftStateForReads]
     is_open: bool = False
     hurry: Callable[[str, int], None] = lambda peer, index: None
     """Is called with a follower and the read index that it was sent, which it must apply soon."""
-    _waiting: list[Read] = field(default_factory=list)
+    _waiting: list[PendingRead] = field(default_factory=list)
     _question: ReadIndexRequest | None = None
     _askers: PendingReads = field(default_factory=PendingReads)
     """As leader: the reads that wait for the next round."""
@@ -111,21 +111,23 @@ class ReadIndex:
     _prompt: str = ""
     """The peer that responded last. It is asked first, as two of three members are a majority."""
     _number: int = 0
-    _until_applied: list[tuple[int, int, Read]] = field(default_factory=list)
+    _until_applied: list[tuple[int, int, PendingRead]] = field(default_factory=list)
     _ticket: int = 0
 
-    def add(self) -> asyncio.Future[None]:
+    def register_read(self) -> asyncio.Future[None]:
         """Register a read. The future is done when the caller may read."""
         if not self.is_open:
             raise NotStarted("the member is not running")
         if len(self._waiting) >= self.config.max_pending_commands:
             raise TooManyProposals("too many reads are already waiting")
-        read = Read(self.clock.monotonic_s() + self.config.read_timeout_s, asyncio.get_running_loop().create_future())
+        read = PendingRead(
+            self.clock.monotonic_s() + self.config.read_timeout_s, asyncio.get_running_loop().create_future()
+        )
         self._waiting.append(read)
         return read.done
 
     @property
-    def is_gathering(self) -> bool:
+    def is_batching(self) -> bool:
         """Whether another read would have to wait for the next request to the leader."""
         lingers = bool(self._askers.reads) and self.clock.monotonic_s() < self._linger_until_s
         return lingers or self._question is not None or self._round is not None
@@ -134,13 +136,13 @@ class ReadIndex:
     def has_work(self) -> bool:
         return bool(self._waiting or self._question or self._askers.reads or self._round or self._until_applied)
 
-    def pump(self) -> float | None:
+    def process_reads(self) -> float | None:
         """Process everything that can proceed. Returns when to call again, if a round waits for more reads."""
         if not self.has_work and not self._askers.questions:
             return None
         view = self.view()
         while self._until_applied and self._until_applied[0][0] <= view.applied_index:
-            _resolve(heapq.heappop(self._until_applied)[2])
+            _complete_read(heapq.heappop(self._until_applied)[2])
         if self._question and (view.leader != self._question.leader or self._is_overdue(self._question)):
             # Repeating the request is harmless, whichever member responds.
             self._waiting = self._question.reads + self._waiting
@@ -155,9 +157,9 @@ class ReadIndex:
             self._number += 1
             self._question = ReadIndexRequest(self._number, view.leader, self.clock.monotonic_s(), reads)
             self.send(view.leader, ReadRequest(self._number))
-        return self._pump_round(view)
+        return self._advance_round(view)
 
-    def expire(self) -> None:
+    def fail_timed_out(self) -> None:
         """Fail reads whose time is up."""
         now_s = self.clock.monotonic_s()
         for read in self._all_reads():
@@ -168,7 +170,7 @@ class ReadIndex:
         heapq.heapify(self._until_applied)
         if self._round:
             # A Confirm may have been lost with a connection, or the peer may be gone.
-            self._ask_peers(self._round, self.view(), everyone=True)
+            self._request_confirmations(self._round, self.view(), everyone=True)
 
     def on_message(self, peer: str, message: Message) -> None:
         view = self.view()
@@ -181,12 +183,12 @@ class ReadIndex:
                 if self._question and self._question.number == number and self._question.leader == peer:
                     reads, self._question = self._question.reads, None
                     self._wait_until_applied(reads, index)
-            case Confirm(term, number):
+            case ConfirmLeadership(term, number):
                 # The same term is the whole proof: only one member leads it, and this member has not voted in a later
                 # one.
                 if term == view.term:
-                    self.send(peer, Confirmed(term, number))
-            case Confirmed(term, number):
+                    self.send(peer, LeadershipConfirmed(term, number))
+            case LeadershipConfirmed(term, number):
                 if self._round and (term, number) == (self._round.term, self._round.number):
                     self._round.confirmed.add(peer)
                     self._prompt = peer
@@ -197,7 +199,7 @@ class ReadIndex:
             if not read.done.done():
                 read.done.set_exception(NotStarted("the member is stopping"))
 
-    def _all_reads(self) -> list[Read]:
+    def _all_reads(self) -> list[PendingRead]:
         reads = [*self._waiting, *self._askers.reads, *(read for _, _, read in self._until_applied)]
         reads += self._question.reads if self._question else []
         return reads + (self._round.askers.reads if self._round else [])
@@ -208,7 +210,7 @@ class ReadIndex:
         self._askers = PendingReads()
         self._round = None
 
-    def _pump_round(self, view: CoreState) -> float | None:
+    def _advance_round(self, view: RaftStateForReads) -> float | None:
         if self._round and view.configuration.is_majority(self._round.confirmed):
             finished, self._round = self._round, None
             self._wait_until_applied(finished.askers.reads, finished.index)
@@ -228,10 +230,12 @@ class ReadIndex:
         askers, self._askers = self._askers, PendingReads()
         self._number += 1
         self._round = LeadershipConfirmation(self._number, view.term, view.commit_index, askers, {self.config.name})
-        self._ask_peers(self._round, view)
-        return self._pump_round(view) if view.configuration.quorum == 1 else None
+        self._request_confirmations(self._round, view)
+        return self._advance_round(view) if view.configuration.quorum == 1 else None
 
-    def _ask_peers(self, round_: LeadershipConfirmation, view: CoreState, *, everyone: bool = False) -> None:
+    def _request_confirmations(
+        self, round_: LeadershipConfirmation, view: RaftStateForReads, *, everyone: bool = False
+    ) -> None:
         """Ask only enough peers for a majority; `everyone` asks all, when responses take too long."""
         targets = set(round_.confirmed)
         for peer in sorted(view.peers, key=lambda peer: peer != self._prompt):
@@ -239,21 +243,21 @@ class ReadIndex:
                 return
             if peer not in round_.confirmed:
                 targets.add(peer)
-                self.send(peer, Confirm(round_.term, round_.number))
+                self.send(peer, ConfirmLeadership(round_.term, round_.number))
 
     def _is_overdue(self, question: ReadIndexRequest) -> bool:
         return self.clock.monotonic_s() - question.sent_s > self.config.read_retry_s
 
-    def _wait_until_applied(self, reads: list[Read], index: int) -> None:
+    def _wait_until_applied(self, reads: list[PendingRead], index: int) -> None:
         applied = self.view().applied_index
         for read in reads:
             if applied >= index:
-                _resolve(read)
+                _complete_read(read)
             else:
                 self._ticket += 1
                 heapq.heappush(self._until_applied, (index, self._ticket, read))
 
 
-def _resolve(read: Read) -> None:
+def _complete_read(read: PendingRead) -> None:
     if not read.done.done():
         read.done.set_result(None)

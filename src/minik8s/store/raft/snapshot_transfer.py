@@ -13,10 +13,10 @@ from minik8s.kit.process.format_versions import NewerFormat
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.store.raft.config import RaftConfig
-from minik8s.store.raft.disk import Disk, SnapshotDraft
+from minik8s.store.raft.disk import RaftStorage, SnapshotWriter
 from minik8s.store.raft.errors import LogCorrupt
-from minik8s.store.raft.messages import Chunk, ChunkAck, Message
-from minik8s.store.raft.snapshots import Header
+from minik8s.store.raft.messages import Message, SnapshotChunk, SnapshotChunkAck
+from minik8s.store.raft.snapshots import SnapshotHeader
 
 log = get_logger(__name__)
 
@@ -24,16 +24,18 @@ log = get_logger(__name__)
 class SnapshotSender:
     """Sends snapshots to followers as leader, with one task for each follower."""
 
-    def __init__(self, config: RaftConfig, disk: Disk, clock: Clock, send: Callable[[str, Message], None]) -> None:
+    def __init__(
+        self, config: RaftConfig, disk: RaftStorage, clock: Clock, send: Callable[[str, Message], None]
+    ) -> None:
         self._config = config
         self._disk = disk
         self._clock = clock
         self._send = send
         self._tasks: dict[str, asyncio.Task[None]] = {}
-        self._acks: dict[str, asyncio.Queue[ChunkAck]] = {}
+        self._acks: dict[str, asyncio.Queue[SnapshotChunkAck]] = {}
         self._indexes: dict[str, int] = {}
 
-    def oldest(self) -> int | None:
+    def oldest_sent_index(self) -> int | None:
         """The index of the oldest snapshot that is being sent. The log after it must be kept."""
         return min(self._indexes.values(), default=None)
 
@@ -42,18 +44,18 @@ class SnapshotSender:
         if peer not in self._tasks:
             self._tasks[peer] = group.create_task(self._send_to(peer, term, is_wanted))
 
-    def on_ack(self, peer: str, ack: ChunkAck) -> None:
+    def on_ack(self, peer: str, ack: SnapshotChunkAck) -> None:
         if queue := self._acks.get(peer):
             queue.put_nowait(ack)
 
     async def _send_to(self, peer: str, term: int, is_wanted: Callable[[], bool]) -> None:
-        reader = self._disk.reader()
+        reader = self._disk.open_snapshot()
         try:
             if reader:
                 self._acks[peer] = asyncio.Queue()
                 self._indexes[peer] = reader.header.index
                 log.info("sending a snapshot", member=self._config.name, to=peer, index=reader.header.index)
-                await self._stream(peer, term, reader.header, reader.read, is_wanted)
+                await self._send_chunks(peer, term, reader.header, reader.read, is_wanted)
         finally:
             if reader:
                 reader.close()
@@ -61,11 +63,11 @@ class SnapshotSender:
             self._indexes.pop(peer, None)
             del self._tasks[peer]
 
-    async def _stream(
+    async def _send_chunks(
         self,
         peer: str,
         term: int,
-        header: Header,
+        header: SnapshotHeader,
         read: Callable[[int, int], Awaitable[bytes]],
         is_wanted: Callable[[], bool],
     ) -> None:
@@ -93,7 +95,7 @@ class SnapshotSender:
                 if (ack.term, ack.index) == (term, header.index):
                     acknowledged = max(acknowledged, ack.next_offset)
             data = await read(sent, size)
-            self._send(peer, Chunk(term, header.index, header.term, sent, data))
+            self._send(peer, SnapshotChunk(term, header.index, header.term, sent, data))
             sent += len(data)
             is_at_end = not data
             await asyncio.sleep(len(data) / self._config.install_bytes_per_s)
@@ -105,24 +107,24 @@ class SnapshotReceiver:
     def __init__(
         self,
         config: RaftConfig,
-        disk: Disk,
+        disk: RaftStorage,
         send: Callable[[str, Message], None],
-        install: Callable[[str, Header], None],
+        install: Callable[[str, SnapshotHeader], None],
     ) -> None:
         self._config = config
         self._disk = disk
         self._send = send
         self._install = install
-        self._chunks: asyncio.Queue[tuple[str, Chunk]] = asyncio.Queue()
+        self._chunks: asyncio.Queue[tuple[str, SnapshotChunk]] = asyncio.Queue()
 
-    def on_chunk(self, peer: str, chunk: Chunk) -> None:
+    def on_chunk(self, peer: str, chunk: SnapshotChunk) -> None:
         """Queue a chunk. The leader waits for acknowledgements, so the queue is short; further chunks are dropped."""
         if self._chunks.qsize() < 4 * self._config.install_chunks_ahead:
             self._chunks.put_nowait((peer, chunk))
 
     async def run(self) -> None:
         """Process chunks until cancelled. Raises LogWriteFailed."""
-        draft: SnapshotDraft | None = None
+        draft: SnapshotWriter | None = None
         source: tuple[str, int, int, int] | None = None
         done: tuple[int, int] | None = None
         offset = 0
@@ -136,35 +138,35 @@ class SnapshotReceiver:
                 if origin != source or draft is None:
                     if chunk.offset:
                         # This member was restarted, or there is a new leader: start from the beginning.
-                        self._send(peer, ChunkAck(chunk.term, chunk.index, 0))
+                        self._send(peer, SnapshotChunkAck(chunk.term, chunk.index, 0))
                         continue
                     if draft:
                         draft.close()
-                    draft, source, offset = self._disk.draft("received"), origin, 0
+                    draft, source, offset = self._disk.new_snapshot_draft("received"), origin, 0
                 if chunk.offset == offset:
                     if not chunk.data:
-                        if await self._finish(peer, draft):
+                        if await self._finish_transfer(peer, draft):
                             done = (chunk.index, chunk.snapshot_term)
                         else:
-                            self._send(peer, ChunkAck(chunk.term, chunk.index, 0))
+                            self._send(peer, SnapshotChunkAck(chunk.term, chunk.index, 0))
                         draft.close()
                         draft = source = None
                         continue
                     await draft.write(chunk.data)
                     offset += len(chunk.data)
-                self._send(peer, ChunkAck(chunk.term, chunk.index, offset))
+                self._send(peer, SnapshotChunkAck(chunk.term, chunk.index, offset))
         finally:
             if draft:
                 draft.close()
 
-    async def _finish(self, peer: str, draft: SnapshotDraft) -> bool:
+    async def _finish_transfer(self, peer: str, draft: SnapshotWriter) -> bool:
         try:
-            header = await draft.check()
+            header = await draft.verify()
         except (LogCorrupt, NewerFormat) as error:
             log.warning(
                 "received an unreadable snapshot; waiting for another one", member=self._config.name, why=str(error)
             )
             return False
-        await draft.keep(header)
+        await draft.make_current(header)
         self._install(peer, header)
         return True

@@ -16,14 +16,14 @@ import msgspec
 from minik8s.kit.process import format_versions
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration
 from minik8s.store.raft.errors import LogCorrupt
-from minik8s.store.raft.frames import HEAD_BYTES, frame, read_head, read_payload, sync_directory
+from minik8s.store.raft.frames import HEAD_BYTES, encode_frame, read_frame_header, read_payload, sync_directory
 
 FORMAT = 1
 _SYNC_BYTES = 4 << 20
 _READ_BYTES = 1 << 20
 
 
-class Header(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class SnapshotHeader(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """The first frame of a snapshot: which log entry it ends with, and the members at that point."""
 
     index: int
@@ -34,7 +34,7 @@ class Header(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields
     format: int = FORMAT
 
 
-class _Marked(msgspec.Struct, array_like=True):
+class _FormatMarker(msgspec.Struct, array_like=True):
     """The fields that the header of a snapshot file starts with in every format."""
 
     index: msgspec.Raw
@@ -44,42 +44,42 @@ class _Marked(msgspec.Struct, array_like=True):
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(Header).decode
-_decode_mark = msgspec.msgpack.Decoder(_Marked).decode
+_decode = msgspec.msgpack.Decoder(SnapshotHeader).decode
+_decode_mark = msgspec.msgpack.Decoder(_FormatMarker).decode
 
 
-class Framer:
+class SnapshotFrameEncoder:
     """Encodes a snapshot's header and chunks as the frames of its file."""
 
     def __init__(self) -> None:
         self._number = 0
 
-    def header(self, header: Header) -> bytes:
-        return self.chunk(_encode(header))
+    def encode_header(self, header: SnapshotHeader) -> bytes:
+        return self.encode_chunk(_encode(header))
 
-    def chunk(self, chunk: bytes) -> bytes:
+    def encode_chunk(self, chunk: bytes) -> bytes:
         assert chunk, "an empty chunk would be the end"
-        return self._frame(chunk)
+        return self._next_frame(chunk)
 
-    def end(self) -> bytes:
-        return self._frame(b"")
+    def encode_end(self) -> bytes:
+        return self._next_frame(b"")
 
-    def _frame(self, payload: bytes) -> bytes:
+    def _next_frame(self, payload: bytes) -> bytes:
         self._number += 1
-        return frame(self._number, payload)
+        return encode_frame(self._number, payload)
 
 
-def payloads(path: Path, pieces: Iterator[bytes]) -> Iterator[bytes]:
+def read_payloads(path: Path, pieces: Iterator[bytes]) -> Iterator[bytes]:
     """Yield the payloads of a file's frames, the header first. Raises LogCorrupt if the file is damaged or
     incomplete."""
     buffer, offset, number = b"", 0, 1
     while True:
-        while len(buffer) < HEAD_BYTES or len(buffer) < HEAD_BYTES + read_head(path, offset, buffer, number):
+        while len(buffer) < HEAD_BYTES or len(buffer) < HEAD_BYTES + read_frame_header(path, offset, buffer, number):
             piece = next(pieces, b"")
             if not piece:
                 raise LogCorrupt(path, offset, "the snapshot is incomplete")
             buffer += piece
-        length = read_head(path, offset, buffer, number)
+        length = read_frame_header(path, offset, buffer, number)
         payload = read_payload(path, offset, buffer)
         buffer = buffer[HEAD_BYTES + length :]
         offset += HEAD_BYTES + length
@@ -91,10 +91,10 @@ def payloads(path: Path, pieces: Iterator[bytes]) -> Iterator[bytes]:
         raise LogCorrupt(path, offset, "there is data after the snapshot's end")
 
 
-def read_header(path: Path, payload: bytes) -> Header:
+def read_header(path: Path, payload: bytes) -> SnapshotHeader:
     """Decode a snapshot's header. Raises LogCorrupt, NewerFormat."""
     try:
-        format_versions.check(path, _decode_mark(payload).format, FORMAT)
+        format_versions.check_format_version(path, _decode_mark(payload).format, FORMAT)
         header = _decode(payload)
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise LogCorrupt(path, 0, f"the snapshot's header cannot be read: {error}") from error
@@ -103,71 +103,71 @@ def read_header(path: Path, payload: bytes) -> Header:
     return header
 
 
-class Snapshots:
+class SnapshotDirectory:
     """The directory with the snapshots of one member. At most one of them is current."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
-        self.current: Header | None = None
+        self.current: SnapshotHeader | None = None
 
-    def look(self) -> Header | None:
+    def read_newest_header(self) -> SnapshotHeader | None:
         """Read the header of the newest snapshot; changes nothing. Raises LogCorrupt, NewerFormat, OSError."""
         path = max(self._directory.glob("*.snap"), default=None)
         if path is None:
             return None
-        header = read_header(path, next(payloads(path, _pieces(path)), b""))
-        if path != self._path(header.index):
+        header = read_header(path, next(read_payloads(path, _read_blocks(path)), b""))
+        if path != self._snapshot_path(header.index):
             raise LogCorrupt(path, 0, f"the file name does not match: it contains the snapshot at {header.index}")
         return header
 
-    def open(self) -> Header | None:
+    def open(self) -> SnapshotHeader | None:
         """Read the header of the newest snapshot, and delete incomplete files."""
-        self.current = self.look()
+        self.current = self.read_newest_header()
         self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         sync_directory(self._directory.parent)
         for path in self._directory.glob("*.tmp*"):
             path.unlink()
         return self.current
 
-    def chunks(self) -> Iterator[bytes]:
+    def read_chunks(self) -> Iterator[bytes]:
         """Yield the state's chunks in the current snapshot. Raises LogCorrupt."""
         assert self.current
-        path = self._path(self.current.index)
-        chunks = payloads(path, _pieces(path))
+        path = self._snapshot_path(self.current.index)
+        chunks = read_payloads(path, _read_blocks(path))
         next(chunks)
         yield from chunks
 
-    def reader(self) -> tuple[Header, int]:
+    def open_current(self) -> tuple[SnapshotHeader, int]:
         """Return the current snapshot's header and an open file descriptor, which stays valid when a newer snapshot
         replaces it."""
         assert self.current
-        return self.current, os.open(self._path(self.current.index), os.O_RDONLY | os.O_CLOEXEC)
+        return self.current, os.open(self._snapshot_path(self.current.index), os.O_RDONLY | os.O_CLOEXEC)
 
-    def draft(self, name: str) -> "Draft":
+    def new_draft(self, name: str) -> "TemporarySnapshotFile":
         """Create a new file. Drafts with different names can be written at the same time."""
-        return Draft(self, self._directory / f"{name}.tmp")
+        return TemporarySnapshotFile(self, self._directory / f"{name}.tmp")
 
-    def keep(self, path: Path, header: Header) -> bool:
+    def make_current(self, path: Path, header: SnapshotHeader) -> bool:
         """Make a complete file the current snapshot, unless a newer one is current."""
         if self.current and self.current.index >= header.index:
             path.unlink()
             return False
-        path.rename(self._path(header.index))
+        path.rename(self._snapshot_path(header.index))
         sync_directory(self._directory)
         old, self.current = self.current, header
         if old:
-            self._path(old.index).unlink(missing_ok=True)
+            self._snapshot_path(old.index).unlink(missing_ok=True)
             sync_directory(self._directory)
         return True
 
-    def _path(self, index: int) -> Path:
+    def _snapshot_path(self, index: int) -> Path:
         return self._directory / f"{index:016x}.snap"
 
 
-class Draft:
+class TemporarySnapshotFile:
     """A snapshot file that is being written, under a temporary name."""
 
-    def __init__(self, snapshots: Snapshots, path: Path) -> None:
+    def __init__(self, snapshots: SnapshotDirectory, path: Path) -> None:
         self._snapshots = snapshots
         self._path = path
         path.unlink(missing_ok=True)
@@ -183,19 +183,19 @@ class Draft:
             os.fdatasync(self._file)
             self._unsynced_bytes = 0
 
-    def check(self) -> Header:
+    def verify(self) -> SnapshotHeader:
         """Read and check the whole file. Raises LogCorrupt."""
-        chunks = payloads(self._path, _pieces(self._path))
+        chunks = read_payloads(self._path, _read_blocks(self._path))
         header = read_header(self._path, next(chunks, b""))
         for _ in chunks:
             pass
         return header
 
-    def keep(self, header: Header) -> bool:
+    def make_current(self, header: SnapshotHeader) -> bool:
         """Make the snapshot durable and current. Returns False if a newer one is current."""
         os.fsync(self._file)
         self.close()
-        return self._snapshots.keep(self._path, header)
+        return self._snapshots.make_current(self._path, header)
 
     def close(self) -> None:
         if self._file >= 0:
@@ -203,7 +203,7 @@ class Draft:
             self._file = -1
 
 
-def _pieces(path: Path) -> Iterator[bytes]:
+def _read_blocks(path: Path) -> Iterator[bytes]:
     with path.open("rb") as file:
         while piece := file.read(_READ_BYTES):
             yield piece

@@ -12,9 +12,9 @@ from typing import Protocol
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.store.raft.config import RaftConfig
-from minik8s.store.raft.disk import Disk
+from minik8s.store.raft.disk import RaftStorage
 from minik8s.store.raft.journal import Journal
-from minik8s.store.raft.snapshots import Framer, Header
+from minik8s.store.raft.snapshots import SnapshotFrameEncoder, SnapshotHeader
 
 log = get_logger(__name__)
 
@@ -36,7 +36,7 @@ class RaftSnapshotter:
         self,
         config: RaftConfig,
         journal: Journal,
-        disk: Disk,
+        disk: RaftStorage,
         machine: SnapshottableState,
         clock: Clock,
         *,
@@ -56,17 +56,20 @@ class RaftSnapshotter:
         self._due_index, self._due_bytes = 0, 0.0
         self._due = asyncio.Event()
 
-    def applied(self, index: int, size_bytes: int) -> None:
+    def on_entry_applied(self, index: int, size_bytes: int) -> None:
         """Record an applied entry. Starts a snapshot if the log has grown enough."""
         self._applied_bytes += size_bytes
-        plan = (self._snapshot_index, self._journal.configured_at)
+        plan = (self._snapshot_index, self._journal.configuration_index)
         if plan != self._plan:
             self._plan = plan
-            self._due_index, self._due_bytes = self._next_index(), self._config.snapshot_bytes * (1 + self._share())
+            self._due_index, self._due_bytes = (
+                self._next_snapshot_index(),
+                self._config.snapshot_bytes * (1 + self._stagger_fraction()),
+            )
         if index >= self._due_index or self._applied_bytes >= self._due_bytes:
             self._due.set()
 
-    def installed(self, index: int) -> None:
+    def on_snapshot_installed(self, index: int) -> None:
         """Record that a leader's snapshot has become the current one."""
         self._snapshot_index = index
         self._applied_bytes = 0
@@ -77,29 +80,29 @@ class RaftSnapshotter:
             await self._due.wait()
             index = applied_index()
             if index > self._snapshot_index:
-                await self._take(index)
+                await self._take_snapshot(index)
             # Only now: every entry that was applied meanwhile has found the same snapshot due.
             self._due.clear()
 
-    def _share(self) -> float:
+    def _stagger_fraction(self) -> float:
         """The position of this member among all members, from 0 to 1."""
         names = sorted(self._journal.configuration.members)
         name = self._config.name
         return names.index(name) / len(names) if name in names else 0.0
 
-    def _next_index(self) -> int:
+    def _next_snapshot_index(self) -> int:
         """The log index of the next snapshot: the next multiple of the distance, shifted by this member's share of
         it."""
         distance = self._config.snapshot_entries
-        turn = int(distance * self._share())
+        turn = int(distance * self._stagger_fraction())
         return ((self._snapshot_index - turn) // distance + 1) * distance + turn
 
-    async def _take(self, index: int) -> None:
+    async def _take_snapshot(self, index: int) -> None:
         begun_s = self._clock.monotonic_s()
         self._applied_bytes = 0
-        header = Header(index, self._journal.term_at(index), self._journal.configuration_at(index))
+        header = SnapshotHeader(index, self._journal.term_at(index), self._journal.configuration_at(index))
         chunks = self._machine.snapshot()
-        size_bytes = await self._write(header, chunks)
+        size_bytes = await self._write_snapshot(header, chunks)
         if self._snapshot_index >= index:
             return
         self._snapshot_index = index
@@ -114,24 +117,24 @@ class RaftSnapshotter:
         keep_from = min(index - self._config.keep_entries, index if sending is None else sending)
         if keep_from > self._journal.first_index:
             self._journal.compact(keep_from)
-            await self._disk.drop(keep_from)
+            await self._disk.drop_before(keep_from)
 
-    async def _write(self, header: Header, chunks: Iterator[bytes]) -> int:
-        framer = Framer()
-        draft = self._disk.draft("own")
+    async def _write_snapshot(self, header: SnapshotHeader, chunks: Iterator[bytes]) -> int:
+        framer = SnapshotFrameEncoder()
+        draft = self._disk.new_snapshot_draft("own")
         size_bytes = 0
         try:
-            data = framer.header(header)
+            data = framer.encode_header(header)
             while data:
                 await draft.write(data)
                 size_bytes += len(data)
                 begun_s = self._clock.monotonic_s()
                 chunk = next(chunks, None)
-                data = framer.chunk(chunk) if chunk is not None else b""
+                data = framer.encode_chunk(chunk) if chunk is not None else b""
                 busy_s = self._clock.monotonic_s() - begun_s
                 await asyncio.sleep(busy_s * (1 / self._config.snapshot_duty - 1))
-            await draft.write(framer.end())
-            await draft.keep(header)
+            await draft.write(framer.encode_end())
+            await draft.make_current(header)
         finally:
             draft.close()
         return size_bytes

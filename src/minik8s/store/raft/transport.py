@@ -24,8 +24,8 @@ from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.store.raft.config import RaftConfig
-from minik8s.store.raft.messages import Hello, Message, decode_message, encode
-from minik8s.store.raft.network import Receiver
+from minik8s.store.raft.messages import Message, PeerHandshake, decode_message, encode
+from minik8s.store.raft.network import MessageReceiver
 
 log = get_logger(__name__)
 
@@ -46,23 +46,23 @@ class SocketNetwork:
         self._dialling: dict[str, asyncio.Task[None]] = {}
         self._group: asyncio.TaskGroup | None = None
         self._client_context: ssl.SSLContext | None = None
-        self._links: dict[str, Link] = {}
-        self._unidentified: set[Link] = set()
-        self._receiver: Receiver | None = None
+        self._links: dict[str, PeerLink] = {}
+        self._unidentified: set[PeerLink] = set()
+        self._receiver: MessageReceiver | None = None
 
-    async def run(self, receiver: Receiver) -> None:
+    async def run(self, receiver: MessageReceiver) -> None:
         self._receiver = receiver
         # A cluster of one needs no network, until it grows.
-        server_context, self._client_context = _contexts(self.config)
+        server_context, self._client_context = _tls_contexts(self.config)
         loop = asyncio.get_running_loop()
         host, port = self.config.listen
         try:
-            server = await loop.create_server(lambda: Link(self, None), host, port, ssl=server_context)
+            server = await loop.create_server(lambda: PeerLink(self, None), host, port, ssl=server_context)
         except OSError as error:
             raise StartError(f"cannot listen for peers on {host}:{port}: {error.strerror}") from error
         try:
             async with asyncio.TaskGroup() as self._group:
-                self._dial()
+                self._dial_peers()
                 await asyncio.Event().wait()
         finally:
             self._group = None
@@ -79,7 +79,7 @@ class SocketNetwork:
                 task.cancel()
             if link := self._links.get(name):
                 link.abort()
-        self._dial()
+        self._dial_peers()
 
     def send(self, peer: str, message: Message) -> None:
         if link := self._links.get(peer):
@@ -89,20 +89,20 @@ class SocketNetwork:
         link = self._links.get(peer)
         return link is not None and not link.is_full
 
-    def is_known(self, name: str) -> bool:
+    def is_known_peer(self, name: str) -> bool:
         return name in self._peers
 
     def is_removed(self, name: str) -> bool:
         return name in self._removed
 
-    def _dial(self) -> None:
+    def _dial_peers(self) -> None:
         if self._group is None:
             return
         for peer in self._peers:
             if peer not in self._dialling:
-                self._dialling[peer] = self._group.create_task(self._keep_dialled(peer))
+                self._dialling[peer] = self._group.create_task(self._keep_connected(peer))
 
-    async def _keep_dialled(self, peer: str) -> None:
+    async def _keep_connected(self, peer: str) -> None:
         host, port = self._peers[peer]
         context = self._client_context
         loop = asyncio.get_running_loop()
@@ -115,7 +115,7 @@ class SocketNetwork:
             try:
                 async with asyncio.timeout(self.config.hello_timeout_s):
                     _, link = await loop.create_connection(
-                        lambda: Link(self, peer), host, port, ssl=context, server_hostname=peer if context else None
+                        lambda: PeerLink(self, peer), host, port, ssl=context, server_hostname=peer if context else None
                     )
             except (OSError, TimeoutError) as error:
                 if backoff.attempts == _TRIES_BEFORE_WARNING:
@@ -126,67 +126,67 @@ class SocketNetwork:
                 await link.closed.wait()
                 if link.is_established:
                     backoff.reset()
-            await asyncio.sleep(backoff.next_s())
+            await asyncio.sleep(backoff.next_delay_s())
 
     # Called by Link.
 
-    def met(self, link: "Link") -> bool:
+    def register_link(self, link: "PeerLink") -> bool:
         """Register a new connection. Returns False if too many connections have not identified themselves."""
         self._unidentified.add(link)
         return len(self._unidentified) <= self.config.max_unidentified
 
-    def established(self, link: "Link", peer: str) -> None:
+    def on_link_established(self, link: "PeerLink", peer: str) -> None:
         self._unidentified.discard(link)
         if old := self._links.pop(peer, None):
             # The peer has connected again, so it knows that the old connection is broken.
             old.abort()
-            self._need_receiver().on_disconnected(peer)
+            self._require_receiver().on_disconnected(peer)
         self._links[peer] = link
-        self._need_receiver().on_connected(peer)
+        self._require_receiver().on_connected(peer)
 
-    def ended(self, link: "Link") -> None:
+    def on_link_closed(self, link: "PeerLink") -> None:
         self._unidentified.discard(link)
         if link.peer and self._links.get(link.peer) is link:
             del self._links[link.peer]
-            self._need_receiver().on_disconnected(link.peer)
+            self._require_receiver().on_disconnected(link.peer)
 
-    def hello(self, receiver: str, protocol: int) -> Hello:
+    def build_hello(self, receiver: str, protocol: int) -> PeerHandshake:
         """Create the Hello message of this member."""
-        node = self._need_receiver()
-        return Hello(
+        node = self._require_receiver()
+        return PeerHandshake(
             protocol,
             self.config.cluster_token,
             self.config.name,
             receiver,
-            is_blank=node.is_blank(),
-            knows_you=node.has_run(receiver),
+            is_blank=node.has_no_state(),
+            knows_you=node.was_in_cluster(receiver),
         )
 
-    def are_members(self, hello: Hello) -> bool:
+    def neither_lost_data(self, hello: PeerHandshake) -> bool:
         """Check that neither side has lost its data. A member without its vote could vote a second time in the same
         term."""
-        node = self._need_receiver()
-        if hello.knows_you and node.is_blank():
+        node = self._require_receiver()
+        if hello.knows_you and node.has_no_state():
             node.on_data_lost(hello.sender)
             return False
-        if hello.is_blank and node.has_run(hello.sender):
+        if hello.is_blank and node.was_in_cluster(hello.sender):
             log.warning("refused a member that has lost its data: remove it, and add it again", peer=hello.sender)
             return False
         return True
 
-    def received(self, peer: str, message: Message) -> None:
-        self._need_receiver().on_message(peer, message)
+    def deliver_message(self, peer: str, message: Message) -> None:
+        self._require_receiver().on_message(peer, message)
 
-    def _need_receiver(self) -> Receiver:
+    def _require_receiver(self) -> MessageReceiver:
         assert self._receiver
         return self._receiver
 
 
-class LinkRefusal(Exception):
+class PeerHandshakeRefused(Exception):
     """The peer is not the expected member, or does not support a common protocol."""
 
 
-class Link(asyncio.Protocol):
+class PeerLink(asyncio.Protocol):
     """A connection to a peer: opened to the member `expected`, or accepted (None) from any member."""
 
     def __init__(self, network: SocketNetwork, expected: str | None) -> None:
@@ -206,20 +206,20 @@ class Link(asyncio.Protocol):
         self._transport = cast(asyncio.Transport, transport)  # uvloop's transports have the methods but not the type
         if tls_link := transport.get_extra_info("ssl_object"):
             agreed = tls_link.selected_alpn_protocol()
-            self.protocol = _offers(self._config).get(agreed, UNNAMED)
+            self.protocol = _alpn_protocols(self._config).get(agreed, UNNAMED)
         if connection := transport.get_extra_info("socket"):
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(self._config.unheard_s * 1000))
-        if not self._network.met(self):
+        if not self._network.register_link(self):
             self.abort()
             return
         self._hello_timer = asyncio.get_running_loop().call_later(self._config.hello_timeout_s, self.abort)
         if self._expected:
-            self._say_hello(self._expected)
+            self._send_hello(self._expected)
 
     def connection_lost(self, error: Exception | None) -> None:
         if self._hello_timer:
             self._hello_timer.cancel()
-        self._network.ended(self)
+        self._network.on_link_closed(self)
         self.closed.set()
 
     def pause_writing(self) -> None:
@@ -238,15 +238,15 @@ class Link(asyncio.Protocol):
             while len(buffer) - start >= _LENGTH_BYTES:
                 length = int.from_bytes(buffer[start : start + _LENGTH_BYTES], "little")
                 if length > (self._config.max_frame_bytes if self.peer else _HELLO_BYTES_MAX):
-                    raise LinkRefusal(f"a frame of {length} bytes is too large")
+                    raise PeerHandshakeRefused(f"a frame of {length} bytes is too large")
                 end = start + _LENGTH_BYTES + length
                 if len(buffer) < end:
                     break
                 message = decode_message(memoryview(bytes(buffer[start + _LENGTH_BYTES : end])))
                 start = end
                 self._on_frame(message)
-        except (LinkRefusal, msgspec.MsgspecError) as error:
-            log.warning("closing a peer connection", peer=self.peer or self._address(), why=str(error))
+        except (PeerHandshakeRefused, msgspec.MsgspecError) as error:
+            log.warning("closing a peer connection", peer=self.peer or self._remote_address(), why=str(error))
             self.abort()
             return
         if start:
@@ -267,66 +267,66 @@ class Link(asyncio.Protocol):
 
     def _on_frame(self, message: Message) -> None:
         if self.peer is not None:
-            if isinstance(message, Hello):
-                raise LinkRefusal("a second Hello")
-            self._network.received(self.peer, message)
+            if isinstance(message, PeerHandshake):
+                raise PeerHandshakeRefused("a second Hello")
+            self._network.deliver_message(self.peer, message)
             return
-        if not isinstance(message, Hello):
-            raise LinkRefusal("the first frame is not Hello")
+        if not isinstance(message, PeerHandshake):
+            raise PeerHandshakeRefused("the first frame is not Hello")
         peer = self._check_hello(message)
         if self._hello_timer:
             self._hello_timer.cancel()
         self.peer = peer
         if not self._expected:
-            self._say_hello(peer)
-        if not self._network.are_members(message):
+            self._send_hello(peer)
+        if not self._network.neither_lost_data(message):
             assert self._transport
             self._transport.close()  # Not abort(): the peer must still receive our Hello.
             return
         self.is_established = True
-        self._network.established(self, peer)
+        self._network.on_link_established(self, peer)
 
-    def _check_hello(self, hello: Hello) -> str:
+    def _check_hello(self, hello: PeerHandshake) -> str:
         own = self._config.name
         supported = self._config.protocols
         if hello.version != self.protocol or hello.version not in supported:
-            raise LinkRefusal(
+            raise PeerHandshakeRefused(
                 f"{hello.sender!r} uses protocol {hello.version}, but this release supports "
                 f"{' and '.join(map(str, supported))}: upgrade in steps, through a release between the two"
             )
         if hello.token != self._config.cluster_token:
-            raise LinkRefusal("it belongs to another cluster (cluster token)")
+            raise PeerHandshakeRefused("it belongs to another cluster (cluster token)")
         if self._network.is_removed(hello.sender):
-            raise LinkRefusal(f"{hello.sender!r} was removed from the cluster")
+            raise PeerHandshakeRefused(f"{hello.sender!r} was removed from the cluster")
         # Without certificates, the name alone proves nothing, so the peer must be known.
-        is_admitted = self._config.identity is not None or self._network.is_known(hello.sender)
+        is_admitted = self._config.identity is not None or self._network.is_known_peer(hello.sender)
         if hello.receiver != own or hello.sender == own or not hello.sender or not is_admitted:
-            raise LinkRefusal(f"{hello.sender!r} expected the member {hello.receiver!r}, but this is {own!r}")
+            raise PeerHandshakeRefused(f"{hello.sender!r} expected the member {hello.receiver!r}, but this is {own!r}")
         if self._expected and hello.sender != self._expected:
-            raise LinkRefusal(f"connected to {self._expected!r}, but {hello.sender!r} responded")
-        if self._config.identity and (name := self._certified_name()) != hello.sender:
-            raise LinkRefusal(f"{hello.sender!r} shows the certificate of {name!r}")
+            raise PeerHandshakeRefused(f"connected to {self._expected!r}, but {hello.sender!r} responded")
+        if self._config.identity and (name := self._certificate_name()) != hello.sender:
+            raise PeerHandshakeRefused(f"{hello.sender!r} shows the certificate of {name!r}")
         return hello.sender
 
-    def _certified_name(self) -> str | None:
+    def _certificate_name(self) -> str | None:
         assert self._transport
         certificate: dict[str, Any] = self._transport.get_extra_info("peercert") or {}
         names = [value for part in certificate.get("subject", ()) for key, value in part if key == "commonName"]
         return names[0] if len(names) == 1 else None
 
-    def _say_hello(self, receiver: str) -> None:
-        self.write(self._network.hello(receiver, self.protocol))
+    def _send_hello(self, receiver: str) -> None:
+        self.write(self._network.build_hello(receiver, self.protocol))
 
-    def _address(self) -> str:
+    def _remote_address(self) -> str:
         return str(self._transport.get_extra_info("peername") if self._transport else None)
 
 
-def _offers(config: RaftConfig) -> dict[str, int]:
+def _alpn_protocols(config: RaftConfig) -> dict[str, int]:
     """The protocols by their ALPN names, newest first."""
     return {f"minik8s-store/{version}": version for version in reversed(config.protocols) if version != UNNAMED}
 
 
-def _contexts(config: RaftConfig) -> tuple[ssl.SSLContext | None, ssl.SSLContext | None]:
+def _tls_contexts(config: RaftConfig) -> tuple[ssl.SSLContext | None, ssl.SSLContext | None]:
     """Create the TLS contexts for accepted and for outgoing connections; None for plain TCP. Raises StartError."""
     identity = config.identity
     if identity is None:
@@ -338,7 +338,7 @@ def _contexts(config: RaftConfig) -> tuple[ssl.SSLContext | None, ssl.SSLContext
         raise StartError(f"cannot use the peer certificate files ({files}): {error}") from error
     # Certificates name the member, not its address: Link compares the CN with the member's name.
     dialling.check_hostname = False
-    if offers := list(_offers(config)):
+    if offers := list(_alpn_protocols(config)):
         accepting.set_alpn_protocols(offers)
         dialling.set_alpn_protocols(offers)
     accepting.minimum_version = dialling.minimum_version = ssl.TLSVersion.TLSv1_3

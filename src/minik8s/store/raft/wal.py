@@ -33,13 +33,13 @@ from minik8s.store.raft.errors import LogCorrupt, LogWriteFailed
 from minik8s.store.raft.frames import (
     HEAD_BYTES,
     NUMBER_OFFSET,
-    frame,
-    frame_at,
-    head_length,
-    number_bytes,
+    decode_frame_at,
+    encode_frame,
+    encode_frame_number,
+    payload_length,
     sync_directory,
 )
-from minik8s.store.raft.journal import State
+from minik8s.store.raft.journal import RecoveredLogState
 
 log = get_logger(__name__)
 
@@ -51,12 +51,12 @@ _ZEROS = bytes(64 << 10)
 _SMALL_FRAME_BYTES = len(_ZEROS) // 8  # Few larger frames would fit into the zeros.
 
 
-def _is_torn(data: bytes, offset: int) -> bool:
+def _is_torn_write(data: bytes, offset: int) -> bool:
     """Whether the damaged frame at `offset` looks like an interrupted write: cut short, or with sectors of zeros."""
     rest = len(data) - offset
     if rest < HEAD_BYTES:
         return True
-    length = head_length(data, offset)
+    length = payload_length(data, offset)
     if length is not None and offset + HEAD_BYTES + length > len(data):
         return True
     # Zeros after the frame say nothing about it.
@@ -66,26 +66,28 @@ def _is_torn(data: bytes, offset: int) -> bool:
     return any(sector and not any(sector) for sector in sectors)
 
 
-def _is_followed(data: bytes, offset: int, number: int) -> bool:
+def _has_later_frame(data: bytes, offset: int, number: int) -> bool:
     """Whether a valid frame follows the damaged frame `number` at `offset`."""
     for later in range(number + 1, number + 17):
-        needle = number_bytes(later)
+        needle = encode_frame_number(later)
         at = data.find(needle, offset)
         while at >= 0:
-            if at - offset >= NUMBER_OFFSET and frame_at(data, at - NUMBER_OFFSET):
+            if at - offset >= NUMBER_OFFSET and decode_frame_at(data, at - NUMBER_OFFSET):
                 return True
             at = data.find(needle, at + 1)
     return False
 
 
-def scan(path: Path, data: bytes, *, expected: int | None, is_last: bool) -> tuple[list[tuple[int, bytes]], int]:
+def scan_segment(
+    path: Path, data: bytes, *, expected: int | None, is_last: bool
+) -> tuple[list[tuple[int, bytes]], int]:
     """Return the (number, payload) of every frame in a segment, and the offset where the valid part ends. The first
     frame must have the number `expected`; None accepts any. Raises LogCorrupt.
     """
     frames: list[tuple[int, bytes]] = []
     offset = 0
     while offset < len(data):
-        entry = frame_at(data, offset)
+        entry = decode_frame_at(data, offset)
         if entry is None:
             break
         number, payload = entry
@@ -98,9 +100,9 @@ def scan(path: Path, data: bytes, *, expected: int | None, is_last: bool) -> tup
         return frames, offset
     if not is_last:
         raise LogCorrupt(path, offset, "a frame is damaged, and a later segment follows")
-    if _is_followed(data, offset, _LOWEST_NUMBER if expected is None else expected):
+    if _has_later_frame(data, offset, _LOWEST_NUMBER if expected is None else expected):
         raise LogCorrupt(path, offset, "a frame is damaged, and a good one follows")
-    if not _is_torn(data, offset):
+    if not _is_torn_write(data, offset):
         raise LogCorrupt(path, offset, "the last frame is whole but its checksum is wrong")
     return frames, offset
 
@@ -129,14 +131,14 @@ class LogSegments:
         self._file: int | None = None
         self._lock: int | None = None
 
-    def open(self) -> State:
+    def open(self) -> RecoveredLogState:
         """Take the lock, read every segment, and remove a torn frame at the end. Raises StartError."""
         try:
             self.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
             self._take_lock()
             state = self._recover()
             if self._is_synced:
-                self._sync_names()
+                self._sync_directories()
             return state
         except OSError as error:
             raise StartError(f"cannot use the data directory {self.directory}: {error.strerror}") from error
@@ -153,7 +155,7 @@ class LogSegments:
         try:
             if self._file is None or self._size_bytes >= self._segment_bytes:
                 self._start_segment(preamble)
-            self._write(group)
+            self._write_frame(group)
             self._last_appended = self._next_number - 1
             segment = self._next_segment - 1
             self._highest[segment] = max(self._highest.get(segment, 0), last_index)
@@ -165,13 +167,13 @@ class LogSegments:
                 f"nothing it acknowledged is lost. Make room or repair the disk, then start it again"
             ) from error
 
-    def drop(self, index: int) -> None:
+    def drop_before(self, index: int) -> None:
         """Delete the oldest segments that contain no entry from `index` on; never the newest segment."""
         for segment in list(self._highest)[:-1]:
             if self._highest[segment] >= index:
                 break
             # Delete the oldest first, and make each deletion durable before the next: a gap would look like damage.
-            self._path(segment).unlink()
+            self._segment_path(segment).unlink()
             sync_directory(self.directory)
             del self._highest[segment]
 
@@ -181,30 +183,30 @@ class LogSegments:
                 os.ftruncate(self._file, self._size_bytes)
         if self._is_synced and self._last_appended:
             with contextlib.suppress(OSError):  # A start ignores a file that is missing or incomplete.
-                self._write_end()
+                self._write_end_marker()
             self._last_appended = 0
         for descriptor in (self._file, self._lock):
             if descriptor is not None:
                 os.close(descriptor)
         self._file = self._lock = None
 
-    def _write_end(self) -> None:
+    def _write_end_marker(self) -> None:
         descriptor = os.open(self.directory / _END_FILE, self._flags | os.O_CREAT, 0o600)
         try:
-            os.write(descriptor, frame(self._last_appended, b""))
+            os.write(descriptor, encode_frame(self._last_appended, b""))
         finally:
             os.close(descriptor)
 
-    def _check_end(self, path: Path, offset: int, last_number: int) -> None:
+    def _check_end_marker(self, path: Path, offset: int, last_number: int) -> None:
         """Check that the log, which ends at `offset` of `path`, has all frames that it had when it was last closed.
         Raises LogCorrupt."""
         file = self.directory / _END_FILE
-        end = frame_at(file.read_bytes(), 0) if file.exists() else None
+        end = decode_frame_at(file.read_bytes(), 0) if file.exists() else None
         if end and last_number < end[0]:
             why = f"the log had {end[0]} frames when the member stopped, and ends after {last_number}"
             raise LogCorrupt(path, offset, f"{why} (if it is the only member, delete {file} to start with those)")
 
-    def _sync_names(self) -> None:
+    def _sync_directories(self) -> None:
         """Make the names of the segments durable, which a killed process may not have done, and for a new log those of
         the directories that lead to it."""
         sync_directory(self.directory)
@@ -214,18 +216,18 @@ class LogSegments:
                 if parent.stat().st_dev == device and os.access(parent, os.R_OK | os.W_OK):
                     sync_directory(parent)
 
-    def _need_file(self) -> int:
+    def _require_file(self) -> int:
         assert self._file is not None
         return self._file
 
-    def _write(self, payload: bytes) -> None:
-        data = frame(self._next_number, payload)
+    def _write_frame(self, payload: bytes) -> None:
+        data = encode_frame(self._next_number, payload)
         offset, end = self._size_bytes, self._size_bytes + len(data)
         if self._is_synced and end > self._zeros_end and len(data) <= _SMALL_FRAME_BYTES:
             data += _ZEROS
             self._zeros_end = offset + len(data)
         while offset < end:
-            written = os.pwrite(self._need_file(), data, offset)
+            written = os.pwrite(self._require_file(), data, offset)
             data, offset = data[written:], offset + written
         self._next_number += 1
         self._size_bytes = end
@@ -234,15 +236,15 @@ class LogSegments:
         if self._file is not None:
             if self._zeros_end > self._size_bytes:
                 # Zeros in any segment but the last one would look like damage.
-                self._cut(self._path(self._next_segment - 1), self._size_bytes)
+                self._truncate_segment(self._segment_path(self._next_segment - 1), self._size_bytes)
             os.close(self._file)
             self._file = None
-        path = self._path(self._next_segment)
+        path = self._segment_path(self._next_segment)
         self._file = os.open(path, self._flags | os.O_CREAT | os.O_EXCL, 0o600)
         self._next_segment += 1
         self._size_bytes = self._zeros_end = 0
-        self._write(self._member)
-        self._write(preamble)
+        self._write_frame(self._member)
+        self._write_frame(preamble)
         # The file name must be as durable as the data written to the file.
         if self._is_synced:
             sync_directory(self.directory)
@@ -256,25 +258,25 @@ class LogSegments:
                 f"{self.directory} is in use by another process: stop it, or use another directory"
             ) from error
 
-    def _path(self, segment: int) -> Path:
+    def _segment_path(self, segment: int) -> Path:
         return self.directory / f"{segment:016x}.wal"
 
-    def _recover(self) -> State:
-        state = State()
+    def _recover(self) -> RecoveredLogState:
+        state = RecoveredLogState()
         paths = sorted(self.directory.glob("*.wal"))
-        first = _number_of(paths[0]) if paths else 1
+        first = _segment_number(paths[0]) if paths else 1
         expected = _LOWEST_NUMBER if first == 1 else None
         if not paths:
-            self._check_end(self.directory, 0, 0)
+            self._check_end_marker(self.directory, 0, 0)
         for place, path in enumerate(paths):
-            if path != self._path(first + place):
-                raise LogCorrupt(path, 0, f"segment {self._path(first + place).name} is missing")
+            if path != self._segment_path(first + place):
+                raise LogCorrupt(path, 0, f"segment {self._segment_path(first + place).name} is missing")
             data = path.read_bytes()
             is_last = path == paths[-1]
             self._check_owner(path, data)
-            frames, good = scan(path, data, expected=expected, is_last=is_last)
+            frames, good = scan_segment(path, data, expected=expected, is_last=is_last)
             if is_last:
-                self._check_end(path, good, frames[-1][0] if frames else (expected or _LOWEST_NUMBER) - 1)
+                self._check_end_marker(path, good, frames[-1][0] if frames else (expected or _LOWEST_NUMBER) - 1)
             if any(data[good:]):
                 log.warning(
                     "removed an incomplete frame at the end of the log",
@@ -283,7 +285,7 @@ class LogSegments:
                     size_bytes=len(data) - good,
                 )
             if good < len(data):
-                self._cut(path, good)
+                self._truncate_segment(path, good)
             state.highest = 0
             for _, payload in frames[1:]:
                 try:
@@ -310,19 +312,19 @@ class LogSegments:
 
     def _check_owner(self, path: Path, data: bytes) -> None:
         """Check that a segment belongs to this member and has a supported format. Raises StartError."""
-        first = frame_at(data, 0)
+        first = decode_frame_at(data, 0)
         if first is None:
-            return  # Damaged or torn: `scan` decides which.
+            return  # Damaged or torn: `scan_segment` decides which.
         name, _, number = first[1].partition(b"\0")
         if number.isdigit():
-            format_versions.check(path, int(number), FORMAT)
+            format_versions.check_format_version(path, int(number), FORMAT)
         if first[1] != self._member:
             raise StartError(
                 f"{self.directory} belongs to member {name.decode(errors='replace')!r}, "
                 f"not to {self._member.decode()!r}: check --name and --data-dir"
             )
 
-    def _cut(self, path: Path, size_bytes: int) -> None:
+    def _truncate_segment(self, path: Path, size_bytes: int) -> None:
         descriptor = os.open(path, os.O_WRONLY)
         try:
             os.ftruncate(descriptor, size_bytes)
@@ -331,7 +333,7 @@ class LogSegments:
             os.close(descriptor)
 
 
-def _number_of(path: Path) -> int:
+def _segment_number(path: Path) -> int:
     try:
         return int(path.stem, 16)
     except ValueError as error:

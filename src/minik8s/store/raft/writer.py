@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable
 
-from minik8s.store.raft.disk import Disk
+from minik8s.store.raft.disk import RaftStorage
 from minik8s.store.raft.durability_gate import DurabilityGate
 from minik8s.store.raft.journal import Journal
 
@@ -11,7 +11,7 @@ from minik8s.store.raft.journal import Journal
 class JournalWriter:
     """Writes the journal to disk, and then sends the messages that waited for it. Calls `written` after each write."""
 
-    def __init__(self, journal: Journal, disk: Disk, gate: DurabilityGate, written: Callable[[], None]) -> None:
+    def __init__(self, journal: Journal, disk: RaftStorage, gate: DurabilityGate, written: Callable[[], None]) -> None:
         self._journal = journal
         self._disk = disk
         self._gate = gate
@@ -29,8 +29,8 @@ class JournalWriter:
         while True:
             await self._due.wait()
             self._due.clear()
-            while group := journal.take():
+            while group := journal.take_new_records():
                 await self._disk.append(group, journal.state_records(), journal.last_index)
-                journal.synced()
-                self._gate.release()
+                journal.mark_durable()
+                self._gate.release_messages()
                 self._written()

@@ -1,6 +1,7 @@
 """The gRPC server of a store member. `service` processes the requests; `kit.rpc` implements HTTP/2.
 
-`_status` converts all errors to gRPC statuses. Calls of etcd that this store does not support return UNIMPLEMENTED.
+`_to_rpc_error` converts all errors to gRPC statuses. Calls of etcd that this store does not support return
+UNIMPLEMENTED.
 """
 
 import ssl
@@ -15,18 +16,18 @@ from google.protobuf.message import Message
 from minik8s.kit.crypto import tls
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.run import StartError
-from minik8s.kit.rpc.headers import RequestHead
+from minik8s.kit.rpc.headers import GrpcRequestHeaders
 from minik8s.kit.rpc.limits import RpcLimits
-from minik8s.kit.rpc.methods import Method, Resolve, StreamingMethod, UnaryMethod, refusing
+from minik8s.kit.rpc.methods import Method, Resolve, StreamingMethod, UnaryMethod, failing_method
 from minik8s.kit.rpc.server import RpcServer
 from minik8s.kit.rpc.server_call import ServerCall
 from minik8s.kit.rpc.status import RpcError, StatusCode
-from minik8s.store import encoding
-from minik8s.store.errors import AUTH_NOT_ENABLED, NO_USERS, STOPPED, EtcdError, EtcdFault, unimplemented
-from minik8s.store.services.concurrency import Election, Lock
-from minik8s.store.services.maintenance import Maintenance
-from minik8s.store.services.membership import Membership
-from minik8s.store.services.service import Service
+from minik8s.store import protobuf_encoding
+from minik8s.store.errors import AUTH_NOT_ENABLED, NO_USERS, STOPPED, EtcdError, EtcdErrorKind, unimplemented
+from minik8s.store.services.concurrency import ElectionService, LockService
+from minik8s.store.services.maintenance import MaintenanceService
+from minik8s.store.services.membership import ClusterMembershipService
+from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.services.watch_stream import WatchStream
 from minik8s.wire.etcd import election_pb2, lock_pb2, rpc_pb2
 from minik8s.wire.grpc import health_pb2, reflection_pb2
@@ -50,22 +51,22 @@ class ServerConfig(DataclassCompatible, msgspec.Struct, frozen=True):
 class Server:
     """Serves the store's gRPC API from `run` until it is cancelled. Open calls then get some time to finish."""
 
-    def __init__(self, config: ServerConfig, service: Service) -> None:
+    def __init__(self, config: ServerConfig, service: KvWatchLeaseService) -> None:
         self._config = config
         self._service = service
-        self._calls = _Calls(service)
+        self._calls = _MethodTable(service)
         self.started = Event()
 
     @property
-    def find(self) -> Resolve:
+    def method_resolver(self) -> Resolve:
         """Returns the method for a call."""
-        return self._calls.find
+        return self._calls.find_method
 
     async def run(self, over_http: Callable[[], Protocol] | None = None) -> None:
         """Serve until cancelled. `over_http` serves HTTP/1 clients. Raises StartError for a used address or a bad
         certificate."""
         limits = RpcLimits(message_bytes_max=self._service.config.request_bytes_max + _RECEIVE_SLACK_BYTES)
-        server = RpcServer(self.find, limits, context=self._context(), fallback=over_http)
+        server = RpcServer(self.method_resolver, limits, context=self._tls_context(), fallback=over_http)
         try:
             for host, port in self._config.addresses:
                 try:
@@ -81,7 +82,7 @@ class Server:
                 stream.fail(EtcdError(STOPPED))
             await server.stop(_STOP_GRACE_S)
 
-    def _context(self) -> ssl.SSLContext | None:
+    def _tls_context(self) -> ssl.SSLContext | None:
         identity = self._config.identity
         if not identity:
             return None
@@ -92,12 +93,12 @@ class Server:
             raise StartError(f"cannot use the certificate files {files}: {error}") from error
 
 
-class _Calls:
+class _MethodTable:
     """The gRPC methods of the store by path."""
 
-    def __init__(self, service: Service) -> None:
-        streams, lock, election = _Streams(service), Lock(service), Election(service)
-        membership, maintenance = Membership(service), Maintenance(service)
+    def __init__(self, service: KvWatchLeaseService) -> None:
+        streams, lock, election = _BidiStreamHandlers(service), LockService(service), ElectionService(service)
+        membership, maintenance = ClusterMembershipService(service), MaintenanceService(service)
         hot = {"Range": service.range, "Put": service.put, "DeleteRange": service.delete_range, "Txn": service.txn}
         cold: dict[str, tuple[type[Message], Callable[[Any], Awaitable[Message]]]] = {
             "etcdserverpb.KV/Compact": (rpc_pb2.CompactionRequest, service.compact),
@@ -124,41 +125,45 @@ class _Calls:
             "v3electionpb.Election/Resign": (election_pb2.ResignRequest, election.resign),
         }
         self._methods: dict[str, Method] = {
-            "/etcdserverpb.Auth/AuthStatus": _unary(service.auth_status),
-            "/etcdserverpb.Watch/Watch": _stream(streams.watch),
-            "/etcdserverpb.Lease/LeaseKeepAlive": _stream(streams.keep_alive),
-            "/etcdserverpb.Maintenance/Snapshot": _answers(rpc_pb2.SnapshotRequest, maintenance.snapshot),
-            "/v3electionpb.Election/Observe": _answers(election_pb2.LeaderRequest, election.observe),
-            "/grpc.health.v1.Health/Check": _unary(_healthy),
-            "/grpc.health.v1.Health/Watch": _answers(health_pb2.HealthCheckRequest, _healths),
-            **dict.fromkeys(REFLECTION_METHODS, _stream(streams.reflection)),
+            "/etcdserverpb.Auth/AuthStatus": _unary_method(service.auth_status),
+            "/etcdserverpb.Watch/Watch": _streaming_method(streams.watch),
+            "/etcdserverpb.Lease/LeaseKeepAlive": _streaming_method(streams.keep_alive),
+            "/etcdserverpb.Maintenance/Snapshot": _server_streaming_method(
+                rpc_pb2.SnapshotRequest, maintenance.snapshot
+            ),
+            "/v3electionpb.Election/Observe": _server_streaming_method(election_pb2.LeaderRequest, election.observe),
+            "/grpc.health.v1.Health/Check": _unary_method(_serve_health_check),
+            "/grpc.health.v1.Health/Watch": _server_streaming_method(
+                health_pb2.HealthCheckRequest, _serve_health_watch
+            ),
+            **dict.fromkeys(REFLECTION_METHODS, _streaming_method(streams.reflection)),
         }
         for name, call in hot.items():
-            self._methods[f"/etcdserverpb.KV/{name}"] = _unary(call)
+            self._methods[f"/etcdserverpb.KV/{name}"] = _unary_method(call)
         for name, (kind, typed_call) in cold.items():
-            self._methods[f"/{name}"] = _unary(_of_bytes(kind, typed_call))
+            self._methods[f"/{name}"] = _unary_method(_serialized_handler(kind, typed_call))
         self._service = service
 
-    def find(self, head: RequestHead) -> Method:
+    def find_method(self, head: GrpcRequestHeaders) -> Method:
         """Return the method for a call with these headers. Unknown calls get an error."""
         try:
             if _HAS_LEADER in head.metadata:
                 self._service.require_leader()
         except EtcdError as error:
-            return refusing(_status(error))
+            return failing_method(_to_rpc_error(error))
         if method := self._methods.get(head.path):
             return method
         service, _, call = head.path.removeprefix("/etcdserverpb.").partition("/")
         if service != "Auth":
-            return refusing(_status(unimplemented(head.path)))
+            return failing_method(_to_rpc_error(unimplemented(head.path)))
         is_login = call in ("Authenticate", "AuthDisable")
-        return refusing(_status(EtcdError(AUTH_NOT_ENABLED if is_login else NO_USERS)))
+        return failing_method(_to_rpc_error(EtcdError(AUTH_NOT_ENABLED if is_login else NO_USERS)))
 
 
-class _Streams:
+class _BidiStreamHandlers:
     """The calls in which client and server both stream: watches, keep-alives and reflection."""
 
-    def __init__(self, service: Service) -> None:
+    def __init__(self, service: KvWatchLeaseService) -> None:
         self._service = service
 
     async def watch(self, call: ServerCall) -> None:
@@ -167,7 +172,7 @@ class _Streams:
         failure: EtcdError | None = None
         try:
             async with TaskGroup() as group:
-                reader = group.create_task(self._read(stream, call.requests))
+                reader = group.create_task(self._read_watch_requests(stream, call.requests))
                 try:
                     async for response in stream:
                         await call.write(response)
@@ -179,93 +184,99 @@ class _Streams:
         if failure:
             raise failure
 
-    async def _read(self, stream: WatchStream, requests: AsyncIterator[bytes]) -> None:
+    async def _read_watch_requests(self, stream: WatchStream, requests: AsyncIterator[bytes]) -> None:
         """Process the requests of a watch client. After the last one, the client still receives events, as in etcd."""
         try:
             async for data in requests:
-                request = encoding.decode(rpc_pb2.WatchRequest, data)
+                request = protobuf_encoding.decode(rpc_pb2.WatchRequest, data)
                 match request.WhichOneof("request_union"):
                     case "create_request":
-                        stream.create(request.create_request)
+                        stream.create_watcher(request.create_request)
                     case "cancel_request":
-                        stream.cancel(request.cancel_request.watch_id)
+                        stream.cancel_watcher(request.cancel_request.watch_id)
                     case "progress_request":
                         stream.request_progress()
-                await stream.drained()
+                await stream.wait_until_drained()
         except EtcdError as error:
             stream.fail(error)
 
     async def keep_alive(self, call: ServerCall) -> None:
         async for data in call.requests:
-            request = encoding.decode(rpc_pb2.LeaseKeepAliveRequest, data)
+            request = protobuf_encoding.decode(rpc_pb2.LeaseKeepAliveRequest, data)
             response = await self._service.lease_keep_alive(request)
             await call.write(response.SerializeToString())
 
     async def reflection(self, call: ServerCall) -> None:
         async for data in call.requests:
-            request = encoding.decode(reflection_pb2.ServerReflectionRequest, data)
+            request = protobuf_encoding.decode(reflection_pb2.ServerReflectionRequest, data)
             await call.write(_REFLECTION.answer(request).SerializeToString())
 
 
-def _unary(method: Callable[[bytes], Awaitable[bytes]]) -> UnaryMethod:
+def _unary_method(method: Callable[[bytes], Awaitable[bytes]]) -> UnaryMethod:
     async def serve(request: bytes, call: ServerCall) -> bytes:
         try:
             return await method(request)
         except EtcdError as error:
-            raise _status(error) from error
+            raise _to_rpc_error(error) from error
 
     return UnaryMethod(serve)
 
 
-def _stream(method: Callable[[ServerCall], Awaitable[None]]) -> StreamingMethod:
+def _streaming_method(method: Callable[[ServerCall], Awaitable[None]]) -> StreamingMethod:
     async def serve(call: ServerCall) -> None:
         try:
             await method(call)
         except EtcdError as error:
-            raise _status(error) from error
+            raise _to_rpc_error(error) from error
 
     return StreamingMethod(serve)
 
 
-def _answers(kind: type[Message], method: Callable[[Any], AsyncGenerator[Message, None]]) -> StreamingMethod:
+def _server_streaming_method(
+    kind: type[Message], method: Callable[[Any], AsyncGenerator[Message, None]]
+) -> StreamingMethod:
     """Serve calls with one request and a stream of responses."""
 
     async def stream(call: ServerCall) -> None:
         async for data in call.requests:
-            async with aclosing(method(encoding.decode(kind, data))) as responses:
+            async with aclosing(method(protobuf_encoding.decode(kind, data))) as responses:
                 async for response in responses:
                     await call.write(response.SerializeToString())
             return
 
-    return _stream(stream)
+    return _streaming_method(stream)
 
 
-def _of_bytes(kind: type[Message], call: Callable[[Any], Awaitable[Message]]) -> Callable[[bytes], Awaitable[bytes]]:
+def _serialized_handler(
+    kind: type[Message], call: Callable[[Any], Awaitable[Message]]
+) -> Callable[[bytes], Awaitable[bytes]]:
     async def of_bytes(request: bytes) -> bytes:
-        return (await call(encoding.decode(kind, request))).SerializeToString()
+        return (await call(protobuf_encoding.decode(kind, request))).SerializeToString()
 
     return of_bytes
 
 
-def _health(request: health_pb2.HealthCheckRequest) -> health_pb2.HealthCheckResponse:
+def _health_response(request: health_pb2.HealthCheckRequest) -> health_pb2.HealthCheckResponse:
     """Return SERVING for known services. Clients check for a leader with `hasleader` and /health."""
     is_known = not request.service or request.service in _REFLECTION.services
     return health_pb2.HealthCheckResponse(status="SERVING" if is_known else "SERVICE_UNKNOWN")
 
 
-async def _healthy(data: bytes) -> bytes:
-    request = encoding.decode(health_pb2.HealthCheckRequest, data)
-    response = _health(request)
+async def _serve_health_check(data: bytes) -> bytes:
+    request = protobuf_encoding.decode(health_pb2.HealthCheckRequest, data)
+    response = _health_response(request)
     if response.status == health_pb2.HealthCheckResponse.SERVICE_UNKNOWN:
-        raise EtcdError(EtcdFault("NOT_FOUND", f"unknown service {request.service}"))
+        raise EtcdError(EtcdErrorKind("NOT_FOUND", f"unknown service {request.service}"))
     return response.SerializeToString()
 
 
-async def _healths(request: health_pb2.HealthCheckRequest) -> AsyncGenerator[health_pb2.HealthCheckResponse, None]:
+async def _serve_health_watch(
+    request: health_pb2.HealthCheckRequest,
+) -> AsyncGenerator[health_pb2.HealthCheckResponse, None]:
     """Return the state once, as it does not change while the server runs."""
-    yield _health(request)
+    yield _health_response(request)
     await Event().wait()
 
 
-def _status(error: EtcdError) -> RpcError:
+def _to_rpc_error(error: EtcdError) -> RpcError:
     return RpcError(StatusCode[error.code], error.text)

@@ -19,7 +19,7 @@ from minik8s.store.services.service import VERSION
 
 
 @asynccontextmanager
-async def serving(
+async def serve_endpoints(
     urls: Sequence[str],
     identity: tls.Identity | None,
     checks: Mapping[str, health.Check],
@@ -31,7 +31,11 @@ async def serving(
 
     Yields the protocol factory for HTTP connections to the port for clients, which also serves `json_gateway`.
     """
-    pages = [*health.routes(checks, registry), web.get("/health", _health(checks)), web.get("/version", _version)]
+    pages = [
+        *health.health_routes(checks, registry),
+        web.get("/health", _health_handler(checks)),
+        web.get("/version", _serve_version),
+    ]
     apps = web.Application(), web.Application(client_max_size=body_bytes_max)
     apps[0].add_routes(pages)
     apps[1].add_routes([*pages, *gateway])
@@ -56,7 +60,7 @@ async def serving(
         await runner.cleanup()
 
 
-def _health(checks: Mapping[str, health.Check]):  # type: ignore[no-untyped-def]  # aiohttp's handler type
+def _health_handler(checks: Mapping[str, health.Check]):  # type: ignore[no-untyped-def]  # aiohttp's handler type
     async def answer(request: web.Request) -> web.Response:
         reasons = [reason for check in checks.values() if (reason := check())]
         body = {"health": "false" if reasons else "true", "reason": "; ".join(reasons)}
@@ -65,5 +69,5 @@ def _health(checks: Mapping[str, health.Check]):  # type: ignore[no-untyped-def]
     return answer
 
 
-async def _version(request: web.Request) -> web.Response:
+async def _serve_version(request: web.Request) -> web.Response:
     return web.json_response({"etcdserver": VERSION, "etcdcluster": VERSION.rsplit(".", 1)[0] + ".0"})

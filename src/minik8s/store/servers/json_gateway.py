@@ -15,7 +15,7 @@ from aiohttp import web
 from google.protobuf import json_format
 from google.protobuf.message import Message
 
-from minik8s.kit.rpc.headers import RequestHead
+from minik8s.kit.rpc.headers import GrpcRequestHeaders
 from minik8s.kit.rpc.methods import Resolve, UnaryMethod
 from minik8s.kit.rpc.server_call import ServerCall
 from minik8s.kit.rpc.status import RpcError, StatusCode
@@ -77,10 +77,10 @@ _HTTP = {
 
 def routes(find: Resolve) -> list[web.RouteDef]:
     """Return the HTTP routes. `find` returns the method for a gRPC call."""
-    return [web.post(f"/v3/{path}", _serving(find, name)) for path, name in _METHODS.items()]
+    return [web.post(f"/v3/{path}", _route_handler(find, name)) for path, name in _METHODS.items()]
 
 
-def _serving(find: Resolve, name: str) -> Callable[[web.Request], Any]:
+def _route_handler(find: Resolve, name: str) -> Callable[[web.Request], Any]:
     package, _, method = name.partition(".")
     service, _, verb = method.partition("/")
     described = _PACKAGES[package].DESCRIPTOR.services_by_name[service].methods_by_name[verb]
@@ -91,28 +91,28 @@ def _serving(find: Resolve, name: str) -> Callable[[web.Request], Any]:
     async def serve(request: web.Request) -> web.StreamResponse:
         metadata = tuple((key.lower().removeprefix("grpc-metadata-"), value) for key, value in request.headers.items())
         try:
-            messages = [_parsed(request_type, part) for part in _documents(await request.text())]
-            method = find(RequestHead(path=f"/{name}", metadata=metadata, timeout_s=None, encoding="identity"))
+            messages = [_json_to_protobuf(request_type, part) for part in _decode_json_values(await request.text())]
+            method = find(GrpcRequestHeaders(path=f"/{name}", metadata=metadata, timeout_s=None, encoding="identity"))
             if isinstance(method, UnaryMethod):
                 answer = await method.call(messages[0] if messages else b"", cast(ServerCall, None))
-                return web.json_response(text=_shown(answered, answer))
+                return web.json_response(text=_protobuf_to_json(answered, answer))
         except RpcError as error:
-            return web.json_response(_fault(error), status=_HTTP.get(error.code, 500))
-        call = _Stream(request, metadata, messages, answered)
+            return web.json_response(_error_document(error), status=_HTTP.get(error.code, 500))
+        call = _JsonStream(request, metadata, messages, answered)
         try:
             await method.call(cast(ServerCall, call))
         except RpcError as error:
             if not call.response.prepared:
-                return web.json_response(_fault(error), status=_HTTP.get(error.code, 500))
+                return web.json_response(_error_document(error), status=_HTTP.get(error.code, 500))
             with contextlib.suppress(ConnectionError):
-                await call.response.write(json.dumps({"error": _fault(error)}).encode() + b"\n")
+                await call.response.write(json.dumps({"error": _error_document(error)}).encode() + b"\n")
         return call.response
 
     return serve
 
 
 @dataclass(slots=True)
-class _Stream:
+class _JsonStream:
     """Passes an HTTP request to a streaming gRPC method of the store, and writes its responses as JSON.
 
     All requests of the stream arrive at once.
@@ -132,9 +132,9 @@ class _Stream:
 
     @property
     def requests(self) -> AsyncIterator[bytes]:
-        return self._read()
+        return self._read_requests()
 
-    async def _read(self) -> AsyncIterator[bytes]:
+    async def _read_requests(self) -> AsyncIterator[bytes]:
         for message in self.messages:
             yield message
 
@@ -142,12 +142,12 @@ class _Stream:
         try:
             if not self.response.prepared:
                 await self.response.prepare(self.request)
-            await self.response.write(b'{"result":' + _shown(self.answered, message).encode() + b"}\n")
+            await self.response.write(b'{"result":' + _protobuf_to_json(self.answered, message).encode() + b"}\n")
         except ConnectionError as error:
             raise RpcError(StatusCode.CANCELLED, "the client has gone") from error
 
 
-def _documents(text: str) -> list[Any]:
+def _decode_json_values(text: str) -> list[Any]:
     """Decode consecutive JSON values."""
     decoder, values, place = json.JSONDecoder(), [], 0
     text = text.strip()
@@ -162,7 +162,7 @@ def _documents(text: str) -> list[Any]:
     return values
 
 
-def _parsed(kind: type[Message], document: Any) -> bytes:
+def _json_to_protobuf(kind: type[Message], document: Any) -> bytes:
     try:
         _check_base64(kind.DESCRIPTOR, document)
         return json_format.ParseDict(document, kind(), ignore_unknown_fields=True).SerializeToString()
@@ -184,10 +184,10 @@ def _check_base64(kind: Any, document: Any) -> None:
                 raise ValueError(f"invalid value for bytes field {name}: {each!r} is not base64")
 
 
-def _shown(kind: type[Message], message: bytes) -> str:
+def _protobuf_to_json(kind: type[Message], message: bytes) -> str:
     document = json_format.MessageToDict(kind.FromString(message), preserving_proto_field_name=True)
     return json.dumps(document, separators=(",", ":"))
 
 
-def _fault(error: RpcError) -> dict[str, Any]:
+def _error_document(error: RpcError) -> dict[str, Any]:
     return {"code": int(error.code), "message": error.text, "details": []}

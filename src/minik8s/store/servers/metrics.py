@@ -5,16 +5,16 @@ from collections.abc import Iterator
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from minik8s.store.services.service import VERSION, Service
+from minik8s.store.services.service import VERSION, KvWatchLeaseService
 
 
-class StoreCollector(Collector):
+class StoreMetricsCollector(Collector):
     """Provides a member's metrics to a Prometheus registry."""
 
-    def __init__(self, service: Service) -> None:
+    def __init__(self, service: KvWatchLeaseService) -> None:
         self._service = service
         self._leader_changes = 0
-        service.consensus.on_leadership(self._count_change)
+        service.consensus.on_leadership(self._count_leader_change)
 
     def describe(self) -> Iterator[Metric]:
         """Return nothing, so that registering does not read the state before the member runs."""
@@ -57,5 +57,5 @@ class StoreCollector(Collector):
             family.add_metric([text], 1)
             yield family
 
-    def _count_change(self, is_leader: bool, term: int) -> None:
+    def _count_leader_change(self, is_leader: bool, term: int) -> None:
         self._leader_changes += 1

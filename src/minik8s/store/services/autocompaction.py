@@ -22,7 +22,7 @@ class Retention(msgspec.Struct, frozen=True):
 
 
 class AutoCompaction:
-    """Computes the revision at which to compact the store automatically. Call `due` regularly."""
+    """Computes the revision at which to compact the store automatically. Call `due_revision` regularly."""
 
     def __init__(self, retention: Retention, *, now_s: float) -> None:
         self._retention = retention
@@ -31,7 +31,7 @@ class AutoCompaction:
         self._compacted_at_s = now_s
         self._seen: deque[tuple[float, int]] = deque()  # oldest first
 
-    def due(self, now_s: float, revision: int) -> int | None:
+    def due_revision(self, now_s: float, revision: int) -> int | None:
         """Return the revision to compact at now, or None. It may already be compacted."""
         if not self._is_periodic:
             return self._if_interval_is_over(now_s, revision - int(self._retention.amount))

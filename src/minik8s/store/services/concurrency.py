@@ -17,8 +17,8 @@ from minik8s.store.errors import (
     SESSION_EXPIRED,
     EtcdError,
 )
-from minik8s.store.services.service import Service
-from minik8s.store.state.mvcc import Record
+from minik8s.store.services.service import KvWatchLeaseService
+from minik8s.store.state.mvcc import KeyVersion
 from minik8s.wire.etcd import election_pb2, lock_pb2, rpc_pb2
 
 _SESSION_TTL_S = 60  # the TTL of the lease for clients without one, as in etcd
@@ -35,10 +35,10 @@ class QueuePosition(msgspec.Struct, frozen=True):
 class LockQueues:
     """The queues of all locks and elections: enters, leaves and waits in them, through one member."""
 
-    def __init__(self, service: Service) -> None:
+    def __init__(self, service: KvWatchLeaseService) -> None:
         self._service = service
 
-    async def enter(self, name: bytes, lease: int, value: bytes = b"") -> QueuePosition:
+    async def wait_in_queue(self, name: bytes, lease: int, value: bytes = b"") -> QueuePosition:
         """Join the queue, or continue at the position of this lease, and wait until it is first. Leaves it if
         cancelled.
 
@@ -48,42 +48,43 @@ class LockQueues:
             granted = await self._service.lease_grant(rpc_pb2.LeaseGrantRequest(TTL=_SESSION_TTL_S))
             lease = granted.ID
         key = b"%s/%x" % (name, lease & (1 << 64) - 1)
-        place = await self._take_place(key, lease, value)
+        place = await self._join_queue(key, lease, value)
         try:
-            await self._turn(name + b"/", place)
+            await self._wait_until_first(name + b"/", place)
         except CancelledError:
-            await self.leave(place)
+            await self.leave_queue(place)
             raise
         return place
 
-    async def leave(self, place: QueuePosition) -> int:
+    async def leave_queue(self, place: QueuePosition) -> int:
         """Leave the queue, if the position is still valid. Returns the store's revision."""
         request = rpc_pb2.TxnRequest(
-            compare=[held(place.key, place.create_revision)],
+            compare=[create_revision_compare(place.key, place.create_revision)],
             success=[rpc_pb2.RequestOp(request_delete_range=rpc_pb2.DeleteRangeRequest(key=place.key))],
         )
-        return (await self._txn(request)).header.revision
+        return (await self._run_txn(request)).header.revision
 
     async def set_value(self, place: QueuePosition, value: bytes) -> int | None:
         """Write a new value at a position. Returns the revision, or None if the position is not valid any more."""
         put = rpc_pb2.PutRequest(key=place.key, value=value, lease=place.lease)
         request = rpc_pb2.TxnRequest(
-            compare=[held(place.key, place.create_revision)], success=[rpc_pb2.RequestOp(request_put=put)]
+            compare=[create_revision_compare(place.key, place.create_revision)],
+            success=[rpc_pb2.RequestOp(request_put=put)],
         )
-        response = await self._txn(request)
+        response = await self._run_txn(request)
         return response.header.revision if response.succeeded else None
 
-    def first(self, name: bytes) -> Record | None:
+    def first_in_queue(self, name: bytes) -> KeyVersion | None:
         """Return the key that is first in a queue, as far as this member knows; None if the queue is empty."""
-        return min(self._waiting(name + b"/"), key=lambda record: record.create_revision, default=None)
+        return min(self._queued_records(name + b"/"), key=lambda record: record.create_revision, default=None)
 
-    async def _take_place(self, key: bytes, lease: int, value: bytes) -> QueuePosition:
+    async def _join_queue(self, key: bytes, lease: int, value: bytes) -> QueuePosition:
         request = rpc_pb2.TxnRequest(
-            compare=[held(key, 0)],
+            compare=[create_revision_compare(key, 0)],
             success=[rpc_pb2.RequestOp(request_put=rpc_pb2.PutRequest(key=key, value=value, lease=lease))],
             failure=[rpc_pb2.RequestOp(request_range=rpc_pb2.RangeRequest(key=key))],
         )
-        response = await self._txn(request)
+        response = await self._run_txn(request)
         if response.succeeded:
             return QueuePosition(key, response.header.revision, lease)
         record = response.responses[0].response_range.kvs[0]
@@ -92,9 +93,9 @@ class LockQueues:
             await self.set_value(place, value)
         return place
 
-    async def _turn(self, prefix: bytes, place: QueuePosition) -> None:
+    async def _wait_until_first(self, prefix: bytes, place: QueuePosition) -> None:
         while True:
-            waiting = self._waiting(prefix)
+            waiting = self._queued_records(prefix)
             mine = next((record for record in waiting if record.key == place.key), None)
             if mine is None or mine.create_revision != place.create_revision:
                 raise EtcdError(SESSION_EXPIRED)
@@ -106,38 +107,38 @@ class LockQueues:
                     return
                 continue
             last = max(earlier, key=lambda record: record.create_revision)
-            await self._change(last.key, place.key)
+            await self._wait_for_deletion(last.key, place.key)
 
-    async def _change(self, *keys: bytes) -> None:
+    async def _wait_for_deletion(self, *keys: bytes) -> None:
         """Wait until one of the keys is deleted."""
         stream = self._service.open_watch_stream()
         try:
             for key in keys:
-                stream.create(rpc_pb2.WatchCreateRequest(key=key, filters=[rpc_pb2.WatchCreateRequest.NOPUT]))
+                stream.create_watcher(rpc_pb2.WatchCreateRequest(key=key, filters=[rpc_pb2.WatchCreateRequest.NOPUT]))
             async for encoded in stream:
                 if rpc_pb2.WatchResponse.FromString(encoded).events:
                     return
         finally:
             self._service.close_watch_stream(stream)
 
-    def _waiting(self, prefix: bytes) -> list[Record]:
+    def _queued_records(self, prefix: bytes) -> list[KeyVersion]:
         return self._service.mvcc.range(prefix, prefix[:-1] + b"0")[0]  # "0" comes after "/"
 
-    async def _txn(self, request: rpc_pb2.TxnRequest) -> rpc_pb2.TxnResponse:
+    async def _run_txn(self, request: rpc_pb2.TxnRequest) -> rpc_pb2.TxnResponse:
         return rpc_pb2.TxnResponse.FromString(await self._service.txn(request.SerializeToString()))
 
 
-def held(key: bytes, create_revision: int) -> rpc_pb2.Compare:
+def create_revision_compare(key: bytes, create_revision: int) -> rpc_pb2.Compare:
     """Compare that a key was created at this revision; with 0, that it does not exist."""
     return rpc_pb2.Compare(
         key=key, target=rpc_pb2.Compare.CREATE, result=rpc_pb2.Compare.EQUAL, create_revision=create_revision
     )
 
 
-class Lock:
+class LockService:
     """Implements the calls of etcd's Lock service, on any member."""
 
-    def __init__(self, service: Service) -> None:
+    def __init__(self, service: KvWatchLeaseService) -> None:
         self._service = service
         self._lines = LockQueues(service)
 
@@ -145,8 +146,8 @@ class Lock:
         """Wait until the client holds the lock. It is held until its lease ends or the returned key is deleted."""
         if not request.name:
             raise EtcdError(EMPTY_KEY)
-        place = await self._lines.enter(request.name, request.lease)
-        header = self._service.header(self._service.mvcc.revision)
+        place = await self._lines.wait_in_queue(request.name, request.lease)
+        header = self._service.response_header(self._service.mvcc.revision)
         return lock_pb2.LockResponse(header=header, key=place.key)
 
     async def unlock(self, request: lock_pb2.UnlockRequest) -> lock_pb2.UnlockResponse:
@@ -155,10 +156,10 @@ class Lock:
         return lock_pb2.UnlockResponse(header=deleted.header)
 
 
-class Election:
+class ElectionService:
     """Implements the calls of etcd's Election service, on any member."""
 
-    def __init__(self, service: Service) -> None:
+    def __init__(self, service: KvWatchLeaseService) -> None:
         self._service = service
         self._lines = LockQueues(service)
 
@@ -166,22 +167,22 @@ class Election:
         """Wait until the candidate is the leader."""
         if not request.name:
             raise EtcdError(EMPTY_KEY)
-        place = await self._lines.enter(request.name, request.lease, request.value)
+        place = await self._lines.wait_in_queue(request.name, request.lease, request.value)
         leader = election_pb2.LeaderKey(name=request.name, key=place.key, rev=place.create_revision, lease=place.lease)
-        return election_pb2.CampaignResponse(header=self._header(), leader=leader)
+        return election_pb2.CampaignResponse(header=self._response_header(), leader=leader)
 
     async def proclaim(self, request: election_pb2.ProclaimRequest) -> election_pb2.ProclaimResponse:
-        revision = await self._lines.set_value(_place(request.leader), request.value)
+        revision = await self._lines.set_value(_leader_position(request.leader), request.value)
         if revision is None:
             raise EtcdError(ELECTION_NOT_LEADER)
-        return election_pb2.ProclaimResponse(header=self._service.header(revision))
+        return election_pb2.ProclaimResponse(header=self._service.response_header(revision))
 
     async def leader(self, request: election_pb2.LeaderRequest) -> election_pb2.LeaderResponse:
         await self._service.read_index()
-        first = self._lines.first(request.name)
+        first = self._lines.first_in_queue(request.name)
         if first is None:
             raise EtcdError(ELECTION_NO_LEADER)
-        return self._leader(first)
+        return self._leader_response(first)
 
     async def observe(self, request: election_pb2.LeaderRequest) -> AsyncGenerator[election_pb2.LeaderResponse, None]:
         """Yield each new leader, and each value that it proclaims. Leaders that were replaced at once may be left
@@ -190,28 +191,28 @@ class Election:
         stream = self._service.open_watch_stream()
         prefix = request.name + b"/"
         try:
-            stream.create(rpc_pb2.WatchCreateRequest(key=prefix, range_end=prefix[:-1] + b"0"))
-            reported: Record | None = None
+            stream.create_watcher(rpc_pb2.WatchCreateRequest(key=prefix, range_end=prefix[:-1] + b"0"))
+            reported: KeyVersion | None = None
             async for _ in stream:
-                first = self._lines.first(request.name)
+                first = self._lines.first_in_queue(request.name)
                 if first and first is not reported:
                     reported = first
-                    yield self._leader(first)
+                    yield self._leader_response(first)
         finally:
             self._service.close_watch_stream(stream)
 
     async def resign(self, request: election_pb2.ResignRequest) -> election_pb2.ResignResponse:
-        revision = await self._lines.leave(_place(request.leader))
-        return election_pb2.ResignResponse(header=self._service.header(revision))
+        revision = await self._lines.leave_queue(_leader_position(request.leader))
+        return election_pb2.ResignResponse(header=self._service.response_header(revision))
 
-    def _leader(self, first: Record) -> election_pb2.LeaderResponse:
-        return election_pb2.LeaderResponse(header=self._header(), kv=first.key_value())
+    def _leader_response(self, first: KeyVersion) -> election_pb2.LeaderResponse:
+        return election_pb2.LeaderResponse(header=self._response_header(), kv=first.key_value())
 
-    def _header(self) -> rpc_pb2.ResponseHeader:
-        return self._service.header(self._service.mvcc.revision)
+    def _response_header(self) -> rpc_pb2.ResponseHeader:
+        return self._service.response_header(self._service.mvcc.revision)
 
 
-def _place(leader: election_pb2.LeaderKey) -> QueuePosition:
+def _leader_position(leader: election_pb2.LeaderKey) -> QueuePosition:
     """Return the leader's position in the queue. Raises EtcdError if the request does not contain it."""
     if not leader.key:
         raise EtcdError(MISSING_LEADER_KEY)

@@ -24,7 +24,7 @@ class LeaseTimers:
         """The remaining time of an existing lease; negative if it has expired, but is not revoked yet."""
         return self._deadlines[lease_id] - self._clock.monotonic_s()
 
-    def run_out(self, count_max: int) -> list[int]:
+    def expired_leases(self, count_max: int) -> list[int]:
         """Return up to `count_max` expired leases. They are returned again until they are revoked."""
         now_s = self._clock.monotonic_s()
         expired: list[int] = []

@@ -4,10 +4,10 @@ import zlib
 from asyncio import get_running_loop, sleep
 from collections.abc import AsyncGenerator
 
-from minik8s.store import encoding
+from minik8s.store import protobuf_encoding
 from minik8s.store.backups import backup
 from minik8s.store.errors import BAD_TRANSFEREE, NO_LEADER, NOT_LEADER, EtcdError
-from minik8s.store.services.service import VERSION, Service
+from minik8s.store.services.service import VERSION, KvWatchLeaseService
 from minik8s.store.state import commands
 from minik8s.wire.etcd import rpc_pb2
 
@@ -15,10 +15,10 @@ _SNAPSHOT_DUTY = 0.25  # the share of time that a backup may keep the event loop
 _BUSY_MAX_S = 0.01  # longer was waiting for the client, not work
 
 
-class Maintenance:
+class MaintenanceService:
     """Implements the calls of etcd's Maintenance service for one member."""
 
-    def __init__(self, service: Service) -> None:
+    def __init__(self, service: KvWatchLeaseService) -> None:
         self._service = service
 
     async def status(self, request: rpc_pb2.StatusRequest) -> rpc_pb2.StatusResponse:
@@ -28,10 +28,10 @@ class Maintenance:
         # As etcd writes them.
         errors += [
             f"memberID:{alarm.memberID} alarm:{rpc_pb2.AlarmType.Name(alarm.alarm)} "
-            for alarm in service.machine.alarms.members()
+            for alarm in service.machine.alarms.list_alarms()
         ]
         return rpc_pb2.StatusResponse(
-            header=service.header(service.mvcc.revision),
+            header=service.response_header(service.mvcc.revision),
             version=VERSION,
             dbSize=size_bytes,
             dbSizeInUse=size_bytes,
@@ -48,27 +48,29 @@ class Maintenance:
         service = self._service
         if request.action == rpc_pb2.AlarmRequest.GET:
             await service.read_index()
-            response = rpc_pb2.AlarmResponse(alarms=service.machine.alarms.members(request.alarm))
+            response = rpc_pb2.AlarmResponse(alarms=service.machine.alarms.list_alarms(request.alarm))
         else:
             applied = await service.propose(commands.ALARM + request.SerializeToString())
             response = rpc_pb2.AlarmResponse.FromString(applied.body)
-        response.header.CopyFrom(service.header(0))
+        response.header.CopyFrom(service.response_header(0))
         return response
 
     async def hash(self, request: rpc_pb2.HashRequest) -> rpc_pb2.HashResponse:
         """Compute a hash over all data of a member: versions, compact revision, and leases."""
         service = self._service
         crc, _ = service.mvcc.hash_kv()
-        crc = zlib.crc32(encoding.integer(1, service.mvcc.compact_revision), crc)
+        crc = zlib.crc32(protobuf_encoding.integer_field(1, service.mvcc.compact_revision), crc)
         for lease in sorted(service.machine.space.leases, key=lambda lease: lease.id):
-            crc = zlib.crc32(encoding.integer(1, lease.id) + encoding.integer(2, lease.ttl_s), crc)
-        return rpc_pb2.HashResponse(header=service.header(service.mvcc.revision), hash=crc)
+            crc = zlib.crc32(
+                protobuf_encoding.integer_field(1, lease.id) + protobuf_encoding.integer_field(2, lease.ttl_s), crc
+            )
+        return rpc_pb2.HashResponse(header=service.response_header(service.mvcc.revision), hash=crc)
 
     async def hash_kv(self, request: rpc_pb2.HashKVRequest) -> rpc_pb2.HashKVResponse:
         mvcc = self._service.mvcc
         crc, revision = mvcc.hash_kv(request.revision)
         return rpc_pb2.HashKVResponse(
-            header=self._service.header(mvcc.revision),
+            header=self._service.response_header(mvcc.revision),
             hash=crc,
             compact_revision=mvcc.compact_revision,
             hash_revision=revision,
@@ -83,12 +85,12 @@ class Maintenance:
         created while it is sent.
         """
         service = self._service
-        header = service.header(service.mvcc.revision)
+        header = service.response_header(service.mvcc.revision)
         remaining_bytes = service.mvcc.size_bytes
         piece = b""
         loop = get_running_loop()
         awake_s = loop.time()
-        for following in backup.pieces(service.machine):
+        for following in backup.encode_backup(service.machine):
             # Let writers run first: otherwise a fast client would keep the event loop busy.
             await sleep(min(loop.time() - awake_s, _BUSY_MAX_S) * (1 / _SNAPSHOT_DUTY - 1))
             awake_s = loop.time()

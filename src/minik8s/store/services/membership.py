@@ -8,36 +8,36 @@ https://NAME@HOST:PORT.
 
 from urllib.parse import urlsplit
 
-from minik8s.store.errors import BAD_PEER_URLS, MEMBER_NOT_FOUND, PEER_URLS_EXIST, EtcdError, EtcdFault
+from minik8s.store.errors import BAD_PEER_URLS, MEMBER_NOT_FOUND, PEER_URLS_EXIST, EtcdError, EtcdErrorKind
 from minik8s.store.initial_cluster import member_id, parse_url
-from minik8s.store.services.service import Service, consensus_errors
+from minik8s.store.services.service import KvWatchLeaseService, convert_consensus_errors
 from minik8s.store.state import commands
 from minik8s.wire.etcd import rpc_pb2
 
-_NAMELESS = EtcdFault(
+_NAMELESS = EtcdErrorKind(
     BAD_PEER_URLS.code, f"{BAD_PEER_URLS.text}: give one URL that names the member, https://NAME@HOST:PORT"
 )
-_FIXED_ADDRESS = EtcdFault(
+_FIXED_ADDRESS = EtcdErrorKind(
     "UNIMPLEMENTED",
     "minik8s store: a member's peer URLs cannot change: remove the member and add it at its new address",
 )
 
 
-class Membership:
+class ClusterMembershipService:
     """Implements the calls of etcd's Cluster service, on any member."""
 
-    def __init__(self, service: Service) -> None:
+    def __init__(self, service: KvWatchLeaseService) -> None:
         self._service = service
 
     async def member_list(self, request: rpc_pb2.MemberListRequest) -> rpc_pb2.MemberListResponse:
         if request.linearizable:
             await self._service.read_index()
-        return rpc_pb2.MemberListResponse(header=self._service.header(0), members=self._members())
+        return rpc_pb2.MemberListResponse(header=self._service.response_header(0), members=self._member_messages())
 
     async def add(self, request: rpc_pb2.MemberAddRequest) -> rpc_pb2.MemberAddResponse:
         """Add a member. It can be started after the response."""
         service = self._service
-        name, url = _named(request.peerURLs)
+        name, url = _split_name_and_url(request.peerURLs)
         await service.read_index()
         configuration = service.consensus.configuration
         host, port, _ = parse_url(url)
@@ -45,41 +45,43 @@ class Membership:
             raise EtcdError(PEER_URLS_EXIST)
         member = rpc_pb2.Member(ID=member_id([url], service.config.token), name=name, peerURLs=[url])
         await service.propose(commands.PUBLISH + member.SerializeToString())
-        with consensus_errors():
+        with convert_consensus_errors():
             await service.consensus.add_member(name, (host, port), learner=request.isLearner)
         added = rpc_pb2.Member(ID=member.ID, peerURLs=[url], isLearner=request.isLearner)
-        return rpc_pb2.MemberAddResponse(header=service.header(0), member=added, members=self._members())
+        return rpc_pb2.MemberAddResponse(
+            header=service.response_header(0), member=added, members=self._member_messages()
+        )
 
     async def remove(self, request: rpc_pb2.MemberRemoveRequest) -> rpc_pb2.MemberRemoveResponse:
-        name = self._name(request.ID)
-        with consensus_errors():
+        name = self._member_name(request.ID)
+        with convert_consensus_errors():
             await self._service.consensus.remove_member(name)
-        return rpc_pb2.MemberRemoveResponse(header=self._service.header(0), members=self._members())
+        return rpc_pb2.MemberRemoveResponse(header=self._service.response_header(0), members=self._member_messages())
 
     async def promote(self, request: rpc_pb2.MemberPromoteRequest) -> rpc_pb2.MemberPromoteResponse:
-        name = self._name(request.ID)
-        with consensus_errors():
-            await self._service.consensus.promote(name)
-        return rpc_pb2.MemberPromoteResponse(header=self._service.header(0), members=self._members())
+        name = self._member_name(request.ID)
+        with convert_consensus_errors():
+            await self._service.consensus.promote_learner(name)
+        return rpc_pb2.MemberPromoteResponse(header=self._service.response_header(0), members=self._member_messages())
 
     async def update(self, request: rpc_pb2.MemberUpdateRequest) -> rpc_pb2.MemberUpdateResponse:
         """Accept only the URLs that the member already has."""
-        name = self._name(request.ID)
-        if _sorted(self._service.member(name).peerURLs) != _sorted(request.peerURLs):
+        name = self._member_name(request.ID)
+        if _sorted_urls(self._service.member_by_name(name).peerURLs) != _sorted_urls(request.peerURLs):
             raise EtcdError(_FIXED_ADDRESS)
-        return rpc_pb2.MemberUpdateResponse(header=self._service.header(0), members=self._members())
+        return rpc_pb2.MemberUpdateResponse(header=self._service.response_header(0), members=self._member_messages())
 
-    def _name(self, id: int) -> str:
+    def _member_name(self, id: int) -> str:
         """Return the name of a member. Raises EtcdError."""
         name = self._service.member_name(id)
         if name is None:
             raise EtcdError(MEMBER_NOT_FOUND)
         return name
 
-    def _members(self) -> list[rpc_pb2.Member]:
+    def _member_messages(self) -> list[rpc_pb2.Member]:
         members = []
         for name, (_, is_learner) in sorted(self._service.consensus.configuration.items()):
-            status = self._service.member(name)
+            status = self._service.member_by_name(name)
             member = rpc_pb2.Member(ID=status.ID, peerURLs=status.peerURLs, isLearner=is_learner)
             # The name and the client URLs are empty until the member has started once.
             if status.clientURLs:
@@ -89,12 +91,12 @@ class Membership:
         return members
 
 
-def _sorted(urls) -> tuple[str, ...]:  # type: ignore[no-untyped-def]  # protobuf's repeated field
+def _sorted_urls(urls) -> tuple[str, ...]:  # type: ignore[no-untyped-def]  # protobuf's repeated field
     """Sort URLs, as their order has no meaning."""
     return tuple(sorted(urls))
 
 
-def _named(urls) -> tuple[str, str]:  # type: ignore[no-untyped-def]  # protobuf's repeated field
+def _split_name_and_url(urls) -> tuple[str, str]:  # type: ignore[no-untyped-def]  # protobuf's repeated field
     """Return (name, URL without the name). Raises EtcdError."""
     try:
         for url in urls:

@@ -13,7 +13,7 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.store.errors import NO_LEADER, EtcdError
 from minik8s.store.services.autocompaction import AutoCompaction, Retention
-from minik8s.store.services.service import Service
+from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.state import commands
 from minik8s.wire.etcd import rpc_pb2
 
@@ -35,7 +35,7 @@ class PeriodicTasksConfig(DataclassCompatible, msgspec.Struct, frozen=True):
 class PeriodicTasks:
     """Runs the periodic tasks of one member until it is cancelled."""
 
-    def __init__(self, config: PeriodicTasksConfig, service: Service, *, clock: Clock) -> None:
+    def __init__(self, config: PeriodicTasksConfig, service: KvWatchLeaseService, *, clock: Clock) -> None:
         self._config = config
         self._service = service
         self._clock = clock
@@ -50,19 +50,19 @@ class PeriodicTasks:
             self._compaction = AutoCompaction(self._config.retention, now_s=self._led_at_s)
         while True:
             try:
-                await self._beat()
+                await self._run_due_tasks()
             except* EtcdError as errors:
                 log.debug("periodic tasks failed; retrying", errors=errors.exceptions)
             await sleep(self._config.beat_s)
 
-    async def _beat(self) -> None:
+    async def _run_due_tasks(self) -> None:
         self._notify_progress()
         self._end_leaderless_streams()
         if self._service.consensus.leader:
-            await self._publish()
-            await self._compact()
-            await self._keep_leases()
-        await self._service.sweep()  # after a compaction that another member has proposed
+            await self._publish_client_urls()
+            await self._auto_compact()
+            await self._expire_leases()
+        await self._service.purge_compacted()  # after a compaction that another member has proposed
 
     def _notify_progress(self) -> None:
         now_s = self._clock.monotonic_s()
@@ -70,7 +70,7 @@ class PeriodicTasks:
             return
         self._progress_at_s = now_s + self._config.progress_interval_s
         for stream in self._service.streams:
-            stream.tick()
+            stream.notify_idle_watchers()
 
     def _end_leaderless_streams(self) -> None:
         now_s = self._clock.monotonic_s()
@@ -81,40 +81,40 @@ class PeriodicTasks:
                 if stream.requires_leader:
                     stream.fail(EtcdError(NO_LEADER))
 
-    async def _publish(self) -> None:
+    async def _publish_client_urls(self) -> None:
         service, member = self._service, self._config.published
         if not member:
             return
         if service.consensus.is_leader and not service.machine.cluster_id:
-            await service.propose(commands.found_cluster(service.config.cluster_id))
+            await service.propose(commands.set_cluster_id_command(service.config.cluster_id))
         if service.machine.members.get(member.ID) != member:
             await service.propose(commands.PUBLISH + member.SerializeToString())
 
-    async def _compact(self) -> None:
+    async def _auto_compact(self) -> None:
         if not self._compaction:
             return
         service = self._service
         # All members count, so that a new leader continues at the same point.
-        revision = self._compaction.due(self._clock.monotonic_s(), service.mvcc.revision)
+        revision = self._compaction.due_revision(self._clock.monotonic_s(), service.mvcc.revision)
         if revision and service.consensus.is_leader and revision > service.mvcc.compact_revision:
             log.info("compacting", revision=revision)
             await service.compact(rpc_pb2.CompactionRequest(revision=revision))
 
-    async def _keep_leases(self) -> None:
+    async def _expire_leases(self) -> None:
         consensus, leases = self._service.consensus, self._service.machine.space.leases
         term = consensus.term
         if not consensus.is_leader or not len(leases):
             return
         if leases.term < term:
-            await self._service.propose(commands.take_over(term))
-        run_out = self._service.expiry.run_out(self._config.revocations_per_beat)
+            await self._service.propose(commands.take_over_command(term))
+        run_out = self._service.expiry.expired_leases(self._config.revocations_per_beat)
         if not run_out:
             return
         ends = iter([commands.LeaseExpiration(term, lease_id, leases.get(lease_id).renewals) for lease_id in run_out])
 
         async def revoke() -> None:
             for end in ends:
-                await self._service.propose(commands.expire(end))
+                await self._service.propose(commands.expire_lease_command(end))
 
         async with TaskGroup() as group:
             for _ in range(min(len(run_out), self._config.revocations_in_flight)):

@@ -44,8 +44,8 @@ def check_txn(request: rpc_pb2.TxnRequest, operations_max: int) -> None:
     """Validate a transaction. All nested transactions together may have `operations_max` operations in their longest
     lists."""
     if _check_txn_parts(request, operations_max) > 1:  # A single change repeats no key.
-        _claims(request.success)
-        _claims(request.failure)
+        _puts_and_deletes(request.success)
+        _puts_and_deletes(request.failure)
 
 
 def _check_txn_parts(request: rpc_pb2.TxnRequest, operations_max: int) -> int:
@@ -81,7 +81,7 @@ def _check_operation(operation: rpc_pb2.RequestOp, operations_max: int) -> int:
             raise EtcdError(KEY_NOT_FOUND)
 
 
-def _claims(operations: Iterable[rpc_pb2.RequestOp]) -> tuple[set[bytes], list[Selector]]:
+def _puts_and_deletes(operations: Iterable[rpc_pb2.RequestOp]) -> tuple[set[bytes], list[Selector]]:
     """Return the keys that a branch puts and the ranges that it deletes, including nested transactions.
 
     Raises EtcdError if a key would change twice. As in etcd's checkIntervals, both branches of a nested transaction may
@@ -96,8 +96,8 @@ def _claims(operations: Iterable[rpc_pb2.RequestOp]) -> tuple[set[bytes], list[S
     for operation in operations:
         if not operation.HasField("request_txn"):
             continue
-        then_puts, then_deletes = _claims(operation.request_txn.success)
-        else_puts, else_deletes = _claims(operation.request_txn.failure)
+        then_puts, then_deletes = _puts_and_deletes(operation.request_txn.success)
+        else_puts, else_deletes = _puts_and_deletes(operation.request_txn.failure)
         if (then_puts | else_puts) & puts or _deletes_any(deletes, then_puts | else_puts):
             raise EtcdError(DUPLICATE_KEY)
         puts |= then_puts | else_puts

@@ -16,7 +16,7 @@ import msgspec
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
-from minik8s.store import encoding
+from minik8s.store import protobuf_encoding
 from minik8s.store.consensus import Consensus
 from minik8s.store.errors import (
     LEARNER_NOT_READY,
@@ -34,7 +34,7 @@ from minik8s.store.errors import (
     TRANSFER_TIMED_OUT,
     UNHEALTHY_CLUSTER,
     EtcdError,
-    EtcdFault,
+    EtcdErrorKind,
 )
 from minik8s.store.raft import errors as raft
 from minik8s.store.services import request_validation
@@ -43,7 +43,7 @@ from minik8s.store.services.watch import WatchHub
 from minik8s.store.services.watch_stream import WatchStream
 from minik8s.store.state import alarms, commands, txn
 from minik8s.store.state import range as ranges
-from minik8s.store.state.state_machine import Applied, StoreStateMachine
+from minik8s.store.state.state_machine import ApplyResult, StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2
 
 log = get_logger(__name__)
@@ -53,7 +53,7 @@ VERSION = "3.6.4"
 
 _LEASE_TTL_MAX_S = 9_000_000_000
 _SWEEP_PAUSE_S = 0.002  # A write takes several passes of the event loop, which must not wait for a step each.
-_ETCD_ERRORS: dict[type[raft.RaftError], EtcdFault] = {
+_ETCD_ERRORS: dict[type[raft.RaftError], EtcdErrorKind] = {
     raft.NoLeader: NO_LEADER,
     raft.NotStarted: STOPPED,
     raft.TooManyProposals: TOO_MANY_REQUESTS,
@@ -85,7 +85,7 @@ class ServiceConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     quota_bytes: int = 2 << 30  # of all versions held; not above 0 means unlimited
 
 
-class Service:
+class KvWatchLeaseService:
     """Implements etcd's KV, Watch and Lease calls on one member, and proposes commands for the other services."""
 
     def __init__(
@@ -116,46 +116,46 @@ class Service:
     # KV
 
     async def range(self, request: bytes) -> bytes:
-        parsed = encoding.decode(rpc_pb2.RangeRequest, request)
+        parsed = protobuf_encoding.decode(rpc_pb2.RangeRequest, request)
         request_validation.check_range(parsed)
         if not parsed.serializable:
             await self.read_index()
         self.machine.alarms.check_read()
-        return self._header(self.mvcc.revision) + ranges.answer(self.mvcc, parsed)
+        return self._encode_header(self.mvcc.revision) + ranges.execute_range(self.mvcc, parsed)
 
     async def put(self, request: bytes) -> bytes:
-        request_validation.check_put(encoding.decode(rpc_pb2.PutRequest, request))
-        return self._answer(await self.propose(commands.PUT + request))
+        request_validation.check_put(protobuf_encoding.decode(rpc_pb2.PutRequest, request))
+        return self._encode_response(await self.propose(commands.PUT + request))
 
     async def delete_range(self, request: bytes) -> bytes:
-        request_validation.check_delete_range(encoding.decode(rpc_pb2.DeleteRangeRequest, request))
-        return self._answer(await self.propose(commands.DELETE_RANGE + request))
+        request_validation.check_delete_range(protobuf_encoding.decode(rpc_pb2.DeleteRangeRequest, request))
+        return self._encode_response(await self.propose(commands.DELETE_RANGE + request))
 
     async def txn(self, request: bytes) -> bytes:
-        parsed = encoding.decode(rpc_pb2.TxnRequest, request)
+        parsed = protobuf_encoding.decode(rpc_pb2.TxnRequest, request)
         request_validation.check_txn(parsed, self.config.operations_max)
         if not txn.is_read_only(parsed):
-            return self._answer(await self.propose(commands.TXN + request))
+            return self._encode_response(await self.propose(commands.TXN + request))
         if not txn.is_serializable(parsed):
             await self.read_index()
         self.machine.alarms.check_read()
-        return self._header(self.mvcc.revision) + txn.txn(self.machine.space, parsed)
+        return self._encode_header(self.mvcc.revision) + txn.txn(self.machine.space, parsed)
 
     async def compact(self, request: rpc_pb2.CompactionRequest) -> rpc_pb2.CompactionResponse:
         applied = await self.propose(commands.COMPACT + request.SerializeToString())
-        await self.sweep()
-        return rpc_pb2.CompactionResponse(header=self.header(applied.revision))
+        await self.purge_compacted()
+        return rpc_pb2.CompactionResponse(header=self.response_header(applied.revision))
 
-    async def sweep(self) -> None:
+    async def purge_compacted(self) -> None:
         """Delete the versions that are compacted, in steps between which requests are served."""
-        while self.mvcc.sweep():  # noqa: ASYNC110  It works, and waits for nothing.
+        while self.mvcc.purge_compacted():  # noqa: ASYNC110  It works, and waits for nothing.
             await sleep(_SWEEP_PAUSE_S)
 
     # Watch
 
     def open_watch_stream(self) -> WatchStream:
         """Open a stream, which must be closed with `close_watch_stream`."""
-        stream = WatchStream(self.hub, self._header, fragment_bytes=self.config.request_bytes_max)
+        stream = WatchStream(self.hub, self._encode_header, fragment_bytes=self.config.request_bytes_max)
         self.streams.add(stream)
         return stream
 
@@ -173,20 +173,22 @@ class Service:
             ID=request.ID or self._new_lease_id(), TTL=max(request.TTL, self.config.lease_ttl_min_s)
         )
         applied = await self.propose(commands.LEASE_GRANT + decided.SerializeToString())
-        return rpc_pb2.LeaseGrantResponse.FromString(self._answer(applied))
+        return rpc_pb2.LeaseGrantResponse.FromString(self._encode_response(applied))
 
     async def lease_revoke(self, request: rpc_pb2.LeaseRevokeRequest) -> rpc_pb2.LeaseRevokeResponse:
         applied = await self.propose(commands.LEASE_REVOKE + request.SerializeToString())
-        return rpc_pb2.LeaseRevokeResponse(header=self.header(applied.revision))
+        return rpc_pb2.LeaseRevokeResponse(header=self.response_header(applied.revision))
 
     async def lease_keep_alive(self, request: rpc_pb2.LeaseKeepAliveRequest) -> rpc_pb2.LeaseKeepAliveResponse:
         """Renew a lease through the log, so that any member can do it, and an old leader cannot miss it."""
         applied = await self.propose(commands.LEASE_RENEW + request.SerializeToString())
-        return rpc_pb2.LeaseKeepAliveResponse.FromString(self._answer(applied))
+        return rpc_pb2.LeaseKeepAliveResponse.FromString(self._encode_response(applied))
 
     async def lease_time_to_live(self, request: rpc_pb2.LeaseTimeToLiveRequest) -> rpc_pb2.LeaseTimeToLiveResponse:
         await self.read_index()
-        response = rpc_pb2.LeaseTimeToLiveResponse(header=self.header(self.mvcc.revision), ID=request.ID, TTL=-1)
+        response = rpc_pb2.LeaseTimeToLiveResponse(
+            header=self.response_header(self.mvcc.revision), ID=request.ID, TTL=-1
+        )
         lease = self.machine.space.leases.find(request.ID)
         if lease and (remaining_s := self.expiry.remaining_s(lease.id)) > 0:
             response.TTL, response.grantedTTL = int(remaining_s), lease.ttl_s
@@ -197,13 +199,13 @@ class Service:
     async def lease_leases(self, request: rpc_pb2.LeaseLeasesRequest) -> rpc_pb2.LeaseLeasesResponse:
         await self.read_index()
         leases = [rpc_pb2.LeaseStatus(ID=lease.id) for lease in self.machine.space.leases]
-        return rpc_pb2.LeaseLeasesResponse(header=self.header(self.mvcc.revision), leases=leases)
+        return rpc_pb2.LeaseLeasesResponse(header=self.response_header(self.mvcc.revision), leases=leases)
 
     # Auth
 
     async def auth_status(self, request: bytes) -> bytes:
         """Return that authentication is disabled, with the auth revision of a new etcd."""
-        return self._header(0) + encoding.integer(3, 1)
+        return self._encode_header(0) + protobuf_encoding.integer_field(3, 1)
 
     # Used by the calls above, the server and the periodic tasks.
 
@@ -212,7 +214,7 @@ class Service:
         """The leader's id; 0 if there is none."""
         if self.consensus.is_leader:
             return self.config.member_id
-        return self.member(self.consensus.leader).ID if self.consensus.leader else 0
+        return self.member_by_name(self.consensus.leader).ID if self.consensus.leader else 0
 
     @property
     def is_learner(self) -> bool:
@@ -220,14 +222,14 @@ class Service:
         _, is_learner = self.consensus.configuration.get(self.consensus.name, (None, True))
         return is_learner
 
-    def member(self, name: str) -> rpc_pb2.Member:
+    def member_by_name(self, name: str) -> rpc_pb2.Member:
         """Return what is known of a member by its name in Raft; an empty message if nothing is."""
         published = (member for member in self.machine.members.values() if member.name == name)
         return next(published, None) or self.config.members.get(name) or rpc_pb2.Member()
 
     def member_name(self, member_id: int) -> str | None:
         """Return the name of a member in Raft, or None if there is no such member."""
-        return next((name for name in self.consensus.configuration if member_id == self.member(name).ID), None)
+        return next((name for name in self.consensus.configuration if member_id == self.member_by_name(name).ID), None)
 
     def require_leader(self) -> None:
         """Raise EtcdError if there is no leader. For calls with the metadata `hasleader`."""
@@ -241,14 +243,14 @@ class Service:
         except raft.RaftError as error:
             raise _etcd_error(error) from error
 
-    async def propose(self, command: bytes) -> Applied:
+    async def propose(self, command: bytes) -> ApplyResult:
         """Apply `command` on every member. Raises EtcdError, from the state machine or from consensus."""
         if len(command) > self.config.request_bytes_max:
             raise EtcdError(REQUEST_TOO_LARGE)
         if self.pending >= self.config.pending_max:
             raise EtcdError(TOO_MANY_REQUESTS)
         if 0 < self.config.quota_bytes < self.mvcc.size_bytes + len(command):
-            await self._check_space(command)
+            await self._check_space_quota(command)
         self.pending += 1
         try:
             result: Any = await self.consensus.propose(command)
@@ -260,15 +262,15 @@ class Service:
         if isinstance(result, EtcdError):
             # Raise a new exception: several callers may have the same value.
             raise EtcdError(result.kind)
-        assert isinstance(result, Applied)
+        assert isinstance(result, ApplyResult)
         return result
 
-    async def _check_space(self, command: bytes) -> None:
+    async def _check_space_quota(self, command: bytes) -> None:
         """Reject a command that adds data, as the quota is reached, and raise the alarm NOSPACE for the whole
         cluster."""
         if not alarms.needs_space(command[:1], command[1:]):
             return
-        if not self.machine.alarms.members(rpc_pb2.NOSPACE):
+        if not self.machine.alarms.list_alarms(rpc_pb2.NOSPACE):
             log.error(
                 "the storage quota is reached: compact and delete keys, then disarm the alarm",
                 quota_bytes=self.config.quota_bytes,
@@ -281,7 +283,7 @@ class Service:
 
     async def transfer_leadership(self, name: str) -> None:
         """Transfer leadership to another member. Raises EtcdError."""
-        with consensus_errors():
+        with convert_consensus_errors():
             await self.consensus.transfer_leadership(name)
 
     @property
@@ -289,7 +291,7 @@ class Service:
         """The id that the cluster was created with. A member that joined later would compute another one."""
         return self.machine.cluster_id or self.config.cluster_id
 
-    def header(self, revision: int) -> rpc_pb2.ResponseHeader:
+    def response_header(self, revision: int) -> rpc_pb2.ResponseHeader:
         """Create the header of a response. With revision 0 it has no revision, as in cluster calls."""
         return rpc_pb2.ResponseHeader(
             cluster_id=self.cluster_id,
@@ -298,27 +300,31 @@ class Service:
             raft_term=self.consensus.term,
         )
 
-    def _header(self, revision: int) -> bytes:
+    def _encode_header(self, revision: int) -> bytes:
         """Encode the header as the first field of a response."""
         identity = (self.cluster_id, self.consensus.term)
         if identity != self._identity:
             self._identity, self._header_revision = identity, None
-            self._ids = encoding.integer(1, identity[0]) + encoding.integer(2, self.config.member_id)
-            self._term = encoding.integer(4, identity[1])
+            self._ids = protobuf_encoding.integer_field(1, identity[0]) + protobuf_encoding.integer_field(
+                2, self.config.member_id
+            )
+            self._term = protobuf_encoding.integer_field(4, identity[1])
         if revision != self._header_revision:  # The response to a write and its events have the same header.
             self._header_revision = revision
-            self._last_header = encoding.message(1, self._ids + encoding.integer(3, revision) + self._term)
+            self._last_header = protobuf_encoding.message_field(
+                1, self._ids + protobuf_encoding.integer_field(3, revision) + self._term
+            )
         return self._last_header
 
-    def _answer(self, applied: Applied) -> bytes:
-        return self._header(applied.revision) + applied.body
+    def _encode_response(self, applied: ApplyResult) -> bytes:
+        return self._encode_header(applied.revision) + applied.body
 
     def _new_lease_id(self) -> int:
         return self._rng.getrandbits(62) + 1
 
 
 @contextmanager
-def consensus_errors() -> Iterator[None]:
+def convert_consensus_errors() -> Iterator[None]:
     """Convert the errors of Raft to those of etcd. Only after "request timed out" is the outcome of a write unknown."""
     try:
         yield

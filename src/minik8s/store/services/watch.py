@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from minik8s.kit.data.bounded_cache import BoundedCache
-from minik8s.store import encoding
-from minik8s.store.state.mvcc import Mvcc, Record, in_range
+from minik8s.store import protobuf_encoding
+from minik8s.store.state.mvcc import KeyVersion, Mvcc, in_range
 
 _CACHED_EVENTS_MAX = 256
 _CACHED_EVENT_BYTES_MAX = 64 * 1024
@@ -39,18 +39,18 @@ class Watcher:
     is_behind: bool = False
     is_idle: bool = False  # nothing was sent since the last progress interval
 
-    def wants(self, record: Record) -> bool:
+    def matches(self, record: KeyVersion) -> bool:
         return (self.puts if record.version else self.deletes) and in_range(record.key, self.key, self.end)
 
 
 class RevisionListener(Protocol):
     """The interface of watch streams, which WatchHub notifies of new revisions."""
 
-    def lag(self, watcher: Watcher) -> None:
+    def mark_unsynced(self, watcher: Watcher) -> None:
         """A watcher has new events to read."""
 
     def revision_committed(self, revision: int) -> None:
-        """A new revision was committed. Called only after `WatchHub.await_revision`."""
+        """A new revision was committed. Called only after `WatchHub.notify_on_next_revision`."""
 
 
 class WatchHub:
@@ -62,16 +62,16 @@ class WatchHub:
         self._by_range: dict[Watcher, RevisionListener] = {}
         self._waiting: set[RevisionListener] = set()
         # Most watchers are at the newest revision, so each event is encoded once for all of them.
-        self._encoded: BoundedCache[tuple[Record, bool], bytes] = BoundedCache(_CACHED_EVENTS_MAX)
+        self._encoded: BoundedCache[tuple[KeyVersion, bool], bytes] = BoundedCache(_CACHED_EVENTS_MAX)
         self.watcher_count = 0
 
-    def add(self, watcher: Watcher, stream: RevisionListener) -> None:
+    def add_watcher(self, watcher: Watcher, stream: RevisionListener) -> None:
         (self._by_range if watcher.end else self._by_key[watcher.key])[watcher] = stream
         self.watcher_count += 1
         if watcher.next_revision <= self.mvcc.revision:
-            self._mark(watcher, stream)
+            self._mark_unsynced(watcher, stream)
 
-    def remove(self, watcher: Watcher) -> None:
+    def remove_watcher(self, watcher: Watcher) -> None:
         self.watcher_count -= 1
         if watcher.end:
             del self._by_range[watcher]
@@ -81,19 +81,19 @@ class WatchHub:
         if not watchers:
             del self._by_key[watcher.key]
 
-    def await_revision(self, stream: RevisionListener) -> None:
+    def notify_on_next_revision(self, stream: RevisionListener) -> None:
         """Notify `stream` once, of the next revision."""
         self._waiting.add(stream)
 
-    def forget(self, stream: RevisionListener) -> None:
+    def forget_stream(self, stream: RevisionListener) -> None:
         """Forget a closed stream. Its watchers are removed separately."""
         self._waiting.discard(stream)
 
     def revision_committed(self, revision: int) -> None:
-        for record in self.mvcc.batch(revision):
+        for record in self.mvcc.changes_at(revision):
             if watchers := self._by_key.get(record.key):
-                self._mark_wanting(watchers.items(), record, revision)
-            self._mark_wanting(self._by_range.items(), record, revision)
+                self._mark_matching_unsynced(watchers.items(), record, revision)
+            self._mark_matching_unsynced(self._by_range.items(), record, revision)
         if self._waiting:
             waiting, self._waiting = self._waiting, set()
             for stream in waiting:
@@ -117,37 +117,37 @@ class WatchHub:
                 # The watcher has received everything up to here; other revisions contain nothing for it.
                 watcher.next_revision = max(watcher.next_revision, revision_before + 1)
                 if watcher.next_revision <= current:
-                    self._mark(watcher, stream)
+                    self._mark_unsynced(watcher, stream)
         self._encoded.clear()
         waiting, self._waiting = self._waiting, set()
         for stream in waiting:
             stream.revision_committed(current)
 
-    def event(self, record: Record, *, prev_kv: bool) -> bytes:
+    def encoded_event(self, record: KeyVersion, *, prev_kv: bool) -> bytes:
         """Encode the Event of a change as field 11 of WatchResponse (events)."""
         encoded = self._encoded.get((record, prev_kv))
         if encoded is None:
-            encoded = self._encode(record, prev_kv)
+            encoded = self._encode_event(record, prev_kv)
             if len(encoded) <= _CACHED_EVENT_BYTES_MAX:
                 self._encoded.put((record, prev_kv), encoded)
         return encoded
 
-    def _mark_wanting(
-        self, watchers: Iterable[tuple[Watcher, RevisionListener]], record: Record, revision: int
+    def _mark_matching_unsynced(
+        self, watchers: Iterable[tuple[Watcher, RevisionListener]], record: KeyVersion, revision: int
     ) -> None:
         for watcher, stream in watchers:
-            if not watcher.is_behind and watcher.next_revision <= revision and watcher.wants(record):
+            if not watcher.is_behind and watcher.next_revision <= revision and watcher.matches(record):
                 # There was nothing for this watcher before, so it can start at this revision.
                 watcher.next_revision = revision
-                self._mark(watcher, stream)
+                self._mark_unsynced(watcher, stream)
 
-    def _mark(self, watcher: Watcher, stream: RevisionListener) -> None:
+    def _mark_unsynced(self, watcher: Watcher, stream: RevisionListener) -> None:
         watcher.is_behind = True
-        stream.lag(watcher)
+        stream.mark_unsynced(watcher)
 
-    def _encode(self, record: Record, prev_kv: bool) -> bytes:
-        event = encoding.integer(1, not record.version) + record.framed
+    def _encode_event(self, record: KeyVersion, prev_kv: bool) -> bytes:
+        event = protobuf_encoding.integer_field(1, not record.version) + record.framed
         before = record.mod_revision - 1
         if prev_kv and before >= self.mvcc.compact_revision and (old := self.mvcc.get(record.key, before)):
-            event += encoding.reframe(3, old.framed)
-        return encoding.message(11, event)
+            event += protobuf_encoding.renumber_field(3, old.framed)
+        return protobuf_encoding.message_field(11, event)

@@ -1,8 +1,9 @@
 """The watch stream of one client: its watchers, and the encoded WatchResponses to send next, in order.
 
-`create`, `cancel` and `request_progress` process the client's requests. `take` returns what can be sent now, without
-waiting: at most one response for each watcher that is behind, so that all make progress. Replies to requests, events
-and progress notifications use the same queue, so a progress notification at revision R follows all events up to R.
+`create_watcher`, `cancel_watcher` and `request_progress` process the client's requests. `take_responses` returns what
+can be sent now, without waiting: at most one response for each watcher that is behind, so that all make progress.
+Replies to requests, events and progress notifications use the same queue, so a progress notification at revision R
+follows all events up to R.
 
 Only requests fill the queue of replies. `is_full` tells the reader of requests to wait until the client reads.
 """
@@ -11,7 +12,7 @@ from asyncio import Event, sleep
 from collections import deque
 from collections.abc import Callable
 
-from minik8s.store import encoding
+from minik8s.store import protobuf_encoding
 from minik8s.store.errors import COMPACTED, EtcdError
 from minik8s.store.services.watch import Watcher, WatchHub
 from minik8s.store.state.mvcc import FROM_KEY
@@ -48,19 +49,19 @@ class WatchStream:
         self._drained = Event()
         self._drained.set()
 
-    def create(self, request: rpc_pb2.WatchCreateRequest) -> None:
+    def create_watcher(self, request: rpc_pb2.WatchCreateRequest) -> None:
         """Create a watcher. If that is not possible, the client gets a reply with the reason."""
         key = request.key or FROM_KEY
         current = self._hub.mvcc.revision
         if request.range_end and request.range_end != FROM_KEY and key >= request.range_end:
-            self._refuse("mvcc: watcher range is empty")
+            self._refuse_watch("mvcc: watcher range is empty")
             return
         if request.start_revision < 0:
-            self._refuse(COMPACTED.text)
+            self._refuse_watch(COMPACTED.text)
             return
         watch_id = request.watch_id
         if watch_id and watch_id in self._watchers:
-            self._refuse("mvcc: duplicate watch ID provided on the WatchStream")
+            self._refuse_watch("mvcc: duplicate watch ID provided on the WatchStream")
             return
         if not watch_id:
             while self._next_id in self._watchers:
@@ -78,28 +79,28 @@ class WatchStream:
             fragment=request.fragment,
         )
         self._watchers[watch_id] = watcher
-        self._reply(encoding.integer(2, watch_id) + encoding.integer(3, True))
-        self._hub.add(watcher, self)
+        self._queue_reply(protobuf_encoding.integer_field(2, watch_id) + protobuf_encoding.integer_field(3, True))
+        self._hub.add_watcher(watcher, self)
 
-    def cancel(self, watch_id: int) -> None:
+    def cancel_watcher(self, watch_id: int) -> None:
         """Cancel a watcher. There is no reply for an unknown id, as in etcd."""
         if watcher := self._watchers.get(watch_id):
-            self._drop(watcher)
-            self._reply(encoding.integer(2, watch_id) + encoding.integer(4, True))
+            self._remove_watcher(watcher)
+            self._queue_reply(protobuf_encoding.integer_field(2, watch_id) + protobuf_encoding.integer_field(4, True))
 
     def request_progress(self) -> None:
         """Send a progress notification once no watcher is behind. Requests until then share it."""
         self._progress_wanted = True
         self._ready.set()
 
-    def tick(self) -> None:
+    def notify_idle_watchers(self) -> None:
         """Send progress notifications for watchers that requested them and received nothing since the last call."""
         current = self._hub.mvcc.revision
         for watcher in self._watchers.values():
             if not watcher.progress_notify or watcher.is_behind or watcher.next_revision > current + 1:
                 continue
             if watcher.is_idle and not self.is_full:
-                self._reply(encoding.integer(2, watcher.id))
+                self._queue_reply(protobuf_encoding.integer_field(2, watcher.id))
             watcher.is_idle = True
 
     def fail(self, error: EtcdError) -> None:
@@ -111,17 +112,17 @@ class WatchStream:
         """End the stream. May be called repeatedly."""
         self._closed = True
         for watcher in list(self._watchers.values()):
-            self._drop(watcher)
-        self._hub.forget(self)
+            self._remove_watcher(watcher)
+        self._hub.forget_stream(self)
         self._ready.set()
         self._drained.set()
 
     @property
     def is_full(self) -> bool:
-        """Whether so many replies are unread that further requests of the client must wait (`drained`)."""
+        """Whether so many replies are unread that further requests of the client must wait (`wait_until_drained`)."""
         return len(self._replies) >= _REPLIES_MAX
 
-    async def drained(self) -> None:
+    async def wait_until_drained(self) -> None:
         """Wait until the client has read enough replies."""
         while self.is_full and not self._closed:
             self._drained.clear()
@@ -138,7 +139,7 @@ class WatchStream:
             if self._closed:
                 raise StopAsyncIteration
             if self._behind or self._replies or self._progress_wanted:
-                self._outgoing.extend(self.take())
+                self._outgoing.extend(self.take_responses())
             if self._outgoing:
                 break
             if self._behind:
@@ -149,14 +150,14 @@ class WatchStream:
             await self._ready.wait()
         return self._outgoing.popleft()
 
-    def take(self) -> list[bytes]:
+    def take_responses(self) -> list[bytes]:
         """Return the responses to send now: replies first, then one for each watcher that is behind, then progress."""
         responses = list(self._replies)
         self._replies.clear()
         self._drained.set()
         size_bytes = 0
         for watcher in list(self._behind):
-            sent = self._turn(watcher)
+            sent = self._sync_watcher(watcher)
             responses += sent
             size_bytes += sum(map(len, sent))
             if size_bytes > _TAKE_BYTES:
@@ -165,36 +166,38 @@ class WatchStream:
             revision = self._hub.mvcc.revision
             if all(watcher.next_revision <= revision + 1 for watcher in self._watchers.values()):
                 self._progress_wanted = False
-                responses.append(self._response(encoding.integer(2, _ALL_WATCHERS)))
+                responses.append(self._encode_response(protobuf_encoding.integer_field(2, _ALL_WATCHERS)))
             else:
                 # A progress notification would set a watcher back that starts at a future revision (etcd's issue
                 # 20221).
-                self._hub.await_revision(self)
+                self._hub.notify_on_next_revision(self)
         return responses
 
-    def lag(self, watcher: Watcher) -> None:
+    def mark_unsynced(self, watcher: Watcher) -> None:
         self._behind[watcher] = None
         self._ready.set()
 
     def revision_committed(self, revision: int) -> None:
         self._ready.set()
 
-    def _turn(self, watcher: Watcher) -> list[bytes]:
+    def _sync_watcher(self, watcher: Watcher) -> list[bytes]:
         """Read the history for one watcher. It is no longer behind when it has reached the current revision."""
         mvcc = self._hub.mvcc
         if watcher.next_revision < mvcc.compact_revision:
-            self._drop(watcher)
-            fields = encoding.integer(4, True) + encoding.integer(5, mvcc.compact_revision)
-            return [self._response(encoding.integer(2, watcher.id) + fields)]
+            self._remove_watcher(watcher)
+            fields = protobuf_encoding.integer_field(4, True) + protobuf_encoding.integer_field(
+                5, mvcc.compact_revision
+            )
+            return [self._encode_response(protobuf_encoding.integer_field(2, watcher.id) + fields)]
         events: list[bytes] = []
         revisions, size_bytes = 0, 0
         revision = watcher.next_revision
         stop = min(mvcc.revision, revision + _REVISIONS_PER_TURN - 1)
         while revision <= stop and revisions < _REVISIONS_PER_RESPONSE and size_bytes < _RESPONSE_BYTES:
             encoded = [
-                self._hub.event(record, prev_kv=watcher.prev_kv)
-                for record in mvcc.batch(revision)
-                if watcher.wants(record)
+                self._hub.encoded_event(record, prev_kv=watcher.prev_kv)
+                for record in mvcc.changes_at(revision)
+                if watcher.matches(record)
             ]
             if encoded:
                 events += encoded
@@ -213,9 +216,9 @@ class WatchStream:
         return self._event_responses(watcher, events, size_bytes)
 
     def _event_responses(self, watcher: Watcher, events: list[bytes], size_bytes: int) -> list[bytes]:
-        watch_id = encoding.integer(2, watcher.id)
+        watch_id = protobuf_encoding.integer_field(2, watcher.id)
         if not watcher.fragment or size_bytes <= self._fragment_bytes:
-            return [self._response(watch_id + b"".join(events))]
+            return [self._encode_response(watch_id + b"".join(events))]
         parts: list[list[bytes]] = [[]]
         room = self._fragment_bytes
         for event in events:
@@ -225,24 +228,28 @@ class WatchStream:
             parts[-1].append(event)
             room -= len(event)
         *firsts, last = parts
-        more = encoding.integer(7, True)
+        more = protobuf_encoding.integer_field(7, True)
         return [
-            *(self._response(watch_id + more + b"".join(part)) for part in firsts),
-            self._response(watch_id + b"".join(last)),
+            *(self._encode_response(watch_id + more + b"".join(part)) for part in firsts),
+            self._encode_response(watch_id + b"".join(last)),
         ]
 
-    def _refuse(self, reason: str) -> None:
-        fields = encoding.integer(2, -1) + encoding.integer(3, True) + encoding.integer(4, True)
-        self._reply(fields + encoding.message(6, reason.encode()))
+    def _refuse_watch(self, reason: str) -> None:
+        fields = (
+            protobuf_encoding.integer_field(2, -1)
+            + protobuf_encoding.integer_field(3, True)
+            + protobuf_encoding.integer_field(4, True)
+        )
+        self._queue_reply(fields + protobuf_encoding.message_field(6, reason.encode()))
 
-    def _reply(self, fields: bytes) -> None:
-        self._replies.append(self._response(fields))
+    def _queue_reply(self, fields: bytes) -> None:
+        self._replies.append(self._encode_response(fields))
         self._ready.set()
 
-    def _response(self, fields: bytes) -> bytes:
+    def _encode_response(self, fields: bytes) -> bytes:
         return self._header(self._hub.mvcc.revision) + fields
 
-    def _drop(self, watcher: Watcher) -> None:
+    def _remove_watcher(self, watcher: Watcher) -> None:
         del self._watchers[watcher.id]
         self._behind.pop(watcher, None)
-        self._hub.remove(watcher)
+        self._hub.remove_watcher(watcher)

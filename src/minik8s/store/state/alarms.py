@@ -27,7 +27,7 @@ class Alarms:
         self.raised: set[tuple[int, int]] = set()
         """(member id, AlarmType), never NONE."""
 
-    def change(self, request: rpc_pb2.AlarmRequest) -> list[rpc_pb2.AlarmMember]:
+    def apply_request(self, request: rpc_pb2.AlarmRequest) -> list[rpc_pb2.AlarmMember]:
         """Raise or disarm an alarm. Returns the changed alarms, as etcd does."""
         alarm = (request.memberID, int(request.alarm))
         if request.action == rpc_pb2.AlarmRequest.ACTIVATE:
@@ -38,11 +38,11 @@ class Alarms:
             self.raised.remove(alarm)
         else:
             return []
-        return [_member(alarm)]
+        return [_alarm_member(alarm)]
 
-    def members(self, kind: int = rpc_pb2.NONE) -> list[rpc_pb2.AlarmMember]:
+    def list_alarms(self, kind: int = rpc_pb2.NONE) -> list[rpc_pb2.AlarmMember]:
         """Return the alarms of one kind; with NONE, all alarms."""
-        return [_member(alarm) for alarm in sorted(self.raised) if kind in (rpc_pb2.NONE, alarm[1])]
+        return [_alarm_member(alarm) for alarm in sorted(self.raised) if kind in (rpc_pb2.NONE, alarm[1])]
 
     def check_read(self) -> None:
         """Raises EtcdError if an alarm forbids reading."""
@@ -65,17 +65,18 @@ class Alarms:
 def needs_space(kind: bytes, payload: bytes) -> bool:
     """Whether a command adds data. For a transaction: whether any of its branches contains a put, executed or not."""
     if kind == commands.TXN:
-        return _puts(rpc_pb2.TxnRequest.FromString(payload))
+        return _contains_put(rpc_pb2.TxnRequest.FromString(payload))
     return kind in (commands.PUT, commands.LEASE_GRANT)
 
 
-def _puts(request: rpc_pb2.TxnRequest) -> bool:
+def _contains_put(request: rpc_pb2.TxnRequest) -> bool:
     return any(
-        operation.HasField("request_put") or (operation.HasField("request_txn") and _puts(operation.request_txn))
+        operation.HasField("request_put")
+        or (operation.HasField("request_txn") and _contains_put(operation.request_txn))
         for branch in (request.success, request.failure)
         for operation in branch
     )
 
 
-def _member(alarm: tuple[int, int]) -> rpc_pb2.AlarmMember:
+def _alarm_member(alarm: tuple[int, int]) -> rpc_pb2.AlarmMember:
     return rpc_pb2.AlarmMember(memberID=alarm[0], alarm=rpc_pb2.AlarmType.Name(alarm[1]))

@@ -36,7 +36,7 @@ class LeaseExpiration(NamedTuple):
     renewals: int
 
 
-def expire(expiration: LeaseExpiration) -> bytes:
+def expire_lease_command(expiration: LeaseExpiration) -> bytes:
     """Create the command that ends an expired lease. It has no effect if the lease was renewed or the leader has
     changed."""
     return LEASE_EXPIRE + _EXPIRATION.pack(*expiration)
@@ -46,7 +46,7 @@ def read_expiration(payload: bytes) -> LeaseExpiration:
     return LeaseExpiration(*_EXPIRATION.unpack(payload))
 
 
-def take_over(term: int) -> bytes:
+def take_over_command(term: int) -> bytes:
     """Create the command with which a new leader restarts the timers of all leases."""
     return LEASE_TAKE_OVER + _TERM.pack(term)
 
@@ -55,11 +55,11 @@ def read_term(payload: bytes) -> int:
     return int(_TERM.unpack(payload)[0])
 
 
-def found_cluster(cluster_id: int) -> bytes:
+def set_cluster_id_command(cluster_id: int) -> bytes:
     """Create the command that sets the id of the cluster, unless it has one. Members that join later use the same
     id."""
     return CLUSTER + _CLUSTER.pack(cluster_id)
 
 
-def read_cluster(payload: bytes) -> int:
+def read_cluster_id(payload: bytes) -> int:
     return int(_CLUSTER.unpack(payload)[0])

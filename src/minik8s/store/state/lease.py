@@ -55,14 +55,14 @@ class LeaseTable:
         return lease
 
     def restore(self, lease_id: int, ttl_s: int, renewals: int) -> None:
-        """Restore a lease from a snapshot. Its keys are added with `move`."""
+        """Restore a lease from a snapshot. Its keys are added with `move_key`."""
         self._leases[lease_id] = Lease(lease_id, ttl_s, renewals)
 
     def remove(self, lease_id: int) -> None:
         """Delete a lease whose keys were deleted."""
         del self._leases[lease_id]
 
-    def move(self, key: bytes, *, old: int, new: int) -> None:
+    def move_key(self, key: bytes, *, old: int, new: int) -> None:
         """Move a key from the lease `old` to the lease `new` (0: no lease)."""
         if old and old != new and (lease := self._leases.get(old)):
             lease.keys.discard(key)

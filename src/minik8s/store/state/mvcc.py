@@ -5,10 +5,10 @@ responses and events are created by joining bytes. A deletion is also a version,
 fields of a DELETE event: key and mod_revision.
 
 Revisions have no gaps. Revision 1 is the empty store, and each later one is one batch of changes, in their order. So
-`batch(r)` finds the changes of a revision by index.
+`changes_at(r)` finds the changes of a revision by index.
 
 A compaction takes effect for readers at once. Deleting the versions of many revisions would block the event loop, so
-`sweep` does that in steps. Until then, only `size_bytes` shows them.
+`purge_compacted` does that in steps. Until then, only `size_bytes` shows them.
 """
 
 import zlib
@@ -21,7 +21,7 @@ from typing import NamedTuple
 from sortedcontainers import SortedList
 
 from minik8s.kit.data.bounded_cache import BoundedCache
-from minik8s.store import encoding
+from minik8s.store import protobuf_encoding
 from minik8s.store.errors import COMPACTED, FUTURE_REVISION, EtcdError
 from minik8s.wire.etcd import kv_pb2
 
@@ -31,7 +31,7 @@ _SWEPT_AT_ONCE = 2000  # versions; a few milliseconds
 _COUNTS_MAX = 64
 
 
-class Record(NamedTuple):
+class KeyVersion(NamedTuple):
     """One version of a key in the store, with its value in encoded form."""
 
     key: bytes
@@ -51,11 +51,11 @@ class Record(NamedTuple):
         return kv_pb2.Event.FromString(self.framed).kv
 
 
-def _mod_revision(record: Record) -> int:
+def _mod_revision(record: KeyVersion) -> int:
     return record.mod_revision
 
 
-def _compacted_count(versions: list[Record], revision: int) -> int:
+def _compacted_count(versions: list[KeyVersion], revision: int) -> int:
     """Return how many of the oldest versions of a key a compaction at `revision` deletes."""
     newest = bisect_right(versions, revision, key=_mod_revision) - 1
     if newest < 0:
@@ -70,10 +70,10 @@ class MvccSnapshot(NamedTuple):
     revision: int
     compact_revision: int
     first_batch: int
-    versions: list[list[Record]]  # of each key; versions after `revision` may have been appended since
-    batches: list[tuple[Record, ...]]
+    versions: list[list[KeyVersion]]  # of each key; versions after `revision` may have been appended since
+    batches: list[tuple[KeyVersion, ...]]
 
-    def old(self) -> Iterator[Record]:
+    def older_versions(self) -> Iterator[KeyVersion]:
         """Yield the versions older than the first batch. Only the oldest version of a key that is not compacted can be
         one."""
         for versions in self.versions:
@@ -92,13 +92,15 @@ class Mvcc:
         self.revision = 1
         self.compact_revision = -1  # as etcd: compaction at 0 is allowed, once
         self.size_bytes = 0  # of all versions held
-        self._versions: dict[bytes, list[Record]] = {}  # oldest first; never empty
+        self._versions: dict[bytes, list[KeyVersion]] = {}  # oldest first; never empty
         self._keys = SortedList()  # the keys of _versions
         self._live = SortedList()  # those whose newest version is no tombstone
-        self._batches: list[tuple[Record, ...]] = []
+        self._batches: list[tuple[KeyVersion, ...]] = []
         self._first_batch = 2  # the revision of _batches[0]
-        self._pending: list[Record] = []
-        self._unswept: deque[tuple[Record, ...]] = deque()  # compacted batches whose keys may have versions to delete
+        self._pending: list[KeyVersion] = []
+        self._unswept: deque[tuple[KeyVersion, ...]] = (
+            deque()
+        )  # compacted batches whose keys may have versions to delete
         # The last count of a range at a past revision, for its next page: (end, revision) → (key, count).
         self._counts: BoundedCache[tuple[bytes, int], tuple[bytes, int]] = BoundedCache(_COUNTS_MAX)
 
@@ -115,10 +117,10 @@ class Mvcc:
     @property
     def version_count(self) -> int:
         """The number of versions, including deletions."""
-        self._sweep_all()
+        self._purge_all_compacted()
         return sum(map(len, self._versions.values()))
 
-    def get(self, key: bytes, revision: int = 0) -> Record | None:
+    def get(self, key: bytes, revision: int = 0) -> KeyVersion | None:
         """Return the version of `key` at `revision` (0: now), or None if it did not exist then. The revision must be
         available."""
         versions = self._versions.get(key)
@@ -132,18 +134,18 @@ class Mvcc:
             record = versions[index - 1]
         return record if record.version else None
 
-    def range(self, key: bytes, end: bytes, *, revision: int = 0, limit: int = 0) -> tuple[list[Record], int]:
+    def range(self, key: bytes, end: bytes, *, revision: int = 0, limit: int = 0) -> tuple[list[KeyVersion], int]:
         """Return the first `limit` (0: all) records of [key, end) in the order of keys, and the number of all matching
         keys.
 
         Raises EtcdError if `revision` is not available.
         """
-        at = self.held_revision(revision)
+        at = self.resolve_revision(revision)
         if not end:
             record = self.get(key, at)
             return ([record], 1) if record else ([], 0)
         if at == self.read_revision:
-            first, last = self._bounds(self._live, key, end)
+            first, last = self._range_bounds(self._live, key, end)
             stop = min(last, first + limit) if limit else last
             return [self._versions[k][-1] for k in self._live[first:stop]], max(last - first, 0)
         records = list(islice(self._records_at(key, end, at), limit or None))
@@ -153,7 +155,7 @@ class Mvcc:
         """Return the number of keys in [key, end) at `revision`. Raises the same errors as `range`."""
         return self.range(key, end, revision=revision, limit=1)[1]
 
-    def held_revision(self, revision: int) -> int:
+    def resolve_revision(self, revision: int) -> int:
         """Return the revision to read at; 0 or less means now. Raises EtcdError if it is compacted or in the future."""
         if revision <= 0:
             return self.read_revision
@@ -163,7 +165,7 @@ class Mvcc:
             raise EtcdError(COMPACTED)
         return revision
 
-    def batch(self, revision: int) -> tuple[Record, ...]:
+    def changes_at(self, revision: int) -> tuple[KeyVersion, ...]:
         """Return the changes of `revision`, which must be between the compact revision and the current one."""
         return self._batches[revision - self._first_batch] if revision >= self._first_batch else ()
 
@@ -177,13 +179,15 @@ class Mvcc:
         )
         if old is None:
             self._live.add(key)
-        self._append(Record(key, created, revision, version, lease, _framed(key_value)))
+        self._append_record(KeyVersion(key, created, revision, version, lease, _encode_key_value(key_value)))
 
     def delete(self, key: bytes) -> None:
         """Delete `key`, which must exist, by writing a tombstone."""
         revision = self.revision + 1
         self._live.remove(key)
-        self._append(Record(key, 0, revision, 0, 0, _framed(kv_pb2.KeyValue(key=key, mod_revision=revision))))
+        self._append_record(
+            KeyVersion(key, 0, revision, 0, 0, _encode_key_value(kv_pb2.KeyValue(key=key, mod_revision=revision)))
+        )
 
     def commit(self) -> bool:
         """Make all changes since the last commit one revision. Returns False if there are none."""
@@ -200,7 +204,8 @@ class Mvcc:
 
         Of each key, the newest version at or below `revision` is kept. A tombstone is kept only if it is exactly at
         that revision: a watch may start there and must see it (etcd's issues 18089, 19179). The next compaction deletes
-        it. Only keys that changed since the last compaction are checked. If they are many, `sweep` must follow.
+        it. Only keys that changed since the last compaction are checked. If they are many, `purge_compacted` must
+        follow.
         """
         assert not self._pending
         if revision <= self.compact_revision:
@@ -212,9 +217,9 @@ class Mvcc:
         forgotten = max(revision - self._first_batch, 0)
         del self._batches[:forgotten]
         self._first_batch += forgotten
-        self.sweep()
+        self.purge_compacted()
 
-    def sweep(self) -> bool:
+    def purge_compacted(self) -> bool:
         """Delete some of the versions that are compacted. Returns whether more are left."""
         room = _SWEPT_AT_ONCE
         while self._unswept and room:
@@ -224,7 +229,7 @@ class Mvcc:
                 batch = batch[:room]
             room -= len(batch)
             for record in batch:
-                self._forget(record.key, self.compact_revision)
+                self._drop_compacted_versions(record.key, self.compact_revision)
         return bool(self._unswept)
 
     def skip_revisions(self, revisions: int) -> None:
@@ -233,12 +238,12 @@ class Mvcc:
         assert not self._pending
         if self.revision > self.compact_revision:
             self.compact(self.revision)
-        self._sweep_all()
-        before = self.batch(self.revision)
+        self._purge_all_compacted()
+        before = self.changes_at(self.revision)
         self.revision += revisions
         self.compact_revision, self._batches, self._first_batch = self.revision, [], self.revision + 1
         for record in before:
-            self._forget(record.key, self.revision)  # Compaction keeps deletions at that revision.
+            self._drop_compacted_versions(record.key, self.revision)  # Compaction keeps deletions at that revision.
 
     def hash_kv(self, revision: int = 0) -> tuple[int, int]:
         """Return the CRC32 of all versions up to `revision`, and that revision. Members with the same history get the
@@ -246,8 +251,8 @@ class Mvcc:
 
         Hashes are comparable only at equal compact revisions. Raises the same errors as `range`.
         """
-        at = self.held_revision(revision)
-        self._sweep_all()
+        at = self.resolve_revision(revision)
+        self._purge_all_compacted()
         crc = 0
         for key in self._keys:
             for record in self._versions[key]:
@@ -255,7 +260,7 @@ class Mvcc:
                     crc = zlib.crc32(record.framed, crc)
         return crc, at
 
-    def pin(self) -> MvccSnapshot:
+    def snapshot(self) -> MvccSnapshot:
         """Return the current state, which can be read while it changes."""
         assert not self._pending
         return MvccSnapshot(
@@ -263,7 +268,7 @@ class Mvcc:
         )
 
     @classmethod
-    def restored(cls, pin: MvccSnapshot, old: Iterable[Record]) -> "Mvcc":
+    def from_snapshot(cls, pin: MvccSnapshot, old: Iterable[KeyVersion]) -> "Mvcc":
         """Create the state from the numbers and batches of a pin and its `old` versions. Raises ValueError if they do
         not match."""
         mvcc = cls()
@@ -291,22 +296,22 @@ class Mvcc:
         mvcc._live = SortedList(record.key for record in mvcc.live_records())
         return mvcc
 
-    def become(self, other: "Mvcc") -> None:
+    def replace_state(self, other: "Mvcc") -> None:
         """Take over the state of `other`, which must not be used any more."""
         self.__dict__.update(other.__dict__)
 
-    def live_records(self) -> Iterator[Record]:
+    def live_records(self) -> Iterator[KeyVersion]:
         """Yield the newest version of every key that exists now, without order."""
         return (versions[-1] for versions in self._versions.values() if versions[-1].version)
 
-    def _records_at(self, key: bytes, end: bytes, revision: int) -> Iterator[Record]:
+    def _records_at(self, key: bytes, end: bytes, revision: int) -> Iterator[KeyVersion]:
         keys = self._keys.irange(key, None if end == FROM_KEY else end, inclusive=(True, False))
         return (record for candidate in keys if (record := self.get(candidate, revision)))
 
     def _count_at(self, key: bytes, end: bytes, revision: int) -> int:
         """Count the keys of a range at a past revision, in the cheapest of three ways: from the count for an earlier
         page, from today's count and the changes since, or key by key."""
-        first, last = self._bounds(self._keys, key, end)
+        first, last = self._range_bounds(self._keys, key, end)
         changes = self.read_revision - revision
         earlier_key, count = self._counts.pop((end, revision), (key, None))
         passed = first - self._keys.bisect_left(earlier_key)
@@ -323,11 +328,11 @@ class Mvcc:
         self._counts.put((end, revision), (key, count))
         return count
 
-    def _sweep_all(self) -> None:
-        while self.sweep():
+    def _purge_all_compacted(self) -> None:
+        while self.purge_compacted():
             pass
 
-    def _append(self, record: Record) -> None:
+    def _append_record(self, record: KeyVersion) -> None:
         versions = self._versions.get(record.key)
         if versions is None:
             self._versions[record.key] = [record]
@@ -337,7 +342,7 @@ class Mvcc:
         self.size_bytes += len(record.framed)
         self._pending.append(record)
 
-    def _forget(self, key: bytes, revision: int) -> None:
+    def _drop_compacted_versions(self, key: bytes, revision: int) -> None:
         versions = self._versions.get(key)
         if versions is None:
             return
@@ -353,12 +358,12 @@ class Mvcc:
             self._versions[key] = versions[keep:]
 
     @staticmethod
-    def _bounds(keys: SortedList, key: bytes, end: bytes) -> tuple[int, int]:
+    def _range_bounds(keys: SortedList, key: bytes, end: bytes) -> tuple[int, int]:
         return keys.bisect_left(key), len(keys) if end == FROM_KEY else keys.bisect_left(end)
 
 
-def _framed(key_value: kv_pb2.KeyValue) -> bytes:
-    return encoding.message(2, key_value.SerializeToString())
+def _encode_key_value(key_value: kv_pb2.KeyValue) -> bytes:
+    return protobuf_encoding.message_field(2, key_value.SerializeToString())
 
 
 def in_range(candidate: bytes, key: bytes, end: bytes) -> bool:

@@ -3,11 +3,11 @@
 from collections.abc import Callable
 from typing import Any
 
-from minik8s.store import encoding
-from minik8s.store.state.mvcc import Mvcc, Record
+from minik8s.store import protobuf_encoding
+from minik8s.store.state.mvcc import KeyVersion, Mvcc
 from minik8s.wire.etcd import rpc_pb2
 
-_BY_TARGET: dict[int, Callable[[Record], Any]] = {
+_BY_TARGET: dict[int, Callable[[KeyVersion], Any]] = {
     rpc_pb2.RangeRequest.KEY: lambda record: record.key,
     rpc_pb2.RangeRequest.VERSION: lambda record: record.version,
     rpc_pb2.RangeRequest.CREATE: lambda record: record.create_revision,
@@ -16,30 +16,30 @@ _BY_TARGET: dict[int, Callable[[Record], Any]] = {
 }
 
 
-def answer(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> bytes:
+def execute_range(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> bytes:
     """Return the fields of RangeResponse after the header. Raises EtcdError if the revision is not available.
 
     `count` ignores limit and filters. `more` is True if the limit removed keys that passed the filters.
     """
     if request.count_only:
-        return encoding.integer(4, mvcc.count(request.key, request.range_end, revision=request.revision))
+        return protobuf_encoding.integer_field(4, mvcc.count(request.key, request.range_end, revision=request.revision))
     limit = max(request.limit, 0)
-    plain = _is_plain(request)
+    plain = _can_limit_during_scan(request)
     records, count = mvcc.range(
         request.key, request.range_end, revision=request.revision, limit=limit + 1 if limit and plain else 0
     )
     if not plain:
-        records = _filtered(records, request)
+        records = _filter_by_revisions(records, request)
     if request.sort_order or request.sort_target:
-        records = _sorted(records, request)
+        records = _sort_records(records, request)
     more = bool(limit) and len(records) > limit
     if more:
         del records[limit:]
-    kvs = [_without_value(record) if request.keys_only else record.framed for record in records]
-    return b"".join(kvs) + encoding.integer(3, more) + encoding.integer(4, count)
+    kvs = [_encode_without_value(record) if request.keys_only else record.framed for record in records]
+    return b"".join(kvs) + protobuf_encoding.integer_field(3, more) + protobuf_encoding.integer_field(4, count)
 
 
-def _is_plain(request: rpc_pb2.RangeRequest) -> bool:
+def _can_limit_during_scan(request: rpc_pb2.RangeRequest) -> bool:
     """Whether the limit can be applied during the scan. As in etcd, also with a sort target but no order: the rest is
     sorted."""
     return not (
@@ -51,7 +51,7 @@ def _is_plain(request: rpc_pb2.RangeRequest) -> bool:
     )
 
 
-def _filtered(records: list[Record], request: rpc_pb2.RangeRequest) -> list[Record]:
+def _filter_by_revisions(records: list[KeyVersion], request: rpc_pb2.RangeRequest) -> list[KeyVersion]:
     most = 1 << 63
     min_mod, max_mod = request.min_mod_revision, request.max_mod_revision or most
     min_create, max_create = request.min_create_revision, request.max_create_revision or most
@@ -62,13 +62,13 @@ def _filtered(records: list[Record], request: rpc_pb2.RangeRequest) -> list[Reco
     ]
 
 
-def _sorted(records: list[Record], request: rpc_pb2.RangeRequest) -> list[Record]:
+def _sort_records(records: list[KeyVersion], request: rpc_pb2.RangeRequest) -> list[KeyVersion]:
     # A target without an order sorts in ascending order. Python's sort keeps equal records in the order of their keys.
     descending = request.sort_order == rpc_pb2.RangeRequest.DESCEND
     return sorted(records, key=_BY_TARGET[request.sort_target], reverse=descending)
 
 
-def _without_value(record: Record) -> bytes:
+def _encode_without_value(record: KeyVersion) -> bytes:
     kv = record.key_value()
     kv.ClearField("value")
-    return encoding.message(2, kv.SerializeToString())
+    return protobuf_encoding.message_field(2, kv.SerializeToString())

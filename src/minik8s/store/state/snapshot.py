@@ -6,8 +6,8 @@ The reader of the stream should pause between chunks.
 
     Head, then the versions older than the available history, by key; then the history, revision by revision
 
-`chunks(state)` pins the state at the call. `read` returns a new state or raises SnapshotUnreadable, and changes nothing
-else.
+`encode_state(state)` pins the state at the call. `decode_state` returns a new state or raises SnapshotUnreadable, and
+changes nothing else.
 """
 
 import gc
@@ -18,7 +18,7 @@ import msgspec
 from google.protobuf.message import DecodeError
 
 from minik8s.kit.process import format_versions
-from minik8s.store.state.mvcc import Mvcc, MvccSnapshot, Record
+from minik8s.store.state.mvcc import KeyVersion, Mvcc, MvccSnapshot
 from minik8s.store.state.txn import Keyspace
 from minik8s.wire.etcd import rpc_pb2
 
@@ -28,7 +28,7 @@ FORMAT = 1
 
 
 class SnapshotUnreadable(ValueError):
-    """Raised for a snapshot that is damaged, or was not created by `chunks`."""
+    """Raised for a snapshot that is damaged, or was not created by `encode_state`."""
 
 
 class _Lease(msgspec.Struct, frozen=True, array_like=True):
@@ -39,7 +39,7 @@ class _Lease(msgspec.Struct, frozen=True, array_like=True):
     renewals: int
 
 
-class _Head(msgspec.Struct, frozen=True, array_like=True):
+class _HeadChunk(msgspec.Struct, frozen=True, array_like=True):
     """The first chunk of a snapshot: the store's state without the versions of keys."""
 
     format: int
@@ -53,31 +53,31 @@ class _Head(msgspec.Struct, frozen=True, array_like=True):
     cluster_id: int
 
 
-class _Marked(msgspec.Struct, frozen=True, array_like=True):
+class _FormatMarker(msgspec.Struct, frozen=True, array_like=True):
     """The format number, which the first chunk of a snapshot contains in every format."""
 
     format: int
 
 
-class _Old(msgspec.Struct, frozen=True, array_like=True, tag=1):
+class _OldVersionsChunk(msgspec.Struct, frozen=True, array_like=True, tag=1):
     """A chunk of a snapshot with versions that are older than the available history."""
 
-    records: list[Record]
+    records: list[KeyVersion]
 
 
-class _Batches(msgspec.Struct, frozen=True, array_like=True, tag=2):
+class _RevisionsChunk(msgspec.Struct, frozen=True, array_like=True, tag=2):
     """A chunk of a snapshot with the changes of consecutive revisions."""
 
-    batches: list[tuple[Record, ...]]
+    batches: list[tuple[KeyVersion, ...]]
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode_mark = msgspec.msgpack.Decoder(_Marked).decode
-_decode_head = msgspec.msgpack.Decoder(_Head).decode
-_decode_part = msgspec.msgpack.Decoder(_Old | _Batches).decode
+_decode_mark = msgspec.msgpack.Decoder(_FormatMarker).decode
+_decode_head = msgspec.msgpack.Decoder(_HeadChunk).decode
+_decode_part = msgspec.msgpack.Decoder(_OldVersionsChunk | _RevisionsChunk).decode
 
 
-class State(Protocol):
+class SnapshotContents(Protocol):
     """The parts of the state machine that a snapshot contains."""
 
     space: Keyspace
@@ -89,7 +89,7 @@ class State(Protocol):
         """The raised alarms as (member id, AlarmType)."""
 
 
-class SnapshotImage:
+class LoadedSnapshot:
     """A state of the store that was read from a snapshot, and is not in use yet."""
 
     def __init__(self) -> None:
@@ -99,11 +99,11 @@ class SnapshotImage:
         self.raised_alarms: set[tuple[int, int]] = set()
 
 
-def chunks(state: State) -> Iterator[bytes]:
+def encode_state(state: SnapshotContents) -> Iterator[bytes]:
     """Return the state at the time of the call, in chunks that can be read later."""
     leases = state.space.leases
-    pin = state.space.mvcc.pin()
-    head = _Head(
+    pin = state.space.mvcc.snapshot()
+    head = _HeadChunk(
         FORMAT,
         pin.revision,
         pin.compact_revision,
@@ -114,16 +114,16 @@ def chunks(state: State) -> Iterator[bytes]:
         sorted(state.raised_alarms),
         state.cluster_id,
     )
-    return _chunks(head, pin)
+    return _encode_chunks(head, pin)
 
 
-def read(stream: Iterable[bytes]) -> SnapshotImage:
+def decode_state(stream: Iterable[bytes]) -> LoadedSnapshot:
     """Read a state from its chunks. Raises SnapshotUnreadable, NewerFormat."""
     # This creates millions of objects and deletes none. Garbage collection would more than double the time.
     collects = gc.isenabled()
     gc.disable()
     try:
-        return _read(iter(stream))
+        return _decode_chunks(iter(stream))
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise SnapshotUnreadable(f"the snapshot cannot be read: {error}") from error
     finally:
@@ -131,18 +131,18 @@ def read(stream: Iterable[bytes]) -> SnapshotImage:
             gc.enable()
 
 
-def _chunks(head: _Head, pin: MvccSnapshot) -> Iterator[bytes]:
+def _encode_chunks(head: _HeadChunk, pin: MvccSnapshot) -> Iterator[bytes]:
     yield _encode(head)
-    for records in _sliced(pin.old(), _size):
-        yield _encode(_Old(records))
-    for batches in _sliced(pin.batches, lambda batch: sum(map(_size, batch))):
-        yield _encode(_Batches(batches))
+    for records in _split_by_size(pin.older_versions(), _record_size):
+        yield _encode(_OldVersionsChunk(records))
+    for batches in _split_by_size(pin.batches, lambda batch: sum(map(_record_size, batch))):
+        yield _encode(_RevisionsChunk(batches))
 
 
-_T = TypeVar("_T", Record, tuple[Record, ...])
+_T = TypeVar("_T", KeyVersion, tuple[KeyVersion, ...])
 
 
-def _sliced(items: Iterable[_T], size_of: Callable[[_T], int]) -> Iterator[list[_T]]:
+def _split_by_size(items: Iterable[_T], size_of: Callable[[_T], int]) -> Iterator[list[_T]]:
     part: list[_T] = []
     size = 0
     for item in items:
@@ -155,27 +155,27 @@ def _sliced(items: Iterable[_T], size_of: Callable[[_T], int]) -> Iterator[list[
         yield part
 
 
-def _size(record: Record) -> int:
+def _record_size(record: KeyVersion) -> int:
     return len(record.framed)
 
 
-def _read(stream: Iterator[bytes]) -> SnapshotImage:
+def _decode_chunks(stream: Iterator[bytes]) -> LoadedSnapshot:
     first = next(stream, None)
     if first is None:
         raise SnapshotUnreadable("the snapshot is empty")
-    format_versions.check("the store's state", _decode_mark(first).format, FORMAT)
+    format_versions.check_format_version("the store's state", _decode_mark(first).format, FORMAT)
     head = _decode_head(first)
-    old: list[Record] = []
-    batches: list[tuple[Record, ...]] = []
+    old: list[KeyVersion] = []
+    batches: list[tuple[KeyVersion, ...]] = []
     for chunk in stream:
         match _decode_part(chunk):
-            case _Old(records):
+            case _OldVersionsChunk(records):
                 old += records
-            case _Batches(more):
+            case _RevisionsChunk(more):
                 batches += more
-    image = SnapshotImage()
+    image = LoadedSnapshot()
     try:
-        image.space.mvcc = Mvcc.restored(
+        image.space.mvcc = Mvcc.from_snapshot(
             MvccSnapshot(head.revision, head.compact_revision, head.first_batch, [], batches), old
         )
     except ValueError as error:
@@ -185,16 +185,16 @@ def _read(stream: Iterator[bytes]) -> SnapshotImage:
     for lease in head.leases:
         leases.restore(lease.id, lease.ttl_s, lease.renewals)
     for record in image.space.mvcc.live_records():
-        leases.move(record.key, old=0, new=record.lease)
+        leases.move_key(record.key, old=0, new=record.lease)
     for data in head.members:
-        member = _member(data)
+        member = _decode_member(data)
         image.members[member.ID] = member
     image.raised_alarms = set(head.alarms)
     image.cluster_id = head.cluster_id
     return image
 
 
-def _member(data: bytes) -> rpc_pb2.Member:
+def _decode_member(data: bytes) -> rpc_pb2.Member:
     try:
         return rpc_pb2.Member.FromString(data)
     except DecodeError as error:

@@ -18,14 +18,14 @@ from minik8s.store.state.txn import Keyspace
 from minik8s.wire.etcd import rpc_pb2
 
 
-class Applied(NamedTuple):
+class ApplyResult(NamedTuple):
     """The result of a command: the revision after it, and the fields of the response after the header."""
 
     revision: int
     body: bytes
 
 
-class Observer(Protocol):
+class StateChangeObserver(Protocol):
     """Is notified of changes of the state on this member."""
 
     def revision_committed(self, revision: int) -> None:
@@ -51,23 +51,23 @@ class StoreStateMachine:
         """The names and URLs that members have published, by id. A member without client URLs has not started yet."""
         self.cluster_id = 0
         self.alarms = Alarms()
-        self.observers: list[Observer] = []
+        self.observers: list[StateChangeObserver] = []
         self._handlers: dict[bytes, Callable[[bytes], bytes]] = {
-            commands.PUT: self._put,
-            commands.DELETE_RANGE: self._delete_range,
-            commands.TXN: self._txn,
-            commands.COMPACT: self._compact,
-            commands.LEASE_GRANT: self._lease_grant,
-            commands.LEASE_REVOKE: self._lease_revoke,
-            commands.LEASE_RENEW: self._lease_renew,
-            commands.LEASE_EXPIRE: self._lease_expire,
+            commands.PUT: self._apply_put,
+            commands.DELETE_RANGE: self._apply_delete_range,
+            commands.TXN: self._apply_txn,
+            commands.COMPACT: self._apply_compact,
+            commands.LEASE_GRANT: self._apply_lease_grant,
+            commands.LEASE_REVOKE: self._apply_lease_revoke,
+            commands.LEASE_RENEW: self._apply_lease_renew,
+            commands.LEASE_EXPIRE: self._apply_lease_expire,
             commands.LEASE_TAKE_OVER: self._lease_take_over,
-            commands.PUBLISH: self._publish,
-            commands.CLUSTER: self._cluster,
-            commands.ALARM: self._alarm,
+            commands.PUBLISH: self._apply_publish_member,
+            commands.CLUSTER: self._apply_cluster_id,
+            commands.ALARM: self._apply_alarm,
         }
 
-    def apply(self, command: bytes) -> Applied | EtcdError:
+    def apply(self, command: bytes) -> ApplyResult | EtcdError:
         """Apply a command. An unknown kind of command is a bug, and must stop the member."""
         kind, payload = command[:1], command[1:]
         try:
@@ -79,7 +79,7 @@ class StoreStateMachine:
         if mvcc.commit():
             for observer in self.observers:
                 observer.revision_committed(mvcc.revision)
-        return Applied(mvcc.revision, body)
+        return ApplyResult(mvcc.revision, body)
 
     @property
     def raised_alarms(self) -> set[tuple[int, int]]:
@@ -87,75 +87,75 @@ class StoreStateMachine:
 
     def snapshot(self) -> Iterator[bytes]:
         """Return the state at the time of the call, in chunks. Commands may be applied while it is read."""
-        return snapshot.chunks(self)
+        return snapshot.encode_state(self)
 
     def restore(self, stream: Iterable[bytes]) -> None:
         """Replace the state by a later one. Raises SnapshotUnreadable, and then changes nothing."""
-        image = snapshot.read(stream)
+        image = snapshot.decode_state(stream)
         before = self.space.mvcc.revision
         ended = [lease.id for lease in self.space.leases if not image.space.leases.find(lease.id)]
         # Change the state in place, as watchers and services refer to it.
-        self.space.mvcc.become(image.space.mvcc)
+        self.space.mvcc.replace_state(image.space.mvcc)
         self.space.leases = image.space.leases
         self.members, self.cluster_id, self.alarms.raised = image.members, image.cluster_id, image.raised_alarms
         for lease_id in ended:
             for observer in self.observers:
                 observer.lease_ended(lease_id)
         for lease in self.space.leases:
-            self._renewed(lease)
+            self._notify_lease_renewed(lease)
         for observer in self.observers:
             observer.state_restored(before)
 
-    def _put(self, payload: bytes) -> bytes:
+    def _apply_put(self, payload: bytes) -> bytes:
         return txn.put(self.space, rpc_pb2.PutRequest.FromString(payload))
 
-    def _delete_range(self, payload: bytes) -> bytes:
+    def _apply_delete_range(self, payload: bytes) -> bytes:
         return txn.delete_range(self.space, rpc_pb2.DeleteRangeRequest.FromString(payload))
 
-    def _txn(self, payload: bytes) -> bytes:
+    def _apply_txn(self, payload: bytes) -> bytes:
         return txn.txn(self.space, rpc_pb2.TxnRequest.FromString(payload))
 
-    def _compact(self, payload: bytes) -> bytes:
+    def _apply_compact(self, payload: bytes) -> bytes:
         self.space.mvcc.compact(rpc_pb2.CompactionRequest.FromString(payload).revision)
         return b""
 
-    def _lease_grant(self, payload: bytes) -> bytes:
+    def _apply_lease_grant(self, payload: bytes) -> bytes:
         request = rpc_pb2.LeaseGrantRequest.FromString(payload)
-        self._renewed(self.space.leases.grant(request.ID, request.TTL))
-        return _encoded(rpc_pb2.LeaseGrantResponse(ID=request.ID, TTL=request.TTL))
+        self._notify_lease_renewed(self.space.leases.grant(request.ID, request.TTL))
+        return _serialize_message(rpc_pb2.LeaseGrantResponse(ID=request.ID, TTL=request.TTL))
 
-    def _lease_revoke(self, payload: bytes) -> bytes:
-        self._end(rpc_pb2.LeaseRevokeRequest.FromString(payload).ID)
+    def _apply_lease_revoke(self, payload: bytes) -> bytes:
+        self._end_lease(rpc_pb2.LeaseRevokeRequest.FromString(payload).ID)
         return b""
 
-    def _lease_renew(self, payload: bytes) -> bytes:
+    def _apply_lease_renew(self, payload: bytes) -> bytes:
         lease_id = rpc_pb2.LeaseKeepAliveRequest.FromString(payload).ID
         lease = self.space.leases.find(lease_id)
         if lease:
             lease.renewals += 1
-            self._renewed(lease)
+            self._notify_lease_renewed(lease)
         # A TTL of 0 tells the client that the lease does not exist any more.
-        return _encoded(rpc_pb2.LeaseKeepAliveResponse(ID=lease_id, TTL=lease.ttl_s if lease else 0))
+        return _serialize_message(rpc_pb2.LeaseKeepAliveResponse(ID=lease_id, TTL=lease.ttl_s if lease else 0))
 
-    def _lease_expire(self, payload: bytes) -> bytes:
+    def _apply_lease_expire(self, payload: bytes) -> bytes:
         term, lease_id, renewals = commands.read_expiration(payload)
         lease = self.space.leases.find(lease_id)
         if lease and term == self.space.leases.term and renewals == lease.renewals:
-            self._end(lease_id)
+            self._end_lease(lease_id)
         return b""
 
     def _lease_take_over(self, payload: bytes) -> bytes:
         leases = self.space.leases
         leases.term = max(leases.term, commands.read_term(payload))
         for lease in leases:
-            self._renewed(lease)
+            self._notify_lease_renewed(lease)
         return b""
 
-    def has_run(self, name: str) -> bool:
+    def was_in_cluster(self, name: str) -> bool:
         """Whether a member with this name has been part of the cluster."""
         return any(member.name == name and member.clientURLs for member in self.members.values())
 
-    def _publish(self, payload: bytes) -> bytes:
+    def _apply_publish_member(self, payload: bytes) -> bytes:
         member = rpc_pb2.Member.FromString(payload)
         # A member that was removed and added again under the same name has a new id.
         self.members = {
@@ -166,23 +166,23 @@ class StoreStateMachine:
         self.members[member.ID] = member
         return b""
 
-    def _cluster(self, payload: bytes) -> bytes:
-        self.cluster_id = self.cluster_id or commands.read_cluster(payload)
+    def _apply_cluster_id(self, payload: bytes) -> bytes:
+        self.cluster_id = self.cluster_id or commands.read_cluster_id(payload)
         return b""
 
-    def _alarm(self, payload: bytes) -> bytes:
-        alarms = self.alarms.change(rpc_pb2.AlarmRequest.FromString(payload))
-        return _encoded(rpc_pb2.AlarmResponse(alarms=alarms))
+    def _apply_alarm(self, payload: bytes) -> bytes:
+        alarms = self.alarms.apply_request(rpc_pb2.AlarmRequest.FromString(payload))
+        return _serialize_message(rpc_pb2.AlarmResponse(alarms=alarms))
 
-    def _renewed(self, lease: Lease) -> None:
+    def _notify_lease_renewed(self, lease: Lease) -> None:
         for observer in self.observers:
             observer.lease_renewed(lease)
 
-    def _end(self, lease_id: int) -> None:
-        txn.revoke(self.space, lease_id)
+    def _end_lease(self, lease_id: int) -> None:
+        txn.revoke_lease(self.space, lease_id)
         for observer in self.observers:
             observer.lease_ended(lease_id)
 
 
-def _encoded(message: Message) -> bytes:
+def _serialize_message(message: Message) -> bytes:
     return message.SerializeToString()

@@ -14,11 +14,11 @@ from typing import Literal, TypeAlias
 import msgspec
 
 
-class _Value(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+class _HashableStruct(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """The base class of values that are compared and hashed."""
 
 
-class KeyValue(_Value, frozen=True, array_like=True):
+class KeyValue(_HashableStruct, frozen=True, array_like=True):
     """One version of a key, as in etcd's KeyValue."""
 
     key: str
@@ -32,7 +32,7 @@ class KeyValue(_Value, frozen=True, array_like=True):
 # Requests.
 
 
-class Range(_Value, frozen=True, tag="range"):
+class Range(_HashableStruct, frozen=True, tag="range"):
     """A request to read [key, end), or one key if there is no end, at a past revision or now (0)."""
 
     key: str
@@ -41,7 +41,7 @@ class Range(_Value, frozen=True, tag="range"):
     serializable: bool = False
 
 
-class Put(_Value, frozen=True, tag="put"):
+class Put(_HashableStruct, frozen=True, tag="put"):
     """A request to write a key. Values should be unique, so that a write without a response can be identified."""
 
     key: str
@@ -49,14 +49,14 @@ class Put(_Value, frozen=True, tag="put"):
     lease: int = 0
 
 
-class Delete(_Value, frozen=True, tag="delete"):
+class Delete(_HashableStruct, frozen=True, tag="delete"):
     """A request to delete a key, or all keys in [key, end)."""
 
     key: str
     end: str = ""
 
 
-class Compare(_Value, frozen=True):
+class Compare(_HashableStruct, frozen=True):
     """A condition of a transaction. `value` is text for the target "value", otherwise a number."""
 
     key: str
@@ -68,7 +68,7 @@ class Compare(_Value, frozen=True):
 Operation: TypeAlias = Range | Put | Delete
 
 
-class Txn(_Value, frozen=True, tag="txn"):
+class Txn(_HashableStruct, frozen=True, tag="txn"):
     """A transaction without nested transactions."""
 
     compare: tuple[Compare, ...] = ()
@@ -76,51 +76,51 @@ class Txn(_Value, frozen=True, tag="txn"):
     failure: tuple[Operation, ...] = ()
 
 
-class Compact(_Value, frozen=True, tag="compact"):
+class Compact(_HashableStruct, frozen=True, tag="compact"):
     """A request to compact the history before `revision`."""
 
     revision: int
 
 
-class Grant(_Value, frozen=True, tag="grant"):
+class LeaseGrant(_HashableStruct, frozen=True, tag="grant"):
     """A request for a lease with a chosen id. Its TTL must outlast the history, as expiry is not modelled."""
 
     id: int
 
 
-class Revoke(_Value, frozen=True, tag="revoke"):
+class LeaseRevoke(_HashableStruct, frozen=True, tag="revoke"):
     """A request to end a lease, which deletes its keys."""
 
     id: int
 
 
-Request: TypeAlias = Range | Put | Delete | Txn | Compact | Grant | Revoke
+Request: TypeAlias = Range | Put | Delete | Txn | Compact | LeaseGrant | LeaseRevoke
 
 
 # Responses.
 
 
-class Ranged(_Value, frozen=True, tag="ranged"):
+class RangeResult(_HashableStruct, frozen=True, tag="ranged"):
     """The result of a Range. `kvs` is None only in responses of the model, for past revisions."""
 
     kvs: tuple[KeyValue, ...] | None
 
 
-class Deleted(_Value, frozen=True, tag="deleted"):
+class DeleteResult(_HashableStruct, frozen=True, tag="deleted"):
     """The result of a Delete: the number of deleted keys."""
 
     count: int
 
 
-class Written(_Value, frozen=True, tag="written"):
+class PutResult(_HashableStruct, frozen=True, tag="written"):
     """The result of a Put, which contains nothing."""
 
 
-class CallResponse(_Value, frozen=True):
+class CallResponse(_HashableStruct, frozen=True):
     """A response: the revision in its header, and a result for each operation; or the text of an expected error."""
 
     revision: int = 0
-    results: tuple[Ranged | Deleted | Written, ...] = ()
+    results: tuple[RangeResult | DeleteResult | PutResult, ...] = ()
     succeeded: bool | None = None  # of a transaction
     error: str = ""
 
@@ -128,7 +128,7 @@ class CallResponse(_Value, frozen=True):
 # Records.
 
 
-class Call(msgspec.Struct, frozen=True, tag="call", omit_defaults=True):
+class RecordedCall(msgspec.Struct, frozen=True, tag="call", omit_defaults=True):
     """One request with its response. Without `answer` and `refused`, the outcome is unknown."""
 
     client: int
@@ -140,11 +140,11 @@ class Call(msgspec.Struct, frozen=True, tag="call", omit_defaults=True):
     refused: str = ""  # an error after which the request was certainly not executed
 
     @property
-    def is_unknown(self) -> bool:
+    def has_unknown_outcome(self) -> bool:
         return self.answer is None and not self.refused
 
 
-class Event(_Value, frozen=True, array_like=True):
+class Event(_HashableStruct, frozen=True, array_like=True):
     """A change as a watch reports it. `previous` is set only if the watch requested it."""
 
     kind: Literal["put", "delete"]
@@ -167,7 +167,7 @@ class WatchResponse(msgspec.Struct, frozen=True, omit_defaults=True):
         return not (self.events or self.is_created or self.is_cancelled)
 
 
-class Watch(msgspec.Struct, frozen=True, tag="watch", omit_defaults=True):
+class RecordedWatch(msgspec.Struct, frozen=True, tag="watch", omit_defaults=True):
     """One watch on one member, from its creation to the end of its stream."""
 
     watcher: int
@@ -180,7 +180,7 @@ class Watch(msgspec.Struct, frozen=True, tag="watch", omit_defaults=True):
     replies: tuple[WatchResponse, ...] = ()
 
 
-class Hash(msgspec.Struct, frozen=True, tag="hash"):
+class HashKvResponse(msgspec.Struct, frozen=True, tag="hash"):
     """The response to HashKV on one member."""
 
     member: str
@@ -189,7 +189,7 @@ class Hash(msgspec.Struct, frozen=True, tag="hash"):
     hash: int
 
 
-class EpisodeEnd(msgspec.Struct, frozen=True, tag="episode"):
+class QuiescentPoint(msgspec.Struct, frozen=True, tag="episode"):
     """Marks a point in the history at which no call was open, so that each part can be checked separately.
 
     So each episode can be checked separately.
@@ -198,7 +198,7 @@ class EpisodeEnd(msgspec.Struct, frozen=True, tag="episode"):
     number: int
 
 
-Record: TypeAlias = Call | Watch | Hash | EpisodeEnd
+Record: TypeAlias = RecordedCall | RecordedWatch | HashKvResponse | QuiescentPoint
 
 _encode = msgspec.json.Encoder().encode
 _decode = msgspec.json.Decoder(Record).decode
@@ -208,12 +208,12 @@ class BadHistory(ValueError):
     """Raised when a line of a history file is not a valid record."""
 
 
-def write_line(record: Record) -> bytes:
+def encode_line(record: Record) -> bytes:
     """Encode a record as a line of a history."""
     return _encode(record) + b"\n"
 
 
-def read(lines: Iterable[bytes]) -> Iterator[Record]:
+def read_history(lines: Iterable[bytes]) -> Iterator[Record]:
     """Read the records of a history. Raises BadHistory."""
     for number, line in enumerate(lines, 1):
         if line.strip():

@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 
 from minik8s.store.verify.history import Event, KeyValue, in_range
-from minik8s.store.verify.linearize import OrderedCall
+from minik8s.store.verify.linearize import LinearizedCall
 
 
-class Replay:
+class ReconstructedHistory:
     """The changes and keys of the store at every revision. Revision 1 is the empty store."""
 
     def __init__(self) -> None:
@@ -15,27 +15,27 @@ class Replay:
         self._begun_s: list[float] = [0.0, 0.0]
 
     @property
-    def last(self) -> int:
+    def last_revision(self) -> int:
         """The newest revision."""
         return len(self._events) - 1
 
-    def extend(self, order: Sequence[OrderedCall]) -> None:
+    def extend(self, order: Sequence[LinearizedCall]) -> None:
         """Add the effects of the next calls."""
         for call, step in ((placed.call, placed.step) for placed in order):
             if step.events:
-                assert step.state.revision == self.last + 1
+                assert step.state.revision == self.last_revision + 1
                 self._events.append(step.events)
                 self._keys.append(step.state.keys)
                 self._begun_s.append(call.begin_s)
 
-    def events(self, revision: int) -> tuple[Event, ...]:
+    def events_at(self, revision: int) -> tuple[Event, ...]:
         """Return the changes of `revision`."""
         return self._events[revision]
 
-    def begun_s(self, revision: int) -> float:
+    def write_started_s(self, revision: int) -> float:
         """Return when the write of `revision` started. No client can know the revision earlier."""
         return self._begun_s[revision]
 
-    def select(self, revision: int, key: str, end: str) -> tuple[KeyValue, ...]:
+    def select_range(self, revision: int, key: str, end: str) -> tuple[KeyValue, ...]:
         """Return the keys in [key, end) at `revision`."""
         return tuple(kv for kv in self._keys[revision] if in_range(kv.key, key, end))

@@ -7,30 +7,30 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
+from minik8s.store.verify.etcd_model import ModelState, execute_request, responses_agree
 from minik8s.store.verify.history import (
-    Call,
     CallResponse,
-    EpisodeEnd,
     Event,
-    Hash,
+    HashKvResponse,
     Put,
+    QuiescentPoint,
     Range,
-    Ranged,
+    RangeResult,
     Record,
+    RecordedCall,
+    RecordedWatch,
     Request,
     Txn,
-    Watch,
 )
-from minik8s.store.verify.linearize import Change, Outcome, changes, linearize
-from minik8s.store.verify.model import State, agree, step
-from minik8s.store.verify.replay import Replay
-from minik8s.store.verify.watches import check_watch
+from minik8s.store.verify.linearize import Change, LinearizationResult, event_changes, linearize
+from minik8s.store.verify.replay import ReconstructedHistory
+from minik8s.store.verify.watch_guarantees import check_watch
 
 _SHOWN = 3
 
 
 @dataclass(slots=True)
-class Report:
+class VerificationReport:
     """The result of all checks. `is_linearizable` is None if the search took too long. `violations` are texts."""
 
     calls: int = 0
@@ -46,25 +46,25 @@ class Report:
     violations: list[str] = field(default_factory=list)
 
     @property
-    def is_good(self) -> bool:
+    def has_passed(self) -> bool:
         return self.is_linearizable is True and not self.lost and not self.violations
 
 
-def verify(records: Iterable[Record]) -> Report:
+def verify(records: Iterable[Record]) -> VerificationReport:
     """Check a whole history."""
-    report = Report()
-    episodes, watches, hashes = _sorted_out(records)
-    seen = _seen(watches, report)
-    covered = _covered(watches)
-    replay = Replay()
+    report = VerificationReport()
+    episodes, watches, hashes = _split_records(records)
+    seen = _watched_changes(watches, report)
+    covered = _covered_revisions(watches)
+    replay = ReconstructedHistory()
     calls = [call for episode in episodes for call in episode]
     last = max((call.answer.revision for call in calls if call.answer), default=1)
     shown = frozenset().union(*seen.values()) if covered.issuperset(range(2, last + 1)) else None
-    _linearize(episodes, seen, shown, replay, report)
+    _linearize_episodes(episodes, seen, shown, replay, report)
     report.calls, report.episodes, report.watches = len(calls), len(episodes), len(watches)
     report.events = sum(len(reply.events) for watch in watches for reply in watch.replies)
-    report.unknown = sum(call.is_unknown for call in calls)
-    _count_lost(calls, seen, covered, report)
+    report.unknown = sum(call.has_unknown_outcome for call in calls)
+    _count_lost_writes(calls, seen, covered, report)
     if report.is_linearizable:
         # The other checks need an order of the calls.
         for watch in watches:
@@ -75,25 +75,27 @@ def verify(records: Iterable[Record]) -> Report:
     return report
 
 
-def _sorted_out(records: Iterable[Record]) -> tuple[list[list[Call]], list[Watch], list[Hash]]:
-    episodes: list[list[Call]] = [[]]
+def _split_records(
+    records: Iterable[Record],
+) -> tuple[list[list[RecordedCall]], list[RecordedWatch], list[HashKvResponse]]:
+    episodes: list[list[RecordedCall]] = [[]]
     watches, hashes = [], []
     for record in records:
         match record:
-            case Call():
+            case RecordedCall():
                 episodes[-1].append(record)
-            case Watch():
+            case RecordedWatch():
                 watches.append(record)
-            case Hash():
+            case HashKvResponse():
                 hashes.append(record)
-            case EpisodeEnd():
+            case QuiescentPoint():
                 episodes.append([])
     if not episodes[-1]:
         episodes.pop()
     return episodes, watches, hashes
 
 
-def _seen(watches: list[Watch], report: Report) -> dict[int, frozenset[Change]]:
+def _watched_changes(watches: list[RecordedWatch], report: VerificationReport) -> dict[int, frozenset[Change]]:
     """Return the changes of each revision, as all watches together report them."""
     events_by_revision: dict[int, dict[tuple[str, str], Event]] = defaultdict(dict)
     for watch in watches:
@@ -105,10 +107,10 @@ def _seen(watches: list[Watch], report: Report) -> dict[int, frozenset[Change]]:
                     report.violations.append(
                         f"watches disagree about revision {event.kv.mod_revision}: {other.kv} or {event.kv}"
                     )
-    return {revision: changes(list(events.values())) for revision, events in events_by_revision.items()}
+    return {revision: event_changes(list(events.values())) for revision, events in events_by_revision.items()}
 
 
-def _covered(watches: list[Watch]) -> set[int]:
+def _covered_revisions(watches: list[RecordedWatch]) -> set[int]:
     """Return the revisions that a watch of all keys has covered."""
     covered: set[int] = set()
     for watch in watches:
@@ -118,54 +120,58 @@ def _covered(watches: list[Watch]) -> set[int]:
     return covered
 
 
-def _linearize(
-    episodes: list[list[Call]],
+def _linearize_episodes(
+    episodes: list[list[RecordedCall]],
     seen: dict[int, frozenset[Change]],
     shown: frozenset[Change] | None,
-    replay: Replay,
-    report: Report,
+    replay: ReconstructedHistory,
+    report: VerificationReport,
 ) -> None:
     """Find an order of the calls in each episode. `shown` contains all changes, if the watches cover all revisions."""
-    state = State()
-    carried: list[Call] = []
+    state = ModelState()
+    carried: list[RecordedCall] = []
     for number, episode in enumerate(episodes):
-        calls = [call for call in (*carried, *episode) if not call.refused and not _is_local(call)]
+        calls = [call for call in (*carried, *episode) if not call.refused and not _is_local_read(call)]
         if shown is not None:
-            calls = [call for call in calls if not call.is_unknown or _may_have_happened(call, shown)]
+            calls = [call for call in calls if not call.has_unknown_outcome or _may_have_happened(call, shown)]
         outcome = linearize(calls, state, seen)
         if not outcome.is_linearizable:
             report.is_linearizable = outcome.is_linearizable
-            report.violations.append(f"episode {number}: {_explain(outcome)}")
+            report.violations.append(f"episode {number}: {_explain_outcome(outcome)}")
             return
         replay.extend(outcome.order)
         state, carried = outcome.state, list(outcome.left)
 
 
-def _is_local(call: Call) -> bool:
+def _is_local_read(call: RecordedCall) -> bool:
     """Whether a call reads the state of one member, which is checked against the replay."""
     return isinstance(call.request, Range) and call.request.serializable
 
 
-def _may_have_happened(call: Call, shown: frozenset[Change]) -> bool:
+def _may_have_happened(call: RecordedCall, shown: frozenset[Change]) -> bool:
     """Whether a write without a response may have been executed. A watch must show its puts. Deletions cannot be
     checked."""
     request = call.request
     branches: tuple[tuple[Request, ...], ...] = ((request,),)
     if isinstance(request, Txn):
         branches = (request.success, request.failure)
-    return any(shown.issuperset(_puts(branch)) for branch in branches)
+    return any(shown.issuperset(_put_changes(branch)) for branch in branches)
 
 
-def _puts(operations: Iterable[Request]) -> frozenset[Change]:
+def _put_changes(operations: Iterable[Request]) -> frozenset[Change]:
     return frozenset(("put", put.key, put.value) for put in operations if isinstance(put, Put))
 
 
-def _explain(outcome: Outcome) -> str:
+def _explain_outcome(outcome: LinearizationResult) -> str:
     why = "not linearizable" if outcome.is_linearizable is False else "the search took too long"
     lines = [f"{why}: after {len(outcome.order)} calls, at revision {outcome.state.revision}, no call matches"]
     for call in outcome.blocked[:_SHOWN]:
-        expected = step(outcome.state, call.request).answer
-        fits = "" if not call.answer or not agree(expected, call.answer) else " (matches, but the next calls do not)"
+        expected = execute_request(outcome.state, call.request).answer
+        fits = (
+            ""
+            if not call.answer or not responses_agree(expected, call.answer)
+            else " (matches, but the next calls do not)"
+        )
         lines.append(
             f"client {call.client} on {call.member} at {call.begin_s:.6f}: {call.request} received {call.answer}, "
             f"expected {expected}{fits}"
@@ -173,11 +179,13 @@ def _explain(outcome: Outcome) -> str:
     return "; ".join(lines)
 
 
-def _count_lost(calls: list[Call], seen: dict[int, frozenset[Change]], covered: set[int], report: Report) -> None:
+def _count_lost_writes(
+    calls: list[RecordedCall], seen: dict[int, frozenset[Change]], covered: set[int], report: VerificationReport
+) -> None:
     for call in calls:
         if call.answer is None or call.answer.error:
             continue
-        puts = _acknowledged(call.request, call.answer)
+        puts = _acknowledged_puts(call.request, call.answer)
         report.acked += bool(puts)
         revision = call.answer.revision
         if puts and revision in covered and not puts <= seen.get(revision, frozenset()):
@@ -188,14 +196,14 @@ def _count_lost(calls: list[Call], seen: dict[int, frozenset[Change]], covered: 
                 )
 
 
-def _acknowledged(request: Request, answer: CallResponse) -> frozenset[Change]:
+def _acknowledged_puts(request: Request, answer: CallResponse) -> frozenset[Change]:
     """Return the puts that a response acknowledges."""
     if isinstance(request, Txn):
-        return _puts(request.success if answer.succeeded else request.failure)
-    return _puts((request,))
+        return _put_changes(request.success if answer.succeeded else request.failure)
+    return _put_changes((request,))
 
 
-def _check_read(call: Call, replay: Replay) -> Iterator[str]:
+def _check_read(call: RecordedCall, replay: ReconstructedHistory) -> Iterator[str]:
     """Check a serializable read, or a read at a past revision."""
     request, answer = call.request, call.answer
     if not isinstance(request, Range) or answer is None or answer.error:
@@ -203,15 +211,15 @@ def _check_read(call: Call, replay: Replay) -> Iterator[str]:
     if not (request.serializable or request.revision):
         return
     where = f"client {call.client} on {call.member} at {call.begin_s:.6f}: {request}"
-    if answer.revision > replay.last or replay.begun_s(answer.revision) > call.end_s:
+    if answer.revision > replay.last_revision or replay.write_started_s(answer.revision) > call.end_s:
         yield f"{where}: revision {answer.revision} did not exist yet"
         return
-    expected = Ranged(replay.select(request.revision or answer.revision, request.key, request.end))
+    expected = RangeResult(replay.select_range(request.revision or answer.revision, request.key, request.end))
     if answer.results != (expected,):
         yield f"{where}: read {answer.results} at revision {answer.revision}, expected {expected}"
 
 
-def _check_hashes(hashes: list[Hash]) -> Iterator[str]:
+def _check_hashes(hashes: list[HashKvResponse]) -> Iterator[str]:
     by_point: dict[tuple[int, int], dict[str, int]] = defaultdict(dict)
     for record in hashes:
         members = by_point[record.revision, record.compact_revision]

@@ -5,7 +5,7 @@ from contextlib import ExitStack
 from typing import ClassVar
 
 from minik8s.api.fault_injection.faults import Fault
-from minik8s.cluster.faults.requests import ApiFault
+from minik8s.cluster.faults.api_faults import ApiFault
 from minik8s.sweep.disturbances.disturbance import (
     DELAYS,
     FAILURES,
@@ -15,8 +15,8 @@ from minik8s.sweep.disturbances.disturbance import (
     RESTARTED,
     SLOW_S,
     Disturbance,
-    is_repeated,
-    plan,
+    is_write_repeated,
+    plan_disturbances,
 )
 from minik8s.sweep.disturbances.injection import DisturbedRun, Injection
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
@@ -25,7 +25,7 @@ _REFUSED_S = 60.0
 """How long requests are refused if the program does not repeat them as often as the disturbance says."""
 
 
-def clauses(*kinds: str) -> dict[str, str]:
+def kind_descriptions(*kinds: str) -> dict[str, str]:
     """Return the descriptions of some kinds of disturbances that are faults of the API."""
     return {kind: KINDS[kind][2] for kind in kinds}
 
@@ -33,7 +33,7 @@ def clauses(*kinds: str) -> dict[str, str]:
 class FaultyRequest(Injection):
     """A request that is slow, fails, or loses its response, or a watch whose events are distorted."""
 
-    kinds = clauses(*(kind for kind in KINDS if kind not in (*KILLS, RESTARTED)))
+    kinds = kind_descriptions(*(kind for kind in KINDS if kind not in (*KILLS, RESTARTED)))
     group = "requests"
     is_refusal: ClassVar[bool] = False
     """Whether all kinds of the class refuse a request repeatedly."""
@@ -50,10 +50,10 @@ class FaultyRequest(Injection):
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
         requests = [(run.start_requests, run.requests) for run in undisturbed.runs]
         changed = frozenset[str]().union(*(run.changed for run in undisturbed.runs))
-        return (each for each in plan(requests, undisturbed.names, changed) if each.kind in cls.kinds)
+        return (each for each in plan_disturbances(requests, undisturbed.names, changed) if each.kind in cls.kinds)
 
     @property
-    def hits(self) -> int:
+    def hit_count(self) -> int:
         return len(self.fault.hits) if self.fault else 0
 
     def before_start(self) -> None:
@@ -70,11 +70,11 @@ class FaultyRequest(Injection):
 
     def inject(self) -> None:
         """Inject the fault until the end of the run."""
-        self.fault = self.run.inject(self.planned_fault(), self._injected)
+        self.fault = self.run.inject_fault(self.planned_fault(), self._injected)
 
     def poll(self, now_s: float) -> bool:
         """Whether a program waits for a delayed request, still gets refusals, or has yet to repeat a failed write."""
-        if (hits := self.hits) > self._hits:
+        if (hits := self.hit_count) > self._hits:
             self._hits, self._last_hit_s = hits, now_s
         if not hits:
             return False
@@ -85,5 +85,5 @@ class FaultyRequest(Injection):
             self._is_refusing = False
             self._injected.close()  # Later attempts succeed.
         if (self.is_refusal or kind in FAILURES) and since_s < SLOW_S:
-            return not is_repeated(self.run.requests, self.disturbance.moment.filter)
+            return not is_write_repeated(self.run.requests, self.disturbance.moment.request_filter)
         return kind == "slow" and since_s < SLOW_S

@@ -4,15 +4,15 @@ import json
 from collections.abc import Iterator
 from typing import ClassVar
 
-from minik8s.sweep.disturbances.disturbance import CHANGED, Disturbance, Moment
-from minik8s.sweep.disturbances.injection import Interference
+from minik8s.sweep.disturbances.disturbance import CHANGED, Disturbance, DisturbanceTarget
+from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.schema_changes import (
-    as_change,
+    alternative_values,
     broken_images,
-    changes,
+    format_change,
     merge_patch,
-    schema_of,
     value_at,
+    version_schema,
 )
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.disturbances.updated_specs import left_from_update
@@ -21,7 +21,7 @@ from minik8s.sweep.observation.outcomes import StepEnd
 from minik8s.testing.cluster_handle import KubectlError
 
 
-class ChangedField(Interference):
+class ChangedField(ExternalChangeInjection):
     """A change of one field to another value that its schema allows, and back."""
 
     kinds: ClassVar = {CHANGED: "`{change}` is set in {object}, and then changed back"}
@@ -36,10 +36,10 @@ class ChangedField(Interference):
                 metadata = document["metadata"]
                 if (served, document["kind"]) == (group, names["kind"]) and "ownerReferences" not in metadata:
                     resource = f"{names['plural']}.{group}"
-                    moment = Moment("", resource, metadata.get("namespace", ""), metadata["name"], 1)
-                    schema = schema_of(definition, version)
-                    for path, other in (*changes(document, schema), *broken_images(document, schema)):
-                        yield Disturbance(CHANGED, moment, as_change(path, other))
+                    moment = DisturbanceTarget("", resource, metadata.get("namespace", ""), metadata["name"], 1)
+                    schema = version_schema(definition, version)
+                    for path, other in (*alternative_values(document, schema), *broken_images(document, schema)):
+                        yield Disturbance(CHANGED, moment, format_change(path, other))
 
     def after_first_step(self) -> bool:
         moment, kubectl = self.disturbance.moment, self.run.cluster.kubectl
@@ -48,16 +48,20 @@ class ChangedField(Interference):
         place = (f"{moment.resource}/{moment.name}", "-n", moment.namespace or "default")
         before = json.loads(kubectl("get", *place, "-o", "json"))
         for patch in (merge_patch(before, path, json.loads(value)), merge_patch(before, path, value_at(before, path))):
-            is_undone = bool(self.hits)
-            self.begin()  # What the programs have reported about the change does not excuse the way back.
+            is_undone = bool(self.hit_count)
+            self.mark_disturbed()  # What the programs have reported about the change does not excuse the way back.
             try:
                 kubectl("patch", *place, "--type=merge", "-p", json.dumps(patch))
             except KubectlError:
                 self.give_up(f"the cluster does not allow {'to undo ' * is_undone}this change")
                 return False
             if not is_undone:
-                self.run.settle()
+                self.run.wait_until_settled()
         return True
 
-    def relevant(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
-        return left_from_update(self.without_derived(differences)) if self.hits else super().relevant(end, differences)
+    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+        return (
+            left_from_update(self.without_derived(differences))
+            if self.hit_count
+            else super().relevant_differences(end, differences)
+        )

@@ -7,7 +7,7 @@ import msgspec
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter, RequestSummary
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.observation.objects import Names, ObjectId, qualified, usual
+from minik8s.sweep.observation.comparable_objects import NamePatterns, ObjectId, qualified_name, values_in_most_runs
 
 USER = "minik8s:sweep"
 """The users whose certificates the programs under test have begin with this. Then follows the program's number."""
@@ -117,7 +117,7 @@ CHANGED = "changed"
 """The kind of disturbance that changes a field of a custom resource, and then changes it back."""
 
 
-class Moment(msgspec.Struct, frozen=True):
+class DisturbanceTarget(msgspec.Struct, frozen=True):
     """A request of a program, by which it can be recognized in another run. Without a verb, it is an object."""
 
     verb: str
@@ -128,7 +128,7 @@ class Moment(msgspec.Struct, frozen=True):
     is_at_start: bool = False  # before the scenario begins
 
     @classmethod
-    def of_object(cls, one: ObjectId) -> "Moment":
+    def for_object(cls, one: ObjectId) -> "DisturbanceTarget":
         """Return the moment that stands for an object. Its kind takes the place of the resource."""
         return cls("", *one, 1)
 
@@ -138,23 +138,23 @@ class Moment(msgspec.Struct, frozen=True):
     @property
     def target(self) -> str:
         """The resource with the name of the object."""
-        return f"{self.resource} {qualified(self.namespace, self.name)}".strip()
+        return f"{self.resource} {qualified_name(self.namespace, self.name)}".strip()
 
     @property
-    def filter(self) -> RequestFilter:
+    def request_filter(self) -> RequestFilter:
         """Selects this write, and its repetitions, among the requests of the programs."""
         verbs = (self.verb,) if self.verb else ()
         return RequestFilter(verbs, (self.resource,), self.namespace, self.name, user_agent="*")
 
 
-_WHOLE_RUN = Moment("", "", "", "", 1)
+_WHOLE_RUN = DisturbanceTarget("", "", "", "", 1)
 
 
 class Disturbance(msgspec.Struct, frozen=True):
     """One disturbance of a request, of an object, or of a whole run."""
 
     kind: str
-    moment: Moment = _WHOLE_RUN
+    moment: DisturbanceTarget = _WHOLE_RUN
     change: str = ""
     """For kinds that change a resource: a field and its value as JSON, `spec.replicas=3`."""
     then: "Disturbance | None" = None
@@ -177,51 +177,55 @@ class Disturbance(msgspec.Struct, frozen=True):
     @property
     def fault(self) -> Fault:
         """The fault of the API that causes it, if its kind is in `KINDS`."""
-        meant = self.moment.filter
+        meant = self.moment.request_filter
         if self.kind == RESTARTED:
             meant = msgspec.structs.replace(meant, verbs=("list", "watch"))
         return msgspec.structs.replace(KINDS[self.kind][0], meant=meant, skip=self.moment.number - 1)
 
 
-def is_routine(resource: str) -> bool:
+def is_routine_resource(resource: str) -> bool:
     """Whether the requests for a resource make no difference to the objects of a run."""
     return resource.partition("/")[0] in _IGNORED
 
 
-def readiness(requests: Iterable[LoggedRequest]) -> frozenset[str]:
+def readiness_signals(requests: Iterable[LoggedRequest]) -> frozenset[str]:
     """Return by what programs show that they are ready: their watches, and the Leases that make them leaders."""
     watches = {each.resource for each in requests if each.verb == "watch"}
     leases = {f"{each.namespace}/{each.name}" for each in requests if each.resource == "leases" and each.has_changed}
     return frozenset(watches | leases)
 
 
-def is_repeated(requests: Sequence[LoggedRequest], disturbed: RequestFilter) -> bool:
+def is_write_repeated(requests: Sequence[LoggedRequest], disturbed: RequestFilter) -> bool:
     """Whether a program has made the disturbed write again since the last time that it failed."""
     failed = [number for number, request in enumerate(requests) if request.fault]
     return bool(failed) and any(map(disturbed.matches, requests[failed[-1] + 1 :]))
 
 
-def moments(requests: Iterable[LoggedRequest], names: Names, *, is_at_start: bool = False) -> Iterator[Moment]:
+def write_moments(
+    requests: Iterable[LoggedRequest], names: NamePatterns, *, is_at_start: bool = False
+) -> Iterator[DisturbanceTarget]:
     """Yield the effective writes of a run, each with its number among the requests that its filter selects.
 
     Watches are only yielded if they start before the scenario.
     """
     earlier: list[RequestSummary] = []
     for request in requests:
-        if is_at_start and request.verb == "watch" and not is_routine(request.resource):
-            yield Moment(request.verb, request.resource, "", "", 1, is_at_start)
-        if not request.is_write or is_routine(request.resource):
+        if is_at_start and request.verb == "watch" and not is_routine_resource(request.resource):
+            yield DisturbanceTarget(request.verb, request.resource, "", "", 1, is_at_start)
+        if not request.is_write or is_routine_resource(request.resource):
             continue
-        name = names.pattern(request.name)
-        moment = Moment(request.verb, request.resource, request.namespace, name, 0, is_at_start)
-        number = sum(map(moment.filter.matches, earlier)) + 1
+        name = names.name_pattern(request.name)
+        moment = DisturbanceTarget(request.verb, request.resource, request.namespace, name, 0, is_at_start)
+        number = sum(map(moment.request_filter.matches, earlier)) + 1
         earlier.append(request)
         if request.has_changed and number <= OCCURRENCES_MAX:
             yield msgspec.structs.replace(moment, number=number)
 
 
-def plan(
-    runs: Sequence[tuple[Sequence[LoggedRequest], Sequence[LoggedRequest]]], names: Names, changed: Collection[str]
+def plan_disturbances(
+    runs: Sequence[tuple[Sequence[LoggedRequest], Sequence[LoggedRequest]]],
+    names: NamePatterns,
+    changed: Collection[str],
 ) -> list[Disturbance]:
     """Return the disturbances for what most undisturbed runs have in common, without those that make no difference.
 
@@ -229,13 +233,15 @@ def plan(
     """
     found = []
     for at_start in (False, True):
-        found += usual([[*moments(run[0 if at_start else 1], names, is_at_start=at_start)] for run in runs])
+        found += values_in_most_runs(
+            [[*write_moments(run[0 if at_start else 1], names, is_at_start=at_start)] for run in runs]
+        )
     found.sort(
         key=lambda moment: moment.verb != "create"
     )  # An object that is late or missing explains more than a patch.
     cached = {each.resource for run in runs for requests in run for each in requests if each.may_be_stale}
 
-    def matters(kind: str, moment: Moment) -> bool:
+    def matters(kind: str, moment: DisturbanceTarget) -> bool:
         if moment.verb == "watch":
             return moment.resource in changed  # The others have no events.
         if kind == "stale":

@@ -3,15 +3,15 @@
 from collections.abc import Iterator
 from typing import ClassVar
 
+from minik8s.sweep.disturbances.admission_mutations import MutatedObjects, add_key_patch, mutating_policy
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.disturbances.injection import Interference
-from minik8s.sweep.disturbances.judging import is_unnoticed
-from minik8s.sweep.disturbances.mutations import MutatedObjects, added_key, policy
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns, is_server
+from minik8s.sweep.disturbances.harm_classification import is_unnoticed_deletion
+from minik8s.sweep.disturbances.injection import ExternalChangeInjection
+from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns, is_long_running_pod
+from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.objects import Document
+from minik8s.sweep.observation.end_state_problems import is_ready
 from minik8s.sweep.observation.outcomes import StepEnd
-from minik8s.sweep.observation.problems import is_ready
 
 _SLOW_S = 10
 _LOST_S = 3.0
@@ -44,13 +44,13 @@ class FailingPods(MutatedObjects):
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
-        if undisturbed.resources and undisturbed.servers and undisturbed.has_simulated_pods:
+        if undisturbed.primary_objects and undisturbed.long_running_pods and undisturbed.has_simulated_pods:
             yield from map(Disturbance, cls.kinds)
 
     def policies(self) -> list[Document]:
         annotations = _ANNOTATIONS[self.disturbance.kind].items()
-        found = policy(
-            "pods", ["pods"], [added_key("annotations", f"{_DOMAIN}/{key}", value) for key, value in annotations]
+        found = mutating_policy(
+            "pods", ["pods"], [add_key_patch("annotations", f"{_DOMAIN}/{key}", value) for key, value in annotations]
         )
         # A failure of other pods is a result, which the program need not undo.
         found[0]["spec"]["matchConditions"] = [
@@ -59,16 +59,16 @@ class FailingPods(MutatedObjects):
         return found
 
     def poll(self, now_s: float) -> bool:
-        if not self.hits or (self._started_s and now_s > self._started_s + _RECOVERY_S):
+        if not self.hit_count or (self._started_s and now_s > self._started_s + _RECOVERY_S):
             return False
-        is_any_failing = any(map(is_failing, filter(is_server, self.run.documents())))
+        is_any_failing = any(map(is_failing, filter(is_long_running_pod, self.run.changed_objects())))
         if is_any_failing and not self._started_s:
             self._started_s = now_s
             self.run.client.delete(self.policies()[1])
         return is_any_failing
 
 
-class LostNode(Interference):
+class LostNode(ExternalChangeInjection):
     """The loss of the node as soon as a pod runs on it.
 
     The programs see its end: the pods vanish without a grace period, and their replacements wait for a new node.
@@ -80,7 +80,7 @@ class LostNode(Interference):
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
-        if undisturbed.resources and undisturbed.servers:
+        if undisturbed.primary_objects and undisturbed.long_running_pods:
             yield Disturbance("node-lost")
 
     def poll(self, now_s: float) -> bool:
@@ -88,10 +88,14 @@ class LostNode(Interference):
             if now_s > self._lost_s + _LOST_S:
                 self.stack.close()
             return now_s <= self._lost_s + _LOST_S
-        pods = [each for each in self.run.documents() if is_server(each) and not self.run.undisturbed.is_applied(each)]
+        pods = [
+            each
+            for each in self.run.changed_objects()
+            if is_long_running_pod(each) and not self.run.undisturbed.is_in_manifest(each)
+        ]
         if not pods:
             return False
-        self.begin()
+        self.mark_disturbed()
         self._lost_s, client = now_s, self.run.client
         node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": pods[0]["spec"]["nodeName"]}}
         self.stack.callback(client.patch, node, {"spec": {"unschedulable": None}})  # No rewind restores a node.
@@ -100,9 +104,13 @@ class LostNode(Interference):
             client.delete(each, is_forced=True)
         return True
 
-    def conclude(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
-        lost = [each for each in differences if each.object.kind == "Pod" and is_unnoticed(each, self.run.undisturbed)]
+    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+        lost = [
+            each
+            for each in differences
+            if each.object.kind == "Pod" and is_unnoticed_deletion(each, self.run.undisturbed)
+        ]
         remarks = [
             Difference("abandoned", end.phase, each.object, actual="as the program watches no pods") for each in lost
         ]
-        return remarks or super().conclude(end, differences)
+        return remarks or super().judge_step(end, differences)

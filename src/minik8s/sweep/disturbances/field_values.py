@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from minik8s.sweep.observation.objects import Document
+from minik8s.sweep.observation.comparable_objects import Document
 
 MARK = "minik8s-sweep"
 """Is part of each name and value that a sweep invents."""
@@ -26,7 +26,7 @@ _OTHER_CONSTANTS = {
 _ENUMERATIONS = ("pullpolicy", "type", "protocol", "scheme")
 
 
-def addition(name: str, schema: Document) -> Any:
+def addable_entries(name: str, schema: Document) -> Any:
     """Return entries or items that can be added to a map or list without breaking pods; None if none are known."""
     name, others = name.lower(), schema.get("additionalProperties")
     own, of_items = (set(each.get("properties") or ()) for each in (schema, schema.get("items") or {}))
@@ -47,16 +47,16 @@ def addition(name: str, schema: Document) -> Any:
     return None
 
 
-def other_text(name: str, value: str, schema: Document) -> str | None:
+def alternative_string(name: str, value: str, schema: Document) -> str | None:
     """Return another value for a string that is set; None if the schema restricts it."""
     if {"enum", "pattern", "format", "maxLength"} & schema.keys() or schema.get("type") != "string":
         return None
     if name.lower().endswith(_ENUMERATIONS) and value in _OTHER_CONSTANTS:
         return _OTHER_CONSTANTS[value]
-    is_untagged_image = is_image(name) and ":" not in value
+    is_untagged_image = is_image_field(name) and ":" not in value
     return f"{value}:2" if is_untagged_image else f"{value}2"
 
 
-def is_image(name: str) -> bool:
+def is_image_field(name: str) -> bool:
     """Whether a field with this name contains the name of an image."""
     return name.lower().endswith("image")

@@ -10,14 +10,14 @@ from typing import ClassVar, Protocol
 
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.cluster.faults.requests import ApiFault
+from minik8s.cluster.faults.api_faults import ApiFault
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.disturbances.judging import is_derived, is_structural, refusal
+from minik8s.sweep.disturbances.harm_classification import is_derived_kind, is_structural, reported_refusal
 from minik8s.sweep.disturbances.object_client import ObjectClient
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.changes import StoreChange
+from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.objects import Document
 from minik8s.sweep.observation.outcomes import RunOutcome, StepEnd
 from minik8s.testing.fault_injection import FaultInjection
 
@@ -35,10 +35,10 @@ class DisturbedRun(Protocol):
     requests: list[LoggedRequest]
     """The requests of the programs, since their start or the first step."""
 
-    def inject(self, fault: Fault, stack: ExitStack) -> ApiFault:
+    def inject_fault(self, fault: Fault, stack: ExitStack) -> ApiFault:
         """Inject a fault for the requests of the programs, until the stack is closed."""
 
-    def restart(self, user: str = "") -> None:
+    def restart_programs(self, user: str = "") -> None:
         """Kill the program of a user, or else all, and start them again."""
 
     def use_previous_release(self, *, is_used: bool) -> None:
@@ -47,13 +47,13 @@ class DisturbedRun(Protocol):
     def wait_for_change(self, resource: str) -> StoreChange | None:
         """Return a change of a resource that the run has not judged yet; None if none comes soon."""
 
-    def settle(self, *, is_patient: bool = False) -> None:
+    def wait_until_settled(self, *, is_patient: bool = False) -> None:
         """Wait until nothing changes any more. `is_patient`: in repetitions, give the programs time to recover."""
 
-    def recover(self, is_done: Callable[[], bool]) -> bool:
+    def wait_for_recovery(self, is_done: Callable[[], bool]) -> bool:
         """Wait until the run has settled with a condition met, for as long as programs may take to recover."""
 
-    def documents(self) -> list[Document]:
+    def changed_objects(self) -> list[Document]:
         """Return the objects that differ from the base state, without the values of Secrets."""
 
     def differences(self) -> list[Difference]:
@@ -89,7 +89,7 @@ class Injection:
         raise NotImplementedError
 
     @property
-    def hits(self) -> int:
+    def hit_count(self) -> int:
         """How often the disturbance has taken effect."""
         raise NotImplementedError
 
@@ -111,11 +111,11 @@ class Injection:
         """Act while the run waits. Returns whether the disturbance still holds a program up."""
         return False
 
-    def relevant(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
         """Return which differences from the undisturbed runs count. The run waits for them to pass."""
         return differences
 
-    def conclude(self, end: StepEnd, differences: list[Difference]) -> list[Difference] | None:
+    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference] | None:
         """Return the result of a step that has settled with these relevant differences.
 
         None: the step is judged as any other, and objects that were deleted and created again count, too.
@@ -123,7 +123,7 @@ class Injection:
         return None
 
 
-class Interference(Injection):
+class ExternalChangeInjection(Injection):
     """A disturbance in which somebody changes objects, so that not every difference is the fault of the programs.
 
     By default, it counts which objects exist and whether they work, unless the programs report a refusal.
@@ -133,10 +133,10 @@ class Interference(Injection):
     _earlier_events = 0
 
     @property
-    def hits(self) -> int:
+    def hit_count(self) -> int:
         return int(bool(self.run.outcome.disturbed_at) and not self.run.outcome.obstacle)
 
-    def begin(self) -> None:
+    def mark_disturbed(self) -> None:
         """Note that the disturbance takes effect."""
         self.run.outcome.disturbed_at = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
         self._earlier_events = len(self.run.events())
@@ -145,19 +145,19 @@ class Interference(Injection):
         """Note why the disturbance cannot take effect, and end the run."""
         self.run.outcome.obstacle, self.is_over = obstacle, True
 
-    def relevant(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
         if self.run.outcome.obstacle:
             return []
-        return [*filter(is_structural, self.without_derived(differences))] if self.hits else differences
+        return [*filter(is_structural, self.without_derived(differences))] if self.hit_count else differences
 
-    def conclude(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
-        return (any(map(is_harmful, differences)) and end.steps_left and self.refusal(end)) or differences
+    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+        return (any(map(is_harmful, differences)) and end.steps_left and self.reported_refusal(end)) or differences
 
-    def refusal(self, end: StepEnd) -> list[Difference]:
+    def reported_refusal(self, end: StepEnd) -> list[Difference]:
         """Return a remark if the programs have reported in a resource that they cannot or will not go on."""
         undisturbed, events = self.run.undisturbed, self.run.events()[self._earlier_events :]
-        return refusal(end, undisturbed, events)
+        return reported_refusal(end, undisturbed, events)
 
     def without_derived(self, differences: Iterable[Difference]) -> list[Difference]:
         """Leave out the differences of objects that Kubernetes derives from others."""
-        return [each for each in differences if not is_derived(each.object.kind, self.run.undisturbed)]
+        return [each for each in differences if not is_derived_kind(each.object.kind, self.run.undisturbed)]

@@ -2,14 +2,14 @@
 
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter
-from minik8s.sweep.disturbances.api_faults import FaultyRequest, clauses
+from minik8s.sweep.disturbances.api_faults import FaultyRequest, kind_descriptions
 from minik8s.sweep.disturbances.disturbance import KILLS, RESTARTED, SLOW_S
 
 
 class KillAfterWrite(FaultyRequest):
     """A kill of the program while the API server withholds the response to a write."""
 
-    kinds = clauses(*KILLS)
+    kinds = kind_descriptions(*KILLS)
     _has_killed = False
 
     def poll(self, now_s: float) -> bool:
@@ -21,21 +21,21 @@ class KillAfterWrite(FaultyRequest):
         if self.disturbance.kind == "stale" and written:
             # The program sees old objects first when it starts, and newer ones later.
             everything = RequestFilter(user_agent="*")
-            self.run.inject(Fault("stale", everything, revision=written.revision - 1), self.stack)
-            self.run.inject(Fault("watch-slow", everything, delay_s=SLOW_S), self.stack)
-        self.run.restart(hit.user)
+            self.run.inject_fault(Fault("stale", everything, revision=written.revision - 1), self.stack)
+            self.run.inject_fault(Fault("watch-slow", everything, delay_s=SLOW_S), self.stack)
+        self.run.restart_programs(hit.user)
         return True
 
 
 class IdleRestart(FaultyRequest):
     """A restart of the idle programs, after which one of their watches begins late."""
 
-    kinds = clauses(RESTARTED)
+    kinds = kind_descriptions(RESTARTED)
 
     def before_steps(self) -> None:
         """The watches that are open stay as they are."""
 
     def after_first_step(self) -> bool:
         self.inject()
-        self.run.restart()
+        self.run.restart_programs()
         return True

@@ -4,8 +4,8 @@ from functools import cached_property
 from http.client import HTTPException
 
 from minik8s.cluster.clients.api import ApiClient
-from minik8s.install.applying import REQUEST_S, TargetCluster, api_of
-from minik8s.sweep.observation.objects import Document
+from minik8s.install.apply_objects import REQUEST_S, TargetCluster, admin_client
+from minik8s.sweep.observation.comparable_objects import Document
 
 
 class NotAllowed(Exception):
@@ -21,40 +21,40 @@ class ObjectClient:
 
     def get(self, document: Document) -> Document | None:
         """Return the current state of an object; None if it does not exist."""
-        return self._send("GET", self._path(document))
+        return self._send_request("GET", self._object_path(document))
 
-    def all(self, version: str, kind: str, namespace: str = "") -> list[Document]:
+    def list_objects(self, version: str, kind: str, namespace: str = "") -> list[Document]:
         """Return the objects of a kind."""
         one = {"apiVersion": version, "kind": kind}
-        listed = self._send("GET", self._collection(one | {"metadata": {"namespace": namespace}})) or {}
+        listed = self._send_request("GET", self._collection_path(one | {"metadata": {"namespace": namespace}})) or {}
         return [one | each for each in listed.get("items", ())]
 
     def create(self, document: Document, *, is_dry_run: bool = False) -> Document:
         """Create an object, and return it as it is stored."""
-        return self._send("POST", self._collection(document) + "?dryRun=All" * is_dry_run, document) or {}
+        return self._send_request("POST", self._collection_path(document) + "?dryRun=All" * is_dry_run, document) or {}
 
     def patch(self, document: Document, merge_patch: Document) -> None:
         """Change an object, unless it does not exist."""
-        self._send("PATCH", self._path(document), merge_patch)
+        self._send_request("PATCH", self._object_path(document), merge_patch)
 
     def delete(self, document: Document, *, is_forced: bool = False) -> None:
         """Begin the deletion of an object and its dependents, unless it does not exist."""
         query = "?propagationPolicy=Background" + "&gracePeriodSeconds=0" * is_forced
-        self._send("DELETE", self._path(document) + query)
+        self._send_request("DELETE", self._object_path(document) + query)
 
     def evict(self, pod: Document) -> None:
         """Evict a pod, if its disruption budget allows it."""
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod["metadata"]["name"]}}
-        self._send("POST", f"{self._path(pod)}/eviction", eviction)
+        self._send_request("POST", f"{self._object_path(pod)}/eviction", eviction)
 
     @cached_property
     def _api(self) -> ApiClient:
-        return api_of(self._cluster)
+        return admin_client(self._cluster)
 
-    def _path(self, document: Document) -> str:
-        return f"{self._collection(document)}/{document['metadata']['name']}"
+    def _object_path(self, document: Document) -> str:
+        return f"{self._collection_path(document)}/{document['metadata']['name']}"
 
-    def _collection(self, document: Document) -> str:
+    def _collection_path(self, document: Document) -> str:
         version, namespace = document["apiVersion"], document["metadata"].get("namespace")
         root = "/api/v1" if version == "v1" else f"/apis/{version}"
         if version not in self._resources:
@@ -64,7 +64,7 @@ class ObjectClient:
         place = f"/namespaces/{namespace}" if namespace and resource["namespaced"] else ""
         return f"{root}{place}/{resource['name']}"
 
-    def _send(self, method: str, path: str, body: Document | None = None) -> Document | None:
+    def _send_request(self, method: str, path: str, body: Document | None = None) -> Document | None:
         status, response = self._api.send(method, path, body, REQUEST_S)
         if status < 400:
             return response

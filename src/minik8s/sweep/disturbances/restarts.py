@@ -4,40 +4,44 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import ClassVar
 
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.disturbances.injection import Interference
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns, is_server
+from minik8s.sweep.disturbances.injection import ExternalChangeInjection
+from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns, is_long_running_pod
+from minik8s.sweep.observation.comparable_objects import Document, comparable_fields, object_id
 from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.loops import changed_paths
-from minik8s.sweep.observation.objects import Document, fields, object_id
 from minik8s.sweep.observation.outcomes import StepEnd
+from minik8s.sweep.observation.write_loops import changed_paths
 
 
 def replaced_pods(
     kind: str, before: Sequence[Document], after: Sequence[Document], undisturbed: UndisturbedRuns
 ) -> list[Difference]:
     """Return a difference for each object of the programs whose running pods are gone, with the field that changed."""
-    earlier, later = _by_uid(before), _by_uid(after)
+    earlier, later = _index_by_uid(before), _index_by_uid(after)
     found = {}
     for uid, pod in earlier.items():
-        if is_server(pod) and not (uid in later and is_server(later[uid])):
+        if is_long_running_pod(pod) and not (uid in later and is_long_running_pod(later[uid])):
             owner = pod
-            while object_id(owner, undisturbed.names) not in undisturbed.created and (above := _owner(owner, earlier)):
+            while object_id(owner, undisturbed.names) not in undisturbed.created_objects and (
+                above := _find_owner(owner, earlier)
+            ):
                 owner = above
             target = object_id(owner, undisturbed.names)
-            found[target] = Difference(kind, 0, target, actual=_why(owner, later.get(owner["metadata"]["uid"], owner)))
+            found[target] = Difference(
+                kind, 0, target, actual=_describe_change(owner, later.get(owner["metadata"]["uid"], owner))
+            )
     return [*found.values()]
 
 
-def rewritten(
+def rewritten_objects(
     before: Sequence[Document], after: Sequence[Document], undisturbed: UndisturbedRuns
 ) -> Iterator[Difference]:
     """Yield the objects of the programs that were replaced, or whose contents have changed."""
-    later = {_place(each): each for each in after}
+    later = {_object_key(each): each for each in after}
     for old in before:
-        target, new = object_id(old, undisturbed.names), later.get(_place(old))
-        if not new or target not in undisturbed.created or target.kind in ("Pod", "Job"):
+        target, new = object_id(old, undisturbed.names), later.get(_object_key(old))
+        if not new or target not in undisturbed.created_objects or target.kind in ("Pod", "Job"):
             continue
-        was, now = fields(old), fields(new)
+        was, now = comparable_fields(old), comparable_fields(new)
         paths = [path for path in was | now if was.get(path) != now.get(path)]
         if old["metadata"]["uid"] != new["metadata"]["uid"]:
             yield Difference("recreated", 0, target)
@@ -45,27 +49,27 @@ def rewritten(
             yield Difference("rewritten", 0, target, path)
 
 
-def _why(old: Document, new: Document) -> str:
+def _describe_change(old: Document, new: Document) -> str:
     if not (path := next(changed_paths(old.get("spec"), new.get("spec"), "spec"), "")):
         return ""
-    is_reordered = "[" in path and fields({"spec": old["spec"]}) == fields({"spec": new["spec"]})
+    is_reordered = "[" in path and comparable_fields({"spec": old["spec"]}) == comparable_fields({"spec": new["spec"]})
     return f", as the order of `{path.rpartition('[')[0]}` changes" if is_reordered else f", as `{path}` changes"
 
 
-def _by_uid(documents: Sequence[Document]) -> dict[str, Document]:
+def _index_by_uid(documents: Sequence[Document]) -> dict[str, Document]:
     return {each["metadata"]["uid"]: each for each in documents}
 
 
-def _owner(document: Document, by_uid: dict[str, Document]) -> Document | None:
+def _find_owner(document: Document, by_uid: dict[str, Document]) -> Document | None:
     owners = document["metadata"].get("ownerReferences", ())
     return next((by_uid[each["uid"]] for each in owners if each["uid"] in by_uid), None)
 
 
-def _place(document: Document) -> tuple[str, str, str]:
+def _object_key(document: Document) -> tuple[str, str, str]:
     return document["kind"], document["metadata"].get("namespace", ""), document["metadata"]["name"]
 
 
-class QuietRestart(Interference):
+class QuietRestart(ExternalChangeInjection):
     """A restart of the idle programs. It must not replace pods or rewrite objects."""
 
     kinds: ClassVar = {"idle-restart": "the idle program is restarted"}
@@ -74,24 +78,24 @@ class QuietRestart(Interference):
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
-        if undisturbed.resources:
+        if undisturbed.primary_objects:
             yield Disturbance("idle-restart")
 
     def after_first_step(self) -> bool:
-        self.run.settle()  # The run has only waited for the usual objects, and not for late writes.
-        self._before = self.run.documents()
-        self.begin()
-        self.run.restart()
-        self.run.settle()
+        self.run.wait_until_settled()  # The run has only waited for the usual objects, and not for late writes.
+        self._before = self.run.changed_objects()
+        self.mark_disturbed()
+        self.run.restart_programs()
+        self.run.wait_until_settled()
         return True
 
-    def conclude(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
         before, undisturbed = () if end.phase else self._before, self.run.undisturbed
         replaced = replaced_pods("replaced", before, end.documents, undisturbed)
-        return [*replaced, *rewritten(before, end.documents, undisturbed), *differences]
+        return [*replaced, *rewritten_objects(before, end.documents, undisturbed), *differences]
 
 
-class Upgrade(Interference):
+class Upgrade(ExternalChangeInjection):
     """The previous release handles the first step. The programs must then reach the objects of a new installation."""
 
     kinds: ClassVar = {"upgraded": "the program takes over from its previous release"}
@@ -112,23 +116,23 @@ class Upgrade(Interference):
             step()
             return
         step()
-        self.run.settle(is_patient=True)
+        self.run.wait_until_settled(is_patient=True)
         if self.run.exit_codes() or not any(each.has_changed for each in self.run.requests):
             log = "".join(f". It printed: {line}" for line in self.run.outcome.error_log[-1:])
             self.run.outcome.failure = self.run.outcome.failure or f"it ends, or changes no object{log}"
         if self.run.outcome.failure:
             self.give_up(f"the previous release does not work: {self.run.outcome.failure}")
             return
-        self._before = self.run.documents()
-        self.begin()
+        self._before = self.run.changed_objects()
+        self.mark_disturbed()
         self.stack.close()
         self.run.requests, self.run.outcome.start_requests = [], []  # The previous release has had other roles.
-        self.run.restart()
-        self.run.settle()
+        self.run.restart_programs()
+        self.run.wait_until_settled()
 
-    def relevant(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
-        return self.without_derived(differences) if self.hits else []
+    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+        return self.without_derived(differences) if self.hit_count else []
 
-    def conclude(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
         before = () if end.phase else self._before
         return [*differences, *replaced_pods("rolled", before, end.documents, self.run.undisturbed)]

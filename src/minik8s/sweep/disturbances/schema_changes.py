@@ -7,7 +7,7 @@ import json
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from minik8s.sweep.disturbances.field_values import BROKEN_IMAGE, addition, is_image, other_text
+from minik8s.sweep.disturbances.field_values import BROKEN_IMAGE, addable_entries, alternative_string, is_image_field
 
 Document = dict[str, Any]
 Path = tuple[str, ...]
@@ -22,27 +22,35 @@ _REFERENCES = ("name", "namespace", "kind", "apiVersion", "key")
 
 def all_changes(document: Document, schema: Document) -> list[str]:
     """Return a change for each field that can be given another value, be added to, or be left out."""
-    spec = document.get("spec"), _property(schema, "spec"), ("spec",)
-    values = [*changes(document, schema), *_other_texts(*spec)]
-    added = [as_change(path, value).replace("=", "+=", 1) for path, value in _additions(*spec, _UNSET_DEPTH)]
-    return [*(as_change(*each) for each in values), *added, *(as_change(path, None) for path in _optional(*spec))]
+    spec = document.get("spec"), _property_schema(schema, "spec"), ("spec",)
+    values = [*alternative_values(document, schema), *_string_changes(*spec)]
+    added = [
+        format_change(path, value).replace("=", "+=", 1) for path, value in _possible_additions(*spec, _UNSET_DEPTH)
+    ]
+    return [
+        *(format_change(*each) for each in values),
+        *added,
+        *(format_change(path, None) for path in _optional_paths(*spec)),
+    ]
 
 
 def broken_images(document: Document, schema: Document) -> Iterator[tuple[Path, str]]:
     """Yield the path of each image in the spec of an object, with an image that cannot be pulled."""
-    texts = _other_texts(document.get("spec"), _property(schema, "spec"), ("spec",))
-    return ((path, BROKEN_IMAGE) for path, _ in texts if is_image(path[-1]))
+    texts = _string_changes(document.get("spec"), _property_schema(schema, "spec"), ("spec",))
+    return ((path, BROKEN_IMAGE) for path, _ in texts if is_image_field(path[-1]))
 
 
 def likely_change(document: Document, schema: Document) -> str:
     """Return a change that a program probably reacts to: of a number of replicas, an image or another field; or ""."""
-    spec = document.get("spec"), _property(schema, "spec"), ("spec",)
-    values = [each for each in (*changes(document, schema), *_other_texts(*spec)) if value_at(document, each[0])]
-    values.sort(key=lambda each: (each[0][-1] != "replicas", not is_image(each[0][-1]), len(each[0])))
-    return as_change(*values[0]) if values else ""
+    spec = document.get("spec"), _property_schema(schema, "spec"), ("spec",)
+    values = [
+        each for each in (*alternative_values(document, schema), *_string_changes(*spec)) if value_at(document, each[0])
+    ]
+    values.sort(key=lambda each: (each[0][-1] != "replicas", not is_image_field(each[0][-1]), len(each[0])))
+    return format_change(*values[0]) if values else ""
 
 
-def as_change(path: Sequence[str], value: Any) -> str:
+def format_change(path: Sequence[str], value: Any) -> str:
     """Return the change that sets a field."""
     return f"{'.'.join(path)}={json.dumps(value, separators=(',', ':'))}"
 
@@ -53,10 +61,12 @@ def parse_change(change: str) -> tuple[list[str], Any, bool]:
     return text.removesuffix("+").split("."), json.loads(value), text.endswith("+")
 
 
-def changed(document: Document, change: str) -> Document:
+def apply_change(document: Document, change: str) -> Document:
     """Return an object after a change."""
     path, value, is_added = parse_change(change)
-    result: Document = _changed(document, path, _merged(value_at(document, path), value) if is_added else value)
+    result: Document = _with_field_changed(
+        document, path, _merge_values(value_at(document, path), value) if is_added else value
+    )
     return result
 
 
@@ -68,25 +78,25 @@ def patch_between(before: Any, after: Any) -> Any:
     return {name: patch_between(before.get(name), after.get(name)) for name in names}
 
 
-def schema_for(document: Document, definitions: Sequence[Document]) -> Document:
+def object_schema(document: Document, definitions: Sequence[Document]) -> Document:
     """Return the schema of an object; an empty one if it is no custom resource."""
     group, _, version = document["apiVersion"].partition("/")
     for each in definitions:
         if (each["spec"]["group"], each["spec"]["names"]["kind"]) == (group, document["kind"]):
-            return schema_of(each, version)
+            return version_schema(each, version)
     return {}
 
 
-def changes(document: Document, schema: Document) -> Iterator[tuple[Path, Any]]:
+def alternative_values(document: Document, schema: Document) -> Iterator[tuple[Path, Any]]:
     """Yield a path in the spec of an object and another valid value, for each number, boolean and enumeration.
 
     These include optional fields that are not set, but not those of pods. Other strings are left out: the schema does
     not say what they mean.
     """
-    yield from _changes(document.get("spec"), _property(schema, "spec"), ("spec",), is_pod=False)
+    yield from _value_changes(document.get("spec"), _property_schema(schema, "spec"), ("spec",), is_pod=False)
 
 
-def schema_of(definition: Document, version: str) -> Document:
+def version_schema(definition: Document, version: str) -> Document:
     """Return the schema for a version in a CustomResourceDefinition."""
     for each in definition["spec"]["versions"]:
         if each["name"] == version:
@@ -101,7 +111,7 @@ def merge_patch(document: Document, path: Sequence[str], value: Any) -> Document
     """
     for depth in range(len(path)):
         if isinstance(whole := value_at(document, path[:depth]), list):
-            path, value = path[:depth], _changed(whole, path[depth:], value)
+            path, value = path[:depth], _with_field_changed(whole, path[depth:], value)
             break
     for name in reversed(path):
         value = {name: value}
@@ -119,79 +129,85 @@ def value_at(document: Any, path: Sequence[str]) -> Any:
     return value
 
 
-def _changed(whole: Any, path: Sequence[str], value: Any) -> Any:
+def _with_field_changed(whole: Any, path: Sequence[str], value: Any) -> Any:
     """Return a copy of a value in which one field is changed, or removed if its value is None."""
     if not path:
         return value
     name, *rest = path
     if isinstance(whole, list):
-        return [_changed(each, rest, value) if str(number) == name else each for number, each in enumerate(whole)]
+        return [
+            _with_field_changed(each, rest, value) if str(number) == name else each for number, each in enumerate(whole)
+        ]
     others = {key: each for key, each in (whole or {}).items() if key != name}
-    part = _changed((whole or {}).get(name), rest, value)
+    part = _with_field_changed((whole or {}).get(name), rest, value)
     return others if part is None else others | {name: part}
 
 
-def _merged(whole: Any, added: Any) -> Any:
+def _merge_values(whole: Any, added: Any) -> Any:
     if isinstance(whole, dict) and isinstance(added, dict):
-        return whole | {name: _merged(whole.get(name), part) for name, part in added.items()}
+        return whole | {name: _merge_values(whole.get(name), part) for name, part in added.items()}
     return whole + added if isinstance(whole, list) and isinstance(added, list) else added
 
 
-def _parts(value: Any, schema: Document, path: Path) -> Iterator[tuple[Any, Document, Path]]:
+def _child_fields(value: Any, schema: Document, path: Path) -> Iterator[tuple[Any, Document, Path]]:
     """Yield the fields of an object, or the first item of a list, each with its schema and its path."""
     if isinstance(value, dict):
         names = filter(_SEPARATORS.isdisjoint, value)
-        yield from ((value[name], _property(schema, name), (*path, name)) for name in names)
+        yield from ((value[name], _property_schema(schema, name), (*path, name)) for name in names)
     elif isinstance(value, list) and value:
         yield value[0], schema.get("items") or {}, (*path, "0")
 
 
-def _other_texts(value: Any, schema: Document, path: Path) -> Iterator[tuple[Path, str]]:
+def _string_changes(value: Any, schema: Document, path: Path) -> Iterator[tuple[Path, str]]:
     # Another name makes another item, or refers to an object that does not exist.
-    if isinstance(value, str) and path[-1] not in _REFERENCES and (other := other_text(path[-1], value, schema)):
+    if (
+        isinstance(value, str)
+        and path[-1] not in _REFERENCES
+        and (other := alternative_string(path[-1], value, schema))
+    ):
         yield path, other
-    for part in _parts(value, schema, path):
-        yield from _other_texts(*part)
+    for part in _child_fields(value, schema, path):
+        yield from _string_changes(*part)
 
 
-def _additions(value: Any, schema: Document, path: Path, depth: int) -> Iterator[tuple[Path, Any]]:
-    if (added := addition(path[-1], schema)) is not None:
+def _possible_additions(value: Any, schema: Document, path: Path, depth: int) -> Iterator[tuple[Path, Any]]:
+    if (added := addable_entries(path[-1], schema)) is not None:
         yield path, added
     elif value is not None or (depth >= 0 and not schema.get("required")):
-        for part in _parts(value, schema, path):
-            yield from _additions(*part, depth)
+        for part in _child_fields(value, schema, path):
+            yield from _possible_additions(*part, depth)
         for name, unset in (schema.get("properties") or {}).items():
             if name not in (value or ()):
-                yield from _additions(None, unset, (*path, name), depth - 1)
+                yield from _possible_additions(None, unset, (*path, name), depth - 1)
 
 
-def _optional(value: Any, schema: Document, path: Path) -> Iterator[Path]:
+def _optional_paths(value: Any, schema: Document, path: Path) -> Iterator[Path]:
     optional = set(schema.get("properties") or ()) - set(schema.get("required") or ())
     if isinstance(value, dict) and "containers" in value:
         return  # Programs pass the spec of a pod on as it is.
-    for part in _parts(value, schema, path):
+    for part in _child_fields(value, schema, path):
         if part[2][-1] in optional:
             yield part[2]
-        yield from _optional(*part)
+        yield from _optional_paths(*part)
 
 
-def _changes(value: Any, schema: Document, path: Path, *, is_pod: bool) -> Iterator[tuple[Path, Any]]:
+def _value_changes(value: Any, schema: Document, path: Path, *, is_pod: bool) -> Iterator[tuple[Path, Any]]:
     if isinstance(value, dict):
         is_pod = is_pod or "containers" in value
         for name, part in value.items():
             if _SEPARATORS.isdisjoint(name):
-                yield from _changes(part, _property(schema, name), (*path, name), is_pod=is_pod)
+                yield from _value_changes(part, _property_schema(schema, name), (*path, name), is_pod=is_pod)
         for name, part in {} if is_pod else (schema.get("properties") or {}).items():
-            if name not in value and (other := _optional_value(part)) is not None:
+            if name not in value and (other := _value_for_unset_field(part)) is not None:
                 yield (*path, name), other
     elif isinstance(value, list):
         for number, part in enumerate(value):
-            yield from _changes(part, schema.get("items") or {}, (*path, str(number)), is_pod=is_pod)
-    elif (other := _other_value(value, schema)) is not None:
+            yield from _value_changes(part, schema.get("items") or {}, (*path, str(number)), is_pod=is_pod)
+    elif (other := _alternative_value(value, schema)) is not None:
         yield path, other
 
 
-def _other_value(value: Any, schema: Document) -> Any:
+def _alternative_value(value: Any, schema: Document) -> Any:
     """Return another valid value for a field; None if the schema tells too little."""
     kind, options = schema.get("type"), schema.get("enum")
     if options:
@@ -206,13 +222,13 @@ def _other_value(value: Any, schema: Document) -> Any:
     return None
 
 
-def _optional_value(schema: Document) -> Any:
+def _value_for_unset_field(schema: Document) -> Any:
     """Return a valid value for a field that is not set. It is not the default."""
     if schema.get("type") == "boolean" or schema.get("enum"):
-        return _other_value(schema.get("default", False), schema)
-    return _other_value(schema["default"], schema) if "default" in schema else None
+        return _alternative_value(schema.get("default", False), schema)
+    return _alternative_value(schema["default"], schema) if "default" in schema else None
 
 
-def _property(schema: Document, name: str) -> Document:
+def _property_schema(schema: Document, name: str) -> Document:
     others = schema.get("additionalProperties")
     return (schema.get("properties") or {}).get(name) or (others if isinstance(others, dict) else {})

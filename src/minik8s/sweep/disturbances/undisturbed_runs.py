@@ -7,12 +7,18 @@ from functools import cached_property
 import msgspec
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.disturbances.disturbance import Moment, moments
+from minik8s.sweep.disturbances.disturbance import DisturbanceTarget, write_moments
 from minik8s.sweep.observation.changes import resource_of
-from minik8s.sweep.observation.objects import Document, Names, ObjectId, object_id, usual
+from minik8s.sweep.observation.comparable_objects import (
+    Document,
+    NamePatterns,
+    ObjectId,
+    object_id,
+    values_in_most_runs,
+)
+from minik8s.sweep.observation.end_state_problems import custom_resources
 from minik8s.sweep.observation.outcomes import RunOutcome
-from minik8s.sweep.observation.problems import custom_resources
-from minik8s.sweep.setup.scenario import has_created
+from minik8s.sweep.setup.scenario import has_created_object
 
 
 @dataclass
@@ -20,7 +26,7 @@ class UndisturbedRuns:
     """The undisturbed runs of a scenario, with what has led to them."""
 
     runs: Sequence[RunOutcome]
-    names: Names
+    names: NamePatterns
     definitions: Sequence[Document] = ()
     """The CustomResourceDefinitions of the clusters."""
     manifest: Sequence[Document] = ()
@@ -31,20 +37,26 @@ class UndisturbedRuns:
     has_simulated_pods: bool = True
 
     @cached_property
-    def applied(self) -> list[Document]:
+    def manifest_objects(self) -> list[Document]:
         """The objects of the manifest. Those that belong to a namespace name it."""
-        stored = {_identity(each): each["metadata"].get("namespace", "") for each in self.runs[0].phases[0]}
+        stored = {_kind_and_name(each): each["metadata"].get("namespace", "") for each in self.runs[0].phases[0]}
         return [
-            each | {"metadata": each["metadata"] | {"namespace": _namespace(each) or stored.get(_identity(each), "")}}
+            each
+            | {
+                "metadata": each["metadata"]
+                | {"namespace": _namespace_of(each) or stored.get(_kind_and_name(each), "")}
+            }
             for each in self.manifest
         ]
 
     @cached_property
-    def resources(self) -> list[Document]:
+    def primary_objects(self) -> list[Document]:
         """The objects of the manifest to which the programs react: its custom resources, or else all."""
         if any(run.ended for run in self.runs):
             return []  # A script does not look after its objects when it has ended.
-        return custom_resources(self.applied) or [each for each in self.applied if each["kind"] != "Namespace"]
+        return custom_resources(self.manifest_objects) or [
+            each for each in self.manifest_objects if each["kind"] != "Namespace"
+        ]
 
     @cached_property
     def requests(self) -> list[LoggedRequest]:
@@ -52,46 +64,52 @@ class UndisturbedRuns:
         return [each for run in self.runs for each in (*run.start_requests, *run.requests)]
 
     @cached_property
-    def first_writes(self) -> list[Moment]:
+    def first_writes(self) -> list[DisturbanceTarget]:
         """The writes with which the programs usually react to the first step."""
-        return usual([[*moments(run.requests[: run.first_step_requests], self.names)] for run in self.runs])
+        return values_in_most_runs(
+            [[*write_moments(run.requests[: run.first_step_requests], self.names)] for run in self.runs]
+        )
 
     @cached_property
-    def objects(self) -> Mapping[ObjectId, Document]:
+    def usual_objects(self) -> Mapping[ObjectId, Document]:
         """The objects that usually exist after the first step. Of those with generated names, there is one."""
         ends = [
             {object_id(each, self.names): each for each in run.phases[0] if not each.get("isDeleted")}
             for run in self.runs
         ]
-        return {each: next(end[each] for end in ends if each in end) for each in usual(ends)}
+        return {each: next(end[each] for end in ends if each in end) for each in values_in_most_runs(ends)}
 
     @cached_property
-    def created(self) -> Mapping[ObjectId, Document]:
+    def created_objects(self) -> Mapping[ObjectId, Document]:
         """Those of the objects that the programs have created for the first step."""
         places = {
-            (each.resource, each.namespace, self.names.pattern(each.name))
+            (each.resource, each.namespace, self.names.name_pattern(each.name))
             for run in self.runs
             for each in run.requests
-            if has_created(each)
+            if has_created_object(each)
         }
         return {
             each: document
-            for each, document in self.objects.items()
+            for each, document in self.usual_objects.items()
             if {(self.resource_of(each.kind), each[1], name) for name in (each.name, "")} & places
         }
 
     @cached_property
-    def servers(self) -> Mapping[ObjectId, Document]:
+    def long_running_pods(self) -> Mapping[ObjectId, Document]:
         """Those of the objects that are pods, and run until they are stopped, except those of the manifest."""
-        return {each: pod for each, pod in self.objects.items() if is_server(pod) and not self.is_applied(pod)}
+        return {
+            each: pod
+            for each, pod in self.usual_objects.items()
+            if is_long_running_pod(pod) and not self.is_in_manifest(pod)
+        }
 
-    def is_applied(self, document: Document) -> bool:
+    def is_in_manifest(self, document: Document) -> bool:
         """Whether an object is one of the manifest. Nothing creates it again."""
-        return any(_identity(each) == _identity(document) for each in self.manifest)
+        return any(_kind_and_name(each) == _kind_and_name(document) for each in self.manifest)
 
     def resource_of(self, kind: str) -> str:
         """Return the resource of a kind; "" if no run has created an object of it."""
-        return self._resources.get(kind, "")
+        return self._resources_by_kind.get(kind, "")
 
     def is_watched(self, kind: str) -> bool:
         """Whether the programs watch the objects of a kind."""
@@ -107,16 +125,16 @@ class UndisturbedRuns:
         wanted = "get", self.resource_of(one.kind), one.name
         requests = (each for run in self.runs for each in run.requests[: run.first_step_requests])
         return self.is_cached(one.kind) or any(
-            (each.verb, each.resource, self.names.pattern(each.name)) == wanted for each in requests
+            (each.verb, each.resource, self.names.name_pattern(each.name)) == wanted for each in requests
         )
 
     @cached_property
-    def _resources(self) -> dict[str, str]:
+    def _resources_by_kind(self) -> dict[str, str]:
         values = {resource_of(each.key): each.value for run in self.runs for each in run.changes if each.value}
         return {msgspec.json.decode(value).get("kind", ""): resource for resource, value in values.items()}
 
 
-def is_server(document: Document) -> bool:
+def is_long_running_pod(document: Document) -> bool:
     """Whether an object is a running pod whose containers are restarted when they end."""
     return (
         document["kind"] == "Pod"
@@ -126,9 +144,9 @@ def is_server(document: Document) -> bool:
     )
 
 
-def _identity(document: Document) -> tuple[str, str]:
+def _kind_and_name(document: Document) -> tuple[str, str]:
     return document["kind"], document["metadata"].get("name", "")
 
 
-def _namespace(document: Document) -> str:
+def _namespace_of(document: Document) -> str:
     return document["metadata"].get("namespace") or ""

@@ -9,15 +9,15 @@ from typing import ClassVar
 
 from msgspec.structs import replace
 
-from minik8s.install.applying import as_text
-from minik8s.sweep.disturbances.disturbance import Disturbance, Moment
+from minik8s.install.apply_objects import kubectl_input
+from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
 from minik8s.sweep.disturbances.field_values import MARK
-from minik8s.sweep.disturbances.injection import Interference
-from minik8s.sweep.disturbances.schema_changes import all_changes, changed, parse_change, schema_for
+from minik8s.sweep.disturbances.injection import ExternalChangeInjection
+from minik8s.sweep.disturbances.schema_changes import all_changes, apply_change, object_schema, parse_change
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.failures import error_lines
-from minik8s.sweep.observation.objects import Document, ObjectId, object_id
 from minik8s.sweep.observation.outcomes import StepEnd
 from minik8s.testing.cluster_handle import KubectlError
 
@@ -26,7 +26,7 @@ _PANIC = re.compile(r"\bpanic(ked|:)|Observed a panic|NullPointerException|\b(Ke
 _KEPT_ON_PURPOSE = ("PersistentVolumeClaim", "PersistentVolume")
 
 
-def crash(log: Sequence[str], usual: Sequence[str], exit_codes: Sequence[int]) -> list[Difference]:
+def crash_differences(log: Sequence[str], usual: Sequence[str], exit_codes: Sequence[int]) -> list[Difference]:
     """Return a difference if a program has ended or panicked. `usual`: the errors of the undisturbed runs."""
     panics = [line for line in error_lines(log, usual) if _PANIC.search(line)]
     ends = [f"it ends with the exit code {code}" for code in exit_codes]
@@ -48,7 +48,7 @@ def _is_outdated(difference: Difference) -> bool:
     return difference.kind == "changed" and (MARK in difference.path or is_set_by_program)
 
 
-class UpdatedSpec(Interference):
+class UpdatedSpec(ExternalChangeInjection):
     """An update to the manifest from a spec in which one field is different, additional or missing."""
 
     kinds: ClassVar = {"updated": "{object} is created with `{change}`, and then updated to the manifest"}
@@ -58,70 +58,75 @@ class UpdatedSpec(Interference):
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
-        for each in undisturbed.resources if undisturbed.has_changes else ():
-            moment = Moment.of_object(object_id(each, undisturbed.names))
-            for change in all_changes(each, schema_for(each, undisturbed.definitions)):
+        for each in undisturbed.primary_objects if undisturbed.has_changes else ():
+            moment = DisturbanceTarget.for_object(object_id(each, undisturbed.names))
+            for change in all_changes(each, object_schema(each, undisturbed.definitions)):
                 yield Disturbance("updated", moment, change)
 
     def run_step(self, phase: int, step: Callable[[], None]) -> None:
         if phase:
             step()
             return
-        if self._target not in self.run.undisturbed.objects:
+        if self._target_id not in self.run.undisturbed.usual_objects:
             self.give_up("the object does not exist")
             return
-        self.begin()
+        self.mark_disturbed()
         try:
-            self.run.cluster.kubectl("apply", "-f", "-", stdin=as_text(map(self._varied, self.run.undisturbed.applied)))
+            self.run.cluster.kubectl(
+                "apply",
+                "-f",
+                "-",
+                stdin=kubectl_input(map(self._with_changed_field, self.run.undisturbed.manifest_objects)),
+            )
         except KubectlError:
-            self.run.settle()
-            self._early = self._crash()  # A webhook that crashes refuses the request, too.
+            self.run.wait_until_settled()
+            self._early = self._find_crash()  # A webhook that crashes refuses the request, too.
             if not self._early:
                 self.give_up("the cluster does not allow this spec")
             return
-        self.run.settle()
-        self._early = self._crash() or self._lack_of_effect()
+        self.run.wait_until_settled()
+        self._early = self._find_crash() or self._lack_of_effect()
         if any(map(is_harmful, self._early)):
             return
-        self.begin()  # What the programs have reported about the first spec does not excuse the update.
+        self.mark_disturbed()  # What the programs have reported about the first spec does not excuse the update.
         step()
         if self.run.outcome.failure:
             self.run.outcome.failure = ""
             self.give_up("the cluster does not allow this update")
         else:
             self._is_updated = True
-            self.run.wait_for_change(self.run.undisturbed.resource_of(self._target.kind))
+            self.run.wait_for_change(self.run.undisturbed.resource_of(self._target_id.kind))
 
-    def relevant(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
         if not self._is_updated or self._has_other_spec(differences):
             return []
         return left_from_update(self.without_derived(differences))
 
-    def conclude(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
         if not end.phase and self._is_updated and self._has_other_spec(self.run.differences()):
             self.give_up("the resource keeps a default that admission has derived from the first spec")
-        early = [] if end.phase else [*self._early, *(self._crash() if self._is_updated else ())]
-        return [*early, *super().conclude(end, differences)]
+        early = [] if end.phase else [*self._early, *(self._find_crash() if self._is_updated else ())]
+        return [*early, *super().judge_step(end, differences)]
 
     @property
-    def _target(self) -> ObjectId:
+    def _target_id(self) -> ObjectId:
         moment = self.disturbance.moment
         return ObjectId((moment.resource, moment.namespace, moment.name))
 
-    def _varied(self, document: Document) -> Document:
-        is_target = object_id(document, self.run.undisturbed.names) == self._target
-        return changed(document, self.disturbance.change) if is_target else document
+    def _with_changed_field(self, document: Document) -> Document:
+        is_target = object_id(document, self.run.undisturbed.names) == self._target_id
+        return apply_change(document, self.disturbance.change) if is_target else document
 
     def _has_other_spec(self, differences: Sequence[Difference]) -> bool:
-        return any(each.object == self._target and each.path.startswith("spec.") for each in differences)
+        return any(each.object == self._target_id and each.path.startswith("spec.") for each in differences)
 
-    def _crash(self) -> list[Difference]:
+    def _find_crash(self) -> list[Difference]:
         usual = [line for run in self.run.undisturbed.runs for line in run.error_log]
-        return crash(self.run.outcome.error_log, usual, self.run.exit_codes())
+        return crash_differences(self.run.outcome.error_log, usual, self.run.exit_codes())
 
     def _lack_of_effect(self) -> list[Difference]:
         differences = self.run.differences()
-        own = [each for each in differences if each.object == self._target and each.path.startswith("spec.")]
+        own = [each for each in differences if each.object == self._target_id and each.path.startswith("spec.")]
         if not own or own != differences or self.disturbance.change.endswith("=null"):
             return []
-        return [Difference("ineffective", 0, self._target, ".".join(parse_change(self.disturbance.change)[0]))]
+        return [Difference("ineffective", 0, self._target_id, ".".join(parse_change(self.disturbance.change)[0]))]

@@ -12,13 +12,13 @@ from typing import Any
 import msgspec
 
 from minik8s.cluster.clients import store_members
-from minik8s.cluster.clients.request_log import STARTED, LoggedRequest, logged_request
+from minik8s.cluster.clients.request_log import STARTED, LoggedRequest, parse_audit_event
 from minik8s.cluster.clients.store_members import CallError
-from minik8s.cluster.directory.certificates import Certificates
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.cluster.processes.component_locks import audit_log
+from minik8s.cluster.processes.component_locks import audit_log_path
 from minik8s.cluster.rewind import END, ROOT
-from minik8s.sweep.observation.objects import Document, is_compared
+from minik8s.sweep.observation.comparable_objects import Document, is_compared
 
 _DELETED = 1
 _RECENT_BYTES = 300_000
@@ -59,12 +59,12 @@ class ChangeLog:
     def follow(self, responses: Iterator[Any]) -> None:
         """Append changes until the watch ends. Then `error` is set: nothing would show later changes."""
         try:
-            self._append(responses)
+            self._append_changes(responses)
             self.error = CallError("the store has ended the watch")
         except CallError as error:
             self.error = error
 
-    def _append(self, responses: Iterator[Any]) -> None:
+    def _append_changes(self, responses: Iterator[Any]) -> None:
         for response in responses:
             for event in response.events:
                 kv = event.kv
@@ -75,11 +75,11 @@ class ChangeLog:
 
 
 @contextlib.contextmanager
-def store_watch(cluster: Cluster, directory: Path) -> Iterator[ChangeLog]:
+def watch_store(cluster: Cluster, directory: Path) -> Iterator[ChangeLog]:
     """Follow the changes in a cluster with one store during the block."""
     watch = ChangeLog()
-    identity = Certificates(cluster, directory / "pki").store_client()
-    with store_members.watch(cluster.store_urls[0], identity, ROOT, END, silence_s=_SILENCE_S) as responses:
+    identity = ClusterCertificates(cluster, directory / "pki").store_client_identity()
+    with store_members.watch_key_range(cluster.store_urls[0], identity, ROOT, END, silence_s=_SILENCE_S) as responses:
         next(responses)  # The store confirms the watch. All later changes are seen.
         thread = threading.Thread(target=watch.follow, args=(responses,), daemon=True, name="minik8s-sweep-watch")
         thread.start()
@@ -96,12 +96,12 @@ class ChangedObjects:
         base: Mapping[str, bytes],
         is_ignored: Callable[[bytes, bytes], bool] = lambda before, after: False,
     ) -> None:
-        """`is_ignored`: whether `new` leaves out a change, given the JSON of the object before and after it."""
+        """`is_ignored`: whether `new_changes` leaves out a change, given the JSON of the object before and after it."""
         self._watch, self._base, self._is_ignored = watch, base, is_ignored
         self._first = self._seen = len(watch.changes)
         self._current: dict[str, bytes] = {}
 
-    def new(self) -> list[StoreChange]:
+    def new_changes(self) -> list[StoreChange]:
         """Return the changes since the last call that matter for a comparison. Raises CallError."""
         if self._watch.error:
             raise self._watch.error
@@ -114,7 +114,7 @@ class ChangedObjects:
             self._current[change.key] = change.value
         return compared
 
-    def all(self) -> list[StoreChange]:
+    def all_changes(self) -> list[StoreChange]:
         """Return all changes since the base state that matter for a comparison."""
         changes = [change for change in self._watch.changes[self._first :] if is_compared(change.key)]
         # The watch may deliver the deletions late by which the run before has returned to the base state.
@@ -129,7 +129,7 @@ class ChangedObjects:
         """Return the resources of all objects that have changed since the base state."""
         return frozenset(resource_of(change.key) for change in self._watch.changes[self._first :])
 
-    def documents(self) -> list[Document]:
+    def current_objects(self) -> list[Document]:
         """Return the objects as they are, and those of the base state that are gone, with a mark."""
         found = []
         for key, value in self._current.items():
@@ -147,25 +147,25 @@ class RequestLogReader:
     """
 
     def __init__(self, cluster: Cluster, directory: Path, user: str) -> None:
-        self._path = audit_log(directory, cluster.apiserver_names[0])
+        self._path = audit_log_path(directory, cluster.apiserver_names[0])
         self._user = f'"username":"{user}'.encode()
         self._position = 0
         self._watches: dict[str, str] = {}  # the ID of an open watch → its user
 
     @property
-    def watching(self) -> frozenset[str]:
-        """The users who had open watches at the last call of `new`."""
+    def watching_users(self) -> frozenset[str]:
+        """The users who had open watches at the last call of `new_requests`."""
         return frozenset(self._watches.values())
 
-    def writers(self) -> dict[int, str]:
+    def writers_by_revision(self) -> dict[int, str]:
         """Return the users who have made the last revisions of the store, whatever their names."""
         with contextlib.suppress(FileNotFoundError), self._path.open("rb") as log:
             log.seek(max(0, self._path.stat().st_size - _RECENT_BYTES))
-            requests = [logged_request(json.loads(line)) for line in log.read().split(b"\n")[1:-1]]
+            requests = [parse_audit_event(json.loads(line)) for line in log.read().split(b"\n")[1:-1]]
             return {revision: each.user for each in requests for revision in each.revisions}
         return {}
 
-    def new(self) -> list[LoggedRequest]:
+    def new_requests(self) -> list[LoggedRequest]:
         """Return the requests that were logged since the last call."""
         with contextlib.suppress(FileNotFoundError), self._path.open("rb") as log:
             if self._path.stat().st_size < self._position:  # The API server has begun a new file.
@@ -180,5 +180,7 @@ class RequestLogReader:
                     self._watches[each["auditID"]] = each["user"]["username"]
                 else:
                     self._watches.pop(each["auditID"], None)
-            return [logged_request(each) for each in events if (each["stage"] == STARTED) == (each["verb"] == "watch")]
+            return [
+                parse_audit_event(each) for each in events if (each["stage"] == STARTED) == (each["verb"] == "watch")
+            ]
         return []

@@ -15,8 +15,8 @@ def with_descendants(processes: Iterable[int]) -> list[int]:
     """Return some processes with all of their descendants."""
     found = [*processes]
     for process in found:  # The list grows meanwhile.
-        for thread in _threads(process):
-            found += map(int, _read(f"{thread}/children").split())
+        for thread in _thread_directories(process):
+            found += map(int, _read_proc_file(f"{thread}/children").split())
     return found
 
 
@@ -24,8 +24,8 @@ def cpu_times(processes: Iterable[int]) -> CpuTimes:
     """Return the times of all threads of some processes. Those that have ended are left out."""
     times: CpuTimes = {}
     for process in processes:
-        for thread in _threads(process):
-            if numbers := _read(f"{thread}/schedstat").split():
+        for thread in _thread_directories(process):
+            if numbers := _read_proc_file(f"{thread}/schedstat").split():
                 times[thread] = int(numbers[0]) / 1e9, int(numbers[1]) / 1e9
     return times
 
@@ -33,13 +33,13 @@ def cpu_times(processes: Iterable[int]) -> CpuTimes:
 def wait_for_disk(processes: Iterable[int]) -> bool:
     """Whether any thread of these processes waits for a disk."""
     return any(
-        _read(f"{thread}/stat").rpartition(b") ")[2][:1] == b"D"
+        _read_proc_file(f"{thread}/stat").rpartition(b") ")[2][:1] == b"D"
         for process in processes
-        for thread in _threads(process)
+        for thread in _thread_directories(process)
     )
 
 
-class RunningTime:
+class UncontendedTimeMeter:
     """Measures the time in which no thread of some processes had to wait for a CPU.
 
     On a busy machine, everything in a cluster takes longer. Timeouts in this time are then longer, too.
@@ -49,7 +49,7 @@ class RunningTime:
         self._processes = [*processes]
         self._last_s, self._before = monotonic(), cpu_times(self._processes)
 
-    def passed_s(self) -> float:
+    def elapsed_s(self) -> float:
         """Return how much of this time has passed since the last call."""
         now_s, now = monotonic(), cpu_times(self._processes)
         total_s = now_s - self._last_s
@@ -58,33 +58,33 @@ class RunningTime:
         return max(total_s - max(waits, default=0.0), total_s * _PASSED_MIN)
 
 
-class IdleCpus:
+class CpuIdleMeter:
     """Measures which share of the time the CPUs that this process may use are idle."""
 
     def __init__(self) -> None:
         self._names = {f"cpu{number}".encode() for number in os.sched_getaffinity(0)}
-        self._before = self._ticks()
+        self._before = self._idle_and_total_ticks()
 
-    def share(self) -> float:
+    def idle_share(self) -> float:
         """Return the share since the last call."""
-        (idle_before, total_before), (idle, total) = self._before, self._ticks()
+        (idle_before, total_before), (idle, total) = self._before, self._idle_and_total_ticks()
         self._before = idle, total
         return (idle - idle_before) / max(total - total_before, 1)
 
-    def _ticks(self) -> tuple[int, int]:
-        lines = (line.split() for line in _read("/proc/stat").splitlines())
+    def _idle_and_total_ticks(self) -> tuple[int, int]:
+        lines = (line.split() for line in _read_proc_file("/proc/stat").splitlines())
         ticks = [[*map(int, words[1:9])] for words in lines if len(words) > 8 and words[0] in self._names]
         return sum(each[3] for each in ticks), sum(map(sum, ticks))
 
 
-def _threads(process: int) -> Iterator[str]:
+def _thread_directories(process: int) -> Iterator[str]:
     """Yield the directory of each thread."""
     with suppress(OSError):
         for thread in os.scandir(f"/proc/{process}/task"):
             yield thread.path
 
 
-def _read(path: str) -> bytes:
+def _read_proc_file(path: str) -> bytes:
     """Read a file of /proc, several times as fast as pathlib. Returns nothing if its process has ended."""
     with suppress(OSError):
         file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)

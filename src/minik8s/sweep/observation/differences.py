@@ -8,8 +8,8 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from minik8s.sweep.observation.ids import matches, signature
-from minik8s.sweep.observation.objects import ObjectId
+from minik8s.sweep.observation.comparable_objects import ObjectId
+from minik8s.sweep.observation.finding_ids import error_signature, id_matches
 
 REMARKS = ("reported", "abandoned", "ineffective", "rolled")
 """The kinds of differences that a program may intend. They are shown, and do not fail a sweep."""
@@ -34,7 +34,7 @@ _NUMBER = re.compile(r"\d+")
 
 
 class Difference(msgspec.Struct, frozen=True):
-    """One way in which a run ends wrong: in itself (see `problems`), or compared with undisturbed runs."""
+    """One way in which a run ends wrong: in itself (see `end_state_problems`), or compared with undisturbed runs."""
 
     kind: str  # see `_ORDER`
     phase: int = 0
@@ -52,7 +52,7 @@ class Difference(msgspec.Struct, frozen=True):
         kind = "extra" if self.kind == "created" else self.kind
         if not self.object.kind:
             exit_code = [self.actual] if kind in ("crashed", "crashing") else []
-            return ":".join([kind, *exit_code, *([signature(self.error)] if self.error else [])])
+            return ":".join([kind, *exit_code, *([error_signature(self.error)] if self.error else [])])
         if kind == "forbidden":  # A role allows a verb for all objects of a resource.
             return f"{kind}:{self.object.kind}:{self.path}"
         path = [self.path] if kind in ("changed", "refused", "outdated", "ineffective") else []
@@ -84,18 +84,18 @@ class Exemptions(msgspec.Struct, frozen=True):
                 return True
         return False
 
-    def reason(self, finding_id: str) -> str:
+    def acceptance_reason(self, finding_id: str) -> str:
         """Return why a finding is accepted; empty if it is not."""
-        reasons = (reason or "accepted" for pattern, reason in self.accepted.items() if matches(pattern, finding_id))
+        reasons = (reason or "accepted" for pattern, reason in self.accepted.items() if id_matches(pattern, finding_id))
         return next(reasons, "")
 
     def is_exempt(self, problem: Difference) -> bool:
         """Whether a single problem is accepted or ignored."""
-        return bool(self.reason(problem.id)) or self.is_ignored(problem)
+        return bool(self.acceptance_reason(problem.id)) or self.is_ignored(problem)
 
     def is_accepted(self, differences: Sequence[Difference]) -> bool:
         """Whether the main one of some differences is accepted. The others count as its consequences."""
-        return bool(differences and self.reason(main_difference(differences).id))
+        return bool(differences and self.acceptance_reason(main_difference(differences).id))
 
     def is_failure(self, differences: Sequence[Difference]) -> bool:
         """Whether some differences do harm, and are not accepted."""
@@ -113,27 +113,27 @@ def is_harmful(difference: Difference) -> bool:
         return bool(expected) and _NUMBER.sub("0", expected) != _NUMBER.sub("0", actual)
     if not path.startswith("status.") or _STATE.search(path):
         return True
-    is_count = is_number(difference) and bool(actual)
+    is_count = is_number_change(difference) and bool(actual)
     return bool(expected) and not is_count and not _HISTORY.search(path)
 
 
-def tells_state(difference: Difference) -> bool:
+def is_health_field(difference: Difference) -> bool:
     """Whether a difference is in a field of a status that tells whether the object works."""
     return difference.path.startswith("status.") and bool(_STATE.search(difference.path))
 
 
 def main_difference(differences: Sequence[Difference]) -> Difference:
     """Return the difference that explains the others best."""
-    return min(differences, key=rank)
+    return min(differences, key=explanation_rank)
 
 
-def rank(difference: Difference) -> tuple[bool, int, int, bool]:
+def explanation_rank(difference: Difference) -> tuple[bool, int, int, bool]:
     """Return how well a difference explains others. The lowest rank explains them best."""
-    kind = "number" if is_number(difference) else difference.kind
+    kind = "number" if is_number_change(difference) else difference.kind
     return not is_harmful(difference), difference.phase, _ORDER.index(kind), difference.object.kind in _DERIVED
 
 
-def is_number(difference: Difference) -> bool:
+def is_number_change(difference: Difference) -> bool:
     """Whether a number has changed, such as a count in a status. It usually follows from another difference."""
     return difference.kind == "changed" and all(
         value.isdecimal() for value in (difference.expected, difference.actual) if value

@@ -34,30 +34,30 @@ def is_refused(request: LoggedRequest) -> bool:
 
 def error_lines(log: Iterable[str], usual: Iterable[str] = ()) -> list[str]:
     """Return the first line of each error in a log, without those that a `usual` log has, too."""
-    known = {*map(_pattern, usual)}
+    known = {*map(_line_pattern, usual)}
     errors: dict[str, str] = {}
     for line in log:
-        if _is_error(line):
-            errors.setdefault(_pattern(line), line)
+        if _is_error_line(line):
+            errors.setdefault(_line_pattern(line), line)
     return [line for pattern, line in errors.items() if pattern not in known]
 
 
 def last_error(log: Sequence[str]) -> str:
     """Return why a program has ended: its panic, its last error, or else its last line."""
     panics = (line for line in log if line.startswith(("panic: ", "fatal error: ")))
-    return next(chain(panics, filter(_is_error, reversed(log)), reversed(log)), "")
+    return next(chain(panics, filter(_is_error_line, reversed(log)), reversed(log)), "")
 
 
-def _is_error(line: str) -> bool:
+def _is_error_line(line: str) -> bool:
     return bool(_ERROR_LEVEL.search(line) or _ERROR_WORD.search(line)) and not _STACK_FRAME.match(line)
 
 
-def _pattern(line: str) -> str:
+def _line_pattern(line: str) -> str:
     """Return a line without times, IDs and other numbers."""
     return _VARIABLE.sub("0", line)
 
 
-class _Repeated(Generic[T]):
+class _FailureHistory(Generic[T]):
     """The last one of equal failures, with the times of the first and the last."""
 
     def __init__(self) -> None:
@@ -66,7 +66,7 @@ class _Repeated(Generic[T]):
     def add(self, key: Hashable, failure: T, now_s: float) -> None:
         self.last[key] = (self.last[key][0] if key in self.last else now_s, now_s, failure)
 
-    def going_on(self, recent_s: float, now_s: float) -> list[T]:
+    def ongoing_failures(self, recent_s: float, now_s: float) -> list[T]:
         """A program that doubles its pauses may be silent for as long as it has failed."""
         return [
             failure
@@ -79,7 +79,7 @@ class RepeatedFailures:
     """The refused requests and logged errors that programs repeat although no object changes any more."""
 
     def __init__(self) -> None:
-        self._requests, self._errors = _Repeated[LoggedRequest](), _Repeated[str]()
+        self._requests, self._errors = _FailureHistory[LoggedRequest](), _FailureHistory[str]()
         self._changed_s = self._now_s = 0.0
         self._announced: dict[str, tuple[float, str]] = {}  # errors, with the time by which they are tried again
 
@@ -96,21 +96,21 @@ class RepeatedFailures:
                 self._requests.last.pop(key, None)
         for line in log:
             if _ERROR_LEVEL.search(line) and _CONFLICT not in line:
-                self._errors.add(_pattern(line), line, now_s)
+                self._errors.add(_line_pattern(line), line, now_s)
                 if retry := _RETRY.search(line):
-                    self._announced[_pattern(line)] = now_s + float(retry[1] or _RETRY_S) + _RETRY_LATE_S, line
+                    self._announced[_line_pattern(line)] = now_s + float(retry[1] or _RETRY_S) + _RETRY_LATE_S, line
 
     @property
     def requests(self) -> list[LoggedRequest]:
         """The last attempt of each request that is still refused."""
-        return self._requests.going_on(self._recent_s, self._now_s)
+        return self._requests.ongoing_failures(self._recent_since_s, self._now_s)
 
     @property
-    def errors(self) -> list[str]:
+    def logged_errors(self) -> list[str]:
         """The last line of each error that is still logged, or whose next attempt has yet to come."""
         announced = (line for due_s, line in self._announced.values() if self._now_s < due_s)
-        return [*dict.fromkeys([*announced, *self._errors.going_on(self._recent_s, self._now_s)])]
+        return [*dict.fromkeys([*announced, *self._errors.ongoing_failures(self._recent_since_s, self._now_s)])]
 
     @property
-    def _recent_s(self) -> float:
+    def _recent_since_s(self) -> float:
         return self._now_s - (self._now_s - self._changed_s) * _RECENT

@@ -14,18 +14,18 @@ import msgspec
 
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.sweep.observation.changes import StoreChange
-from minik8s.sweep.observation.differences import Difference, Exemptions, is_harmful
-from minik8s.sweep.observation.loops import loops
-from minik8s.sweep.observation.objects import (
+from minik8s.sweep.observation.comparable_objects import (
     Document,
     Fields,
-    Names,
+    NamePatterns,
     ObjectId,
+    comparable_state,
     most_common,
     object_id,
-    state,
-    usual,
+    values_in_most_runs,
 )
+from minik8s.sweep.observation.differences import Difference, Exemptions, is_harmful
+from minik8s.sweep.observation.write_loops import find_write_loops
 
 _KEPT_KINDS = frozenset(("Secret", "PersistentVolumeClaim", "PersistentVolume", "Namespace", "Service", "StatefulSet"))
 """Kinds whose objects lose data or addresses if they are deleted and created again."""
@@ -107,7 +107,7 @@ class RunOutcome:
     timeline: bytes = b""
     """The document for a page about the run, if pages are wanted."""
 
-    def crash(self, kind: str, how_often: str = "") -> Difference:
+    def crash_difference(self, kind: str, how_often: str = "") -> Difference:
         """Return the last exit of a program as a difference."""
         errors = [each.error for each in self.program_events if each.type == "exit"]
         return Difference(kind, expected=how_often, actual=str(self.exit_codes[-1]), error="".join(errors[-1:]))
@@ -133,29 +133,31 @@ class Baseline:
         """
         self.exemptions = exemptions or Exemptions()
         self._is_complete, self._phases = is_complete, max(len(run.phases) for run in runs)
-        self.names = Names([[*_all_names(run)] for run in runs], [[*chain(*run.phases)] for run in runs])
-        self.readiness = frozenset(usual([run.readiness for run in runs]))
-        self.scripts = frozenset(usual([run.ended for run in runs]))
+        self.names = NamePatterns([[*_all_names(run)] for run in runs], [[*chain(*run.phases)] for run in runs])
+        self.readiness = frozenset(values_in_most_runs([run.readiness for run in runs]))
+        self.scripts = frozenset(values_in_most_runs([run.ended for run in runs]))
         """The numbers of the programs that end by themselves."""
-        self.endless_changes = usual([[each.object for each in endless_changes(run, self.names)] for run in runs])
+        self.endless_changes = values_in_most_runs(
+            [[each.object for each in endless_changes(run, self.names)] for run in runs]
+        )
         """The objects whose changes never end, even without a disturbance."""
-        self._exits = _middle([len(run.exit_codes) for run in runs])
-        recreated = [recreations(run.changes, self.names) for run in runs]
+        self._exits = _median([len(run.exit_codes) for run in runs])
+        recreated = [count_recreations(run.changes, self.names) for run in runs]
         objects = {each for run in recreated for each in run}
-        self._recreated = Counter({each: _middle([run[each] for run in recreated]) for each in objects})
-        created = [creations(run.changes, self.names) for run in runs]
+        self._recreated = Counter({each: _median([run[each] for run in recreated]) for each in objects})
+        created = [count_creations(run.changes, self.names) for run in runs]
         self._created = {each: most_common([run[each] for run in created]) for each in {*chain(*created)}}
         self.phases: list[dict[ObjectId, Sequence[Fields]]] = []
         self._masked: set[tuple[int, ObjectId, str]] = set()
         self._uncounted: set[tuple[int, ObjectId]] = set()
         self._only_counted: set[tuple[int, ObjectId]] = set()
         for phase in range(self._phases):
-            ends = [state(run.phases[phase], self.names) for run in runs if len(run.phases) > phase]
+            ends = [comparable_state(run.phases[phase], self.names) for run in runs if len(run.phases) > phase]
             self.phases.append({})
             for each in dict.fromkeys(each for end in ends for each in end):
-                self._learn(phase, each, [end.get(each, ()) for end in ends])
+                self._learn_usual_objects(phase, each, [end.get(each, ()) for end in ends])
 
-    def _learn(self, phase: int, each: ObjectId, ends: Sequence[Sequence[Fields]]) -> None:
+    def _learn_usual_objects(self, phase: int, each: ObjectId, ends: Sequence[Sequence[Fields]]) -> None:
         """Learn the usual number of objects with the same pattern of their names, and their usual fields."""
         counts = [len(alike) for alike in ends]
         count = most_common(counts)
@@ -191,10 +193,12 @@ class Baseline:
         }
         return other
 
-    def renew(self, run: RunOutcome) -> None:
+    def update_expected_values(self, run: RunOutcome) -> None:
         """Expect the values of a run that has the usual objects."""
         for expected, documents in zip(self.phases, run.phases, strict=True):
-            expected.update({each: alike for each, alike in state(documents, self.names).items() if each in expected})
+            expected.update(
+                {each: alike for each, alike in comparable_state(documents, self.names).items() if each in expected}
+            )
 
     def differences(self, run: RunOutcome) -> list[Difference]:
         """Return how a run differs from the undisturbed ones, the most important differences first."""
@@ -202,7 +206,7 @@ class Baseline:
         found = [Difference("failed", actual=run.failure, error=f"{lines[0]} {lines[-1]}")] if lines else []
         for phase, documents in enumerate(run.phases):
             found += run.judged[phase] if phase in run.judged else self.phase_differences(phase, documents)
-        extra = () if run.judged else recreations(run.changes, self.names) - self._recreated
+        extra = () if run.judged else count_recreations(run.changes, self.names) - self._recreated
         found += [Difference("recreated", object=each) for each in extra]
         found = [each for each in found if not self.exemptions.is_ignored(each)]
         # A forbidden request would count as the cause of all harm, so an accepted one must not hide that.
@@ -212,15 +216,15 @@ class Baseline:
             return endless  # The other differences depend on the moment at which the run was ended.
         # A script can only react to a refused request by an exit code, once for each.
         if len(run.exit_codes) > self._exits + _EXITS + run.hits:
-            found.append(run.crash("crashed"))
-        return found + self._additional(run, found) if found and not run.judged else found
+            found.append(run.crash_difference("crashed"))
+        return found + self._extra_creations(run, found) if found and not run.judged else found
 
-    def _additional(self, run: RunOutcome, found: Sequence[Difference]) -> list[Difference]:
+    def _extra_creations(self, run: RunOutcome, found: Sequence[Difference]) -> list[Difference]:
         """Return of which objects more than usual were created. Some may be deleted at the end."""
         counted = {each.object for each in found if each.kind != "changed"}
         return [
             Difference("created", min(one.phase for one in found), each, expected=str(usual_count), actual=str(count))
-            for each, count in creations(run.changes, self.names).items()
+            for each, count in count_creations(run.changes, self.names).items()
             if each not in counted and (usual_count := self._created.get(each)) and count > usual_count
             if not self.exemptions.is_ignored(Difference("created", object=each))
         ]
@@ -229,14 +233,14 @@ class Baseline:
         """Return how the objects at the end of a step differ from those of the undisturbed runs."""
         if phase >= len(self.phases):  # The undisturbed runs have ended before this step.
             return []
-        expected, actual = self.phases[phase], state(documents, self.names)
+        expected, actual = self.phases[phase], comparable_state(documents, self.names)
         is_last = phase == len(self.phases) - 1
         found = []
         for each in [*expected, *(each for each in actual if each not in expected)]:
             if (phase, each) in self._uncounted:
                 continue
-            wanted = [self._visible(phase, each, one) for one in expected.get(each, ())]
-            seen = [self._visible(phase, each, one) for one in actual.get(each, ())]
+            wanted = [self._compared_fields(phase, each, one) for one in expected.get(each, ())]
+            seen = [self._compared_fields(phase, each, one) for one in actual.get(each, ())]
             if len(wanted) != len(seen):
                 kind = "missing" if len(seen) < len(wanted) else "left" if is_last else "extra"
                 found.append(Difference(kind, phase, each, expected=str(len(wanted)), actual=str(len(seen))))
@@ -253,13 +257,13 @@ class Baseline:
                 ]
         return [each for each in found if not self.exemptions.is_ignored(each)]
 
-    def _visible(self, phase: int, each: ObjectId, one: Fields) -> Fields:
+    def _compared_fields(self, phase: int, each: ObjectId, one: Fields) -> Fields:
         if (phase, each) in self._only_counted:
             return {}
         return {path: value for path, value in one.items() if (phase, each, path) not in self._masked}
 
 
-def _middle(counts: Sequence[int]) -> int:
+def _median(counts: Sequence[int]) -> int:
     return sorted(counts)[len(counts) // 2]
 
 
@@ -269,12 +273,12 @@ def _all_names(run: RunOutcome) -> Iterator[str]:
     yield from (request.name for request in (*run.start_requests, *run.requests))
 
 
-def creations(changes: Sequence[StoreChange], names: Names) -> Counter[ObjectId]:
+def count_creations(changes: Sequence[StoreChange], names: NamePatterns) -> Counter[ObjectId]:
     """Count how many objects were created, also those that were deleted later."""
     return Counter(object_id(msgspec.json.decode(each.value), names) for each in changes if each.is_new and each.value)
 
 
-def recreations(changes: Sequence[StoreChange], names: Names) -> Counter[ObjectId]:
+def count_recreations(changes: Sequence[StoreChange], names: NamePatterns) -> Counter[ObjectId]:
     """Count how often objects with data or addresses were deleted and created again.
 
     Objects of deleted owners do not count: a program whose cache is late creates them, and the garbage collector
@@ -298,6 +302,6 @@ def recreations(changes: Sequence[StoreChange], names: Names) -> Counter[ObjectI
     return found
 
 
-def endless_changes(run: RunOutcome, names: Names) -> list[Difference]:
+def endless_changes(run: RunOutcome, names: NamePatterns) -> list[Difference]:
     """Return the objects whose writes did not end."""
-    return loops(run.unsettled_changes, run.writers, names, max(len(run.phases) - 1, 0))
+    return find_write_loops(run.unsettled_changes, run.writers, names, max(len(run.phases) - 1, 0))

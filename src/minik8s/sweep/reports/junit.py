@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 from xml.etree.ElementTree import Element, SubElement, indent, tostring
 
-from minik8s.sweep.reports.text import text
+from minik8s.sweep.reports.text import format_finding
 from minik8s.sweep.verdict.results import SweepResult
 
 _SUITE = "minik8s sweep"
@@ -14,14 +14,14 @@ _NOT_IN_XML = re.compile("\x1b\\[[0-9;]*m|[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udf
 """The colors of logs, and other characters that XML does not allow."""
 
 
-class _Case(NamedTuple):
+class _TestCase(NamedTuple):
     name: str
     result: str = ""  # failure, error or skipped
     message: str = ""
     details: str = ""
 
 
-def junit(result: SweepResult, command: Sequence[str], hide: Callable[[str], str]) -> str:
+def render_junit(result: SweepResult, command: Sequence[str], hide: Callable[[str], str]) -> str:
     """Return the document. `hide` removes the values of Secrets from a text."""
 
     def clean(text: str) -> str:
@@ -29,7 +29,7 @@ def junit(result: SweepResult, command: Sequence[str], hide: Callable[[str], str
 
     cases = [*_special_cases(result, command)]
     others = {each.id for each in result.judged} | ({_UNDISTURBED} if result.undisturbed else set())
-    cases += map(_Case, sorted(others - {each.name.partition(" ")[0] for each in cases}))
+    cases += map(_TestCase, sorted(others - {each.name.partition(" ")[0] for each in cases}))
     root, results = Element("testsuites"), [each.result for each in cases]
     suite = SubElement(root, "testsuite", name=_SUITE, tests=str(len(cases)), time=f"{result.lasted_s:.1f}")
     for attribute, kind in (("failures", "failure"), ("errors", "error"), ("skipped", "skipped")):
@@ -43,17 +43,17 @@ def junit(result: SweepResult, command: Sequence[str], hide: Callable[[str], str
     return f'<?xml version="1.0" encoding="utf-8"?>\n{tostring(root, encoding="unicode")}\n'
 
 
-def _special_cases(result: SweepResult, command: Sequence[str]) -> Iterator[_Case]:
+def _special_cases(result: SweepResult, command: Sequence[str]) -> Iterator[_TestCase]:
     """Yield the cases that have not simply passed."""
     for number, found in enumerate(result.findings, 1):
         name = found.disturbance.id if found.disturbance else f"{_UNDISTURBED} {found.id}"
-        yield _Case(name, "failure", found.sentence, text(found, number, command))
-        yield from (_Case(each.id, "skipped", f"it has the same effect as {name}") for each in found.alike)
+        yield _TestCase(name, "failure", found.sentence, format_finding(found, number, command))
+        yield from (_TestCase(each.id, "skipped", f"it has the same effect as {name}") for each in found.alike)
     for found, reason in result.accepted:
         names = [each.id for each in (found.disturbance, *found.alike) if each] or [f"{_UNDISTURBED} {found.id}"]
-        yield from (_Case(name, "skipped", f"{found.id} is accepted: {reason}") for name in names)
-    yield from (_Case(each.name, "skipped", each.reason) for each in result.without_effect)
-    yield from (_Case(each.id, "skipped", "the budget did not suffice") for each in result.over_budget)
-    yield from (_Case(each.name, "error", f"not tried: {each.reason}") for each in result.not_tried)
+        yield from (_TestCase(name, "skipped", f"{found.id} is accepted: {reason}") for name in names)
+    yield from (_TestCase(each.name, "skipped", each.reason) for each in result.without_effect)
+    yield from (_TestCase(each.id, "skipped", "the budget did not suffice") for each in result.over_budget)
+    yield from (_TestCase(each.name, "error", f"not tried: {each.reason}") for each in result.not_tried)
     if result.has_ended_early:
-        yield _Case("sweep", "error", result.error or "interrupted")
+        yield _TestCase("sweep", "error", result.error or "interrupted")

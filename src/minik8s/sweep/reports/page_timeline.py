@@ -5,23 +5,25 @@ from fnmatch import fnmatchcase
 
 from msgspec.structs import replace
 
-from minik8s.sweep.disturbances.classes import cause
+from minik8s.sweep.disturbances.catalog import describe_cause
 from minik8s.sweep.disturbances.disturbance import KILLS, KINDS, Disturbance
-from minik8s.sweep.observation.objects import ObjectId
+from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.outcomes import ProgramEvent
-from minik8s.timeline.document import Focus, Mark, Timeline
+from minik8s.timeline.document import InitialPageFocus, Timeline, TimelineMarker
 
 PROGRAM = "program"
 """The component of the marks about the program under test."""
 _AFTER_MS = 1000.0
 
 
-def with_program(timeline: Timeline, disturbance: Disturbance | None, events: Sequence[ProgramEvent]) -> Timeline:
+def with_program_marks(timeline: Timeline, disturbance: Disturbance | None, events: Sequence[ProgramEvent]) -> Timeline:
     """Return the timeline of a run with marks for the ends and starts of the program, and the disturbance once.
 
     The times of `events` are those of the cluster's clock.
     """
-    marks = [Mark(at_ms=each.at_s * 1000, type=each.type, component=PROGRAM, text=each.text) for each in events]
+    marks = [
+        TimelineMarker(at_ms=each.at_s * 1000, type=each.type, component=PROGRAM, text=each.text) for each in events
+    ]
     requests = list(timeline.requests)
     hit = next((index for index, each in enumerate(requests) if each.fault), None)
     is_shown = hit is not None
@@ -30,24 +32,24 @@ def with_program(timeline: Timeline, disturbance: Disturbance | None, events: Se
         is_shown = True
         if hit is not None:
             # The response was only delayed so that the program could be killed before it.
-            at_ms = max(marks[killed].at_ms, _visible_ms(timeline, hit))
+            at_ms = max(marks[killed].at_ms, _visible_at_ms(timeline, hit))
             marks[killed] = replace(marks[killed], at_ms=at_ms, object=requests[hit].object)
             marks[killed + 1 :] = [replace(each, at_ms=max(each.at_ms, at_ms)) for each in marks[killed + 1 :]]
             requests[hit] = replace(requests[hit], fault="")
     for mark in timeline.marks:
-        if not disturbance or not _is_injection(mark, disturbance):
+        if not disturbance or not _is_injection_mark(mark, disturbance):
             marks.append(mark)
         elif not is_shown:  # Watches are not among the requests.
-            marks.append(replace(mark, text=cause(disturbance).replace("`", "")))
+            marks.append(replace(mark, text=describe_cause(disturbance).replace("`", "")))
     return replace(timeline, requests=requests, marks=sorted(marks, key=lambda mark: mark.at_ms))
 
 
-def at_cause(timeline: Timeline, different: ObjectId) -> Timeline:
+def focus_on_fault(timeline: Timeline, different: ObjectId) -> Timeline:
     """Return the timeline so that its page opens at the fault, with the object that differs.
 
     The idle time at its end, in which the sweep has waited for the program to recover, is cut off.
     """
-    faults = [_visible_ms(timeline, number) for number, each in enumerate(timeline.requests) if each.fault]
+    faults = [_visible_at_ms(timeline, number) for number, each in enumerate(timeline.requests) if each.fault]
     faults += [each.at_ms for each in timeline.marks if each.type == "fault"]
     kind, namespace, name = different
     alike = [each for each in timeline.objects if (each.kind, each.namespace) == (kind, namespace)]
@@ -66,18 +68,18 @@ def at_cause(timeline: Timeline, different: ObjectId) -> Timeline:
             for each in timeline.marks
             if each.at_ms <= end_ms
         ],
-        focus=Focus(at_ms=min(faults, default=None), object=selected),
+        focus=InitialPageFocus(at_ms=min(faults, default=None), object=selected),
     )
 
 
-def _is_injection(mark: Mark, disturbance: Disturbance) -> bool:
+def _is_injection_mark(mark: TimelineMarker, disturbance: Disturbance) -> bool:
     """Whether a mark says that the fault of the disturbance was injected."""
     if disturbance.kind not in KINDS or mark.type != "fault":
         return False
     return mark.text.partition(";")[0] == f"injected the API fault {disturbance.fault.kind}"
 
 
-def _visible_ms(timeline: Timeline, number: int) -> float:
+def _visible_at_ms(timeline: Timeline, number: int) -> float:
     """Return when a request had ended and its change was visible."""
     request = timeline.requests[number]
     changed = [each.at_ms for each in timeline.changes if each.request == number]

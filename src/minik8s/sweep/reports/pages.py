@@ -13,13 +13,13 @@ from minik8s.cluster.faults import fault_log
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.observation.differences import main_difference
 from minik8s.sweep.observation.outcomes import RunOutcome
-from minik8s.sweep.reports.page_timeline import at_cause, with_program
-from minik8s.sweep.reports.text import request_line, text
+from minik8s.sweep.reports.page_timeline import focus_on_fault, with_program_marks
+from minik8s.sweep.reports.text import format_finding, request_line
 from minik8s.sweep.verdict.findings import Finding, requests_around, requests_of
 from minik8s.sweep.verdict.results import SweepResult
 from minik8s.testing.fault_injection import FaultInjection
 from minik8s.testing.html_report import write_page
-from minik8s.timeline.collect import collect
+from minik8s.timeline.collect import collect_timeline
 from minik8s.timeline.document import Timeline, encode
 from minik8s.timeline.faults import cluster_time_ms
 
@@ -31,12 +31,12 @@ def record_timeline(
 ) -> None:
     """Keep in the outcome of a run what has happened in its cluster."""
     try:
-        timeline = collect(cluster.record, cluster.directory, since_ms=(time.time() - lasted_s) * 1000)
-        faults = fault_log.read(cluster.directory)
+        timeline = collect_timeline(cluster.record, cluster.directory, since_ms=(time.time() - lasted_s) * 1000)
+        faults = fault_log.read_faults(cluster.directory)
     except (ClusterError, OSError):
         return  # The finding does not depend on its page.
     events = [each._replace(at_s=cluster_time_ms(each.at_s * 1000, faults) / 1000) for each in outcome.program_events]
-    outcome.timeline = encode(with_program(timeline, disturbance, events))
+    outcome.timeline = encode(with_program_marks(timeline, disturbance, events))
 
 
 def write_pages(file: Path, result: SweepResult, command: Sequence[str], hide: Callable[[str], str]) -> list[Path]:
@@ -45,29 +45,29 @@ def write_pages(file: Path, result: SweepResult, command: Sequence[str], hide: C
     written = []
 
     def write(path: Path, timeline: Timeline, lines: Sequence[str]) -> None:
-        title, summary = hide(_title(command)), hide("\n".join(lines))
+        title, summary = hide(_page_title(command)), hide("\n".join(lines))
         write_page(path, msgspec.structs.replace(timeline, title=title, summary=summary))
         written.append(path)
 
     for number, found in enumerate(result.findings, 1):
         if found.outcome.timeline:
-            timeline = at_cause(_decoded(found.outcome), main_difference(found.differences).object)
-            lines = text(found, number, command).split("\n")
+            timeline = focus_on_fault(_decode_timeline(found.outcome), main_difference(found.differences).object)
+            lines = format_finding(found, number, command).split("\n")
             place = next((index for index, line in enumerate(lines) if line.startswith("   Differences")), len(lines))
-            compared = _beside(found, usual_run, usual_file.name) if usual_run.timeline else []
+            compared = _side_by_side_requests(found, usual_run, usual_file.name) if usual_run.timeline else []
             log = ["   The last lines that the program printed:", *(f"     {line}" for line in found.outcome.log)]
             path = file if number == 1 else file.with_stem(f"{file.stem}-{number}")
             write(path, timeline, [*lines[:place], *compared, *lines[place:], *(log if found.outcome.log else [])])
     if written and usual_run.timeline and any(each.disturbance for each in result.findings):
-        write(usual_file, _decoded(usual_run), [])
+        write(usual_file, _decode_timeline(usual_run), [])
     return written
 
 
-def _decoded(outcome: RunOutcome) -> Timeline:
+def _decode_timeline(outcome: RunOutcome) -> Timeline:
     return msgspec.json.decode(outcome.timeline, type=Timeline)
 
 
-def _beside(found: Finding, usual_run: RunOutcome, page: str) -> list[str]:
+def _side_by_side_requests(found: Finding, usual_run: RunOutcome, page: str) -> list[str]:
     """Return the requests around the disturbance beside those of an undisturbed run at the same point."""
     if not (found.disturbance and found.disturbance.moment.verb):
         return []
@@ -84,7 +84,7 @@ def _beside(found: Finding, usual_run: RunOutcome, page: str) -> list[str]:
     return [f"   {'This run:':{_COLUMN}}   An undisturbed run ({page}):", *rows]
 
 
-def _title(command: Sequence[str]) -> str:
+def _page_title(command: Sequence[str]) -> str:
     """Return what ran. The whole command line is at the end of the text."""
     program = command[command.index("--") + 1 :] if "--" in command else []
     return f"minik8s sweep: {shlex.join(program)}" if program else "minik8s sweep"

@@ -5,12 +5,12 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import groupby
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.disturbances.classes import cause
+from minik8s.sweep.disturbances.catalog import describe_cause
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.observation.differences import REMARKS, Difference, main_difference, rank
-from minik8s.sweep.observation.objects import qualified
-from minik8s.sweep.verdict.findings import Finding, describe, shortened, step_text
-from minik8s.sweep.verdict.results import NotTried, SweepResult
+from minik8s.sweep.observation.comparable_objects import qualified_name
+from minik8s.sweep.observation.differences import REMARKS, Difference, explanation_rank, main_difference
+from minik8s.sweep.verdict.findings import Finding, describe_difference, shorten_line, step_text
+from minik8s.sweep.verdict.results import SkippedSweepPart, SweepResult
 
 _LISTED_MAX = 12
 _ERRORS_MAX = 3
@@ -20,24 +20,31 @@ _NOT_REPEATED = ("--only", "--shard", "--budget", "--accept")
 """Flags with a value that the command for a single disturbance does not have."""
 
 
-def report(result: SweepResult, command: Sequence[str] = ()) -> str:
+def format_report(result: SweepResult, command: Sequence[str] = ()) -> str:
     """Return the whole report. `command` is the command line of the sweep; without it, it was a test."""
-    findings = [text(each, number, command) for number, each in enumerate(result.findings, 1)]
+    findings = [format_finding(each, number, command) for number, each in enumerate(result.findings, 1)]
     remarks = [each for each in result.harmless if main_difference(each.differences).kind in REMARKS]
     sections = [
-        _listed("An undisturbed run ends in this way:", result.undisturbed),
+        _list_with_heading("An undisturbed run ends in this way:", result.undisturbed),
         *([each] for each in findings),
-        _listed("Remarks on what may be intended:", [*map(_with_alike, remarks)]),
-        _listed("Differences that do no harm:", [_with_alike(each) for each in result.harmless if each not in remarks]),
-        _listed("Permissions that no run has used:", result.unused_permissions, len(result.unused_permissions)),
-        _listed("Accepted:", [f"{_with_alike(each)} Reason: {reason}" for each, reason in result.accepted]),
-        _listed("Accepted, but not found any more, so that you can remove them:", result.obsolete),
-        summary(result),
+        _list_with_heading("Remarks on what may be intended:", [*map(_sentence_with_similar, remarks)]),
+        _list_with_heading(
+            "Differences that do no harm:",
+            [_sentence_with_similar(each) for each in result.harmless if each not in remarks],
+        ),
+        _list_with_heading(
+            "Permissions that no run has used:", result.unused_permissions, len(result.unused_permissions)
+        ),
+        _list_with_heading(
+            "Accepted:", [f"{_sentence_with_similar(each)} Reason: {reason}" for each, reason in result.accepted]
+        ),
+        _list_with_heading("Accepted, but not found any more, so that you can remove them:", result.obsolete),
+        summary_lines(result),
     ]
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 
 
-def text(found: Finding, number: int, command: Sequence[str] = ()) -> str:
+def format_finding(found: Finding, number: int, command: Sequence[str] = ()) -> str:
     """Return the report of a finding."""
     lines = []
     if found.disturbance:
@@ -47,14 +54,16 @@ def text(found: Finding, number: int, command: Sequence[str] = ()) -> str:
         lines.append(f"It also happens now and then without any disturbance: in {share}.")
     if found.prevented:
         lines.append(f"It depends on the timing: {found.prevented} disturbances have prevented it.")
-    lines += _listed("The program printed:", [*map(shortened, _printed_errors(found))])
+    lines += _list_with_heading("The program printed:", [*map(shorten_line, _printed_errors(found))])
     heading = (
         "Requests of the program around this moment:" if found.disturbance else "The last requests of the program:"
     )
-    lines += _listed(heading, [*map(request_line, found.requests)])
+    lines += _list_with_heading(heading, [*map(request_line, found.requests)])
     if found.disturbance or main_difference(found.differences).kind not in _WITHOUT_COMPARISON:
-        lines += _differences(found)
-    lines += _listed("Single runs ended in the same way if", [f"- {cause(each)}" for each in found.alike])
+        lines += _difference_lines(found)
+    lines += _list_with_heading(
+        "Single runs ended in the same way if", [f"- {describe_cause(each)}" for each in found.alike]
+    )
     if command:
         lines.append(f"To repeat this run: {shlex.join(repeat_command(command, found.disturbance, found.hide))}")
     elif found.disturbance:
@@ -66,13 +75,13 @@ def text(found: Finding, number: int, command: Sequence[str] = ()) -> str:
     return "\n".join([f"{number}. {found.sentence}", *(f"   {line}" for line in lines)])
 
 
-def summary(result: SweepResult) -> list[str]:
+def summary_lines(result: SweepResult) -> list[str]:
     """Return the last lines of a report: the number of findings, and what has become of the other disturbances."""
-    findings = counted(len(result.findings), "finding") if result.findings else "no findings"
+    findings = format_count(len(result.findings), "finding") if result.findings else "no findings"
     if not (result.findings or result.is_complete):
         findings = "no findings, but the sweep is incomplete" if result.disturbances else "no result"
     accepted = f", {len(result.accepted)} accepted" if result.accepted else ""
-    lines = [f"{counted(result.disturbances, 'disturbance')} in {result.lasted_s:.0f} s: {findings}{accepted}"]
+    lines = [f"{format_count(result.disturbances, 'disturbance')} in {result.lasted_s:.0f} s: {findings}{accepted}"]
     if result.has_ended_early:
         end = "interrupted" if result.is_interrupted else f"ended early by an error ({result.error})"
         lines.append(f"{end}: {result.tried} of {result.planned} disturbances were tried")
@@ -81,22 +90,26 @@ def summary(result: SweepResult) -> list[str]:
     if result.unconfirmed:
         how = ", which is not confirmed" if result.has_ended_early else " once, but not when they were repeated"
         lines.append(f"{len(result.unconfirmed)} more had an effect{how}")
-    lines += _listed(f"{len(result.without_effect)} more took no effect:", _reasons(result.without_effect))
+    lines += _list_with_heading(
+        f"{len(result.without_effect)} more took no effect:", _reason_lines(result.without_effect)
+    )
     if result.over_budget:
         kinds = [each.kind for each in result.over_budget]
         counts = ", ".join(f"{kinds.count(kind)} {kind}" for kind in dict.fromkeys(kinds))
         lines.append(f"the budget did not suffice for {len(kinds)} more: {counts}")
-    return lines + _listed("not tried:", _reasons(result.not_tried))
+    return lines + _list_with_heading("not tried:", _reason_lines(result.not_tried))
 
 
-def progress(tried: int, planned: int, repetitions: int, left_s: float) -> str:
+def progress_line(tried: int, planned: int, repetitions: int, left_s: float) -> str:
     """Return a line that tells how far a sweep is. `repetitions`: how many runs are left that repeat an effect."""
     time = f"{max(5, round(left_s / 5) * 5)} s" if left_s < 100 else f"{round(left_s / 60)} min"
-    waiting = f"; waiting for the program to recover in {counted(repetitions, 'repetition')}" if repetitions else ""
-    return f"{tried} of {counted(planned, 'disturbance')} tried{waiting}; about {time} left"
+    waiting = (
+        f"; waiting for the program to recover in {format_count(repetitions, 'repetition')}" if repetitions else ""
+    )
+    return f"{tried} of {format_count(planned, 'disturbance')} tried{waiting}; about {time} left"
 
 
-def counted(count: int, noun: str) -> str:
+def format_count(count: int, noun: str) -> str:
     """Return a number with a noun in its singular or plural."""
     return f"{count} {noun}{'' if count == 1 else 's'}"
 
@@ -116,8 +129,8 @@ def repeat_command(
 
 def request_line(request: LoggedRequest) -> str:
     """Return a request with its time and its result."""
-    place = " ".join(filter(None, (request.verb, request.resource, qualified(request.namespace, request.name))))
-    return f"{request.at[11:23]} {place}: {request.code or 'no response'}  {shortened(request.message)}".rstrip()
+    place = " ".join(filter(None, (request.verb, request.resource, qualified_name(request.namespace, request.name))))
+    return f"{request.at[11:23]} {place}: {request.code or 'no response'}  {shorten_line(request.message)}".rstrip()
 
 
 def _printed_errors(found: Finding) -> list[str]:
@@ -127,7 +140,7 @@ def _printed_errors(found: Finding) -> list[str]:
     return found.errors[:_ERRORS_MAX]
 
 
-def _differences(found: Finding) -> Iterator[str]:
+def _difference_lines(found: Finding) -> Iterator[str]:
     others = "undisturbed runs" if found.disturbance else "other undisturbed runs"
     others = "the runs with these disturbances" if found.prevented else others
     steps = found.outcome.steps
@@ -135,9 +148,11 @@ def _differences(found: Finding) -> Iterator[str]:
     def step(one: Difference) -> int:
         return one.phase if steps and one.kind not in _OF_THE_WHOLE_RUN else -1
 
-    for phase, differences in groupby(sorted(found.differences, key=lambda one: (step(one), rank(one))), step):
+    for phase, differences in groupby(
+        sorted(found.differences, key=lambda one: (step(one), explanation_rank(one))), step
+    ):
         heading = f"Differences from {others}{f' {step_text(phase, steps)}' if phase >= 0 else ''}:"
-        yield from _listed(heading, [*map(_difference_line, differences)])
+        yield from _list_with_heading(heading, [*map(_difference_line, differences)])
 
 
 def _difference_line(one: Difference) -> str:
@@ -148,18 +163,20 @@ def _difference_line(one: Difference) -> str:
             return f"{one.object}: {one.expected} → {one.actual}"
         case "failed":
             return f"the test fails: {one.actual}"
-    return describe(one)
+    return describe_difference(one)
 
 
-def _with_alike(found: Finding) -> str:
-    return found.sentence + (f" Also after {counted(len(found.alike), 'other disturbance')}." if found.alike else "")
+def _sentence_with_similar(found: Finding) -> str:
+    return found.sentence + (
+        f" Also after {format_count(len(found.alike), 'other disturbance')}." if found.alike else ""
+    )
 
 
-def _reasons(parts: Sequence[NotTried]) -> list[str]:
+def _reason_lines(parts: Sequence[SkippedSweepPart]) -> list[str]:
     return [f"{each.name}: {each.reason}" for each in parts]
 
 
-def _listed(heading: str, lines: Sequence[str], count: int = _LISTED_MAX) -> list[str]:
+def _list_with_heading(heading: str, lines: Sequence[str], count: int = _LISTED_MAX) -> list[str]:
     """Return a heading with the first lines of a list; nothing if that is empty."""
     more = [f"and {len(lines) - count} more"] if len(lines) > count else []
     return [heading, *(f"  {line}" for line in (*lines[:count], *more))] if lines else []

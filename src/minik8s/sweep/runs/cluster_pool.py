@@ -53,22 +53,22 @@ class ClusterPool:
         self._tasks.put((future, task))  # type: ignore[arg-type]
         return future
 
-    def grow(self) -> None:
+    def add_worker(self) -> None:
         """Add a thread, which starts its cluster with its first task."""
-        self.threads.append(threading.Thread(target=self.work, name=f"minik8s-sweep-{len(self.threads)}"))
+        self.threads.append(threading.Thread(target=self.run_worker, name=f"minik8s-sweep-{len(self.threads)}"))
         self.threads[-1].start()
 
-    def work(self) -> None:
+    def run_worker(self) -> None:
         """Run tasks until the queue ends, all in the same cluster as long as none fails."""
         cluster = _ReplaceableCluster(self._make)
         try:
             while entry := self._tasks.get():
                 if entry[0].set_running_or_notify_cancel():
-                    self._execute(*entry, cluster)
+                    self._execute_task(*entry, cluster)
         finally:
             cluster.delete()
 
-    def _execute(
+    def _execute_task(
         self, future: "Future[object]", task: Callable[[SweepCluster], object], cluster: _ReplaceableCluster
     ) -> None:
         """Run a task. If it fails, repeat it in a new cluster: a busy machine or a dead process can be the reason."""
@@ -93,7 +93,7 @@ class ClusterPool:
             self._failures.append(failures[-1])
         future.set_exception(failures[-1])
 
-    def end(self, threads: int) -> None:
+    def stop_workers(self, threads: int) -> None:
         """Let the threads end after the tasks that they have begun."""
         with suppress(queue.Empty):
             while entry := self._tasks.get_nowait():
@@ -108,10 +108,10 @@ def cluster_pool(make: Callable[[], SweepCluster], size: int, cancelled: threadi
     pool = ClusterPool(make, cancelled)
     try:
         for _ in range(size):
-            pool.grow()
+            pool.add_worker()
         yield pool
     finally:
         cancelled.set()
-        pool.end(len(pool.threads))
+        pool.stop_workers(len(pool.threads))
         for thread in pool.threads:
             thread.join()

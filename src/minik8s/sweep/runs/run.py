@@ -13,22 +13,29 @@ from msgspec.structs import replace
 
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.cluster.faults.requests import ApiFault, api_fault
-from minik8s.sweep.disturbances.classes import INJECTIONS
-from minik8s.sweep.disturbances.disturbance import USER, Disturbance, readiness
+from minik8s.cluster.faults.api_faults import ApiFault, inject_api_fault
+from minik8s.sweep.disturbances.catalog import INJECTIONS
+from minik8s.sweep.disturbances.disturbance import USER, Disturbance, readiness_signals
 from minik8s.sweep.disturbances.injection import Injection
 from minik8s.sweep.disturbances.object_client import ObjectClient
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.changes import ChangedObjects, RequestLogReader, StoreChange, resource_of
+from minik8s.sweep.observation.comparable_objects import Document, NamePatterns
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.failures import RepeatedFailures, error_lines
-from minik8s.sweep.observation.objects import Document, Names
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, StepEnd, endless_changes
-from minik8s.sweep.observation.secret_values import SecretValues
-from minik8s.sweep.runs.goals import Goal, UsualObjects
-from minik8s.sweep.runs.settling import Match, Patience, RunTimeouts, Sample, Settling, WaitDecision
-from minik8s.sweep.setup.program import Programs
-from minik8s.sweep.setup.scenario import Scenario, Step, deletion_of, wait
+from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
+from minik8s.sweep.runs.settling import (
+    ActivitySample,
+    ActivityTracker,
+    GoalMatch,
+    RunTimeouts,
+    SettleDetector,
+    WaitDecision,
+)
+from minik8s.sweep.runs.wait_goals import BaselineObjectsGoal, WaitGoal
+from minik8s.sweep.setup.program import ProgramSupervisor
+from minik8s.sweep.setup.scenario import Scenario, Step, deletion_step, idle_step
 from minik8s.testing.cluster_handle import KubectlError
 from minik8s.testing.fault_injection import FaultInjection
 
@@ -49,7 +56,7 @@ class RunEnvironment:
 
     cluster: FaultInjection
     client: ObjectClient
-    programs: Programs
+    programs: ProgramSupervisor
     requests: RequestLogReader
     """The requests of the programs."""
     user_requests: RequestLogReader
@@ -64,7 +71,7 @@ class RunEnvironment:
     """The beginning of the names by which the cluster knows the programs."""
 
 
-class Run:
+class ScenarioRun:
     """One run of a scenario in a cluster that is in its base state. It is the `DisturbedRun` of its disturbance."""
 
     def __init__(
@@ -73,16 +80,16 @@ class Run:
         objects: ChangedObjects,
         timeouts: RunTimeouts,
         baseline: Baseline | None,
-        secrets: SecretValues,
+        secrets: SharedSecretRedactor,
         undisturbed: UndisturbedRuns | None = None,
     ) -> None:
         """Prepare a run. The baseline tells when the programs are ready, and which of them are scripts."""
         self._environment, self._objects, self._timeouts, self._secrets = environment, objects, timeouts, secrets
         self._baseline, self._programs = baseline, environment.programs
         self.cluster, self.recover_s = environment.cluster, timeouts.recover_s
-        self.client, self.undisturbed = environment.client, undisturbed or UndisturbedRuns([], Names([]))
+        self.client, self.undisturbed = environment.client, undisturbed or UndisturbedRuns([], NamePatterns([]))
         self.requests: list[LoggedRequest] = []
-        self.outcome, self._patience, self._failures = RunOutcome(), Patience(timeouts), RepeatedFailures()
+        self.outcome, self._patience, self._failures = RunOutcome(), ActivityTracker(timeouts), RepeatedFailures()
         self._log: deque[str] = deque(maxlen=_LOG_LINES)
         self._changes: list[StoreChange] = []  # since the last sample
         self._missing: set[str] | None = None  # what the programs do before they are ready; None: they are ready
@@ -90,46 +97,46 @@ class Run:
         self._injection: Injection | None = None
         self._injections: list[Injection] = []  # with that of a second fault
 
-    def execute(self, scenario: Scenario, disturbance: Disturbance | None, goal: Goal | None) -> RunOutcome:
+    def execute(self, scenario: Scenario, disturbance: Disturbance | None, goal: WaitGoal | None) -> RunOutcome:
         """Run the scenario, and return how it ended."""
         outcome, begun_s = self.outcome, monotonic()
         outcome.steps = [name for name, _ in scenario.steps]
-        if self._baseline or scenario.steps[0][1] is wait:
+        if self._baseline or scenario.steps[0][1] is idle_step:
             self._scripts = self._baseline.scripts if self._baseline else None
         disturbances = (disturbance, disturbance.then) if disturbance else ()
         self._injections = [INJECTIONS[each.kind](each, self) for each in disturbances if each]
         self._injection = self._injections[0] if disturbance else None
-        if self._injection and isinstance(goal, UsualObjects):
-            goal = goal._replace(relevant=self._injection.relevant)
-        self._environment.requests.new()
-        self._programs.new_log()
+        if self._injection and isinstance(goal, BaselineObjectsGoal):
+            goal = goal._replace(relevant=self._injection.relevant_differences)
+        self._environment.requests.new_requests()
+        self._programs.new_log_lines()
         with ExitStack() as stack:
             for each in self._injections:
                 stack.enter_context(each.stack)
-            self._start()
-            self._run_steps([*(step for _, step in scenario.steps), self._deletion(scenario)], goal)
-            outcome.requests, outcome.hits = self._take_requests(), self._hits()
-        outcome.exit_codes, outcome.ended = self._programs.exit_codes, self._programs.ended
+            self._start_programs()
+            self._run_steps([*(step for _, step in scenario.steps), self._deletion_step(scenario)], goal)
+            outcome.requests, outcome.hits = self._take_requests(), self._hit_count()
+        outcome.exit_codes, outcome.ended = self._programs.exit_codes, self._programs.finished_programs
         outcome.failed = self._programs.failed
         outcome.program_events, outcome.log = self._programs.events, [*self._log]
-        outcome.changes, outcome.changed = self._objects.all(), self._objects.resources()
+        outcome.changes, outcome.changed = self._objects.all_changes(), self._objects.resources()
         warnings = (each for each in self.events() if each.get("type") == "Warning")
         outcome.warning_reasons = frozenset(each.get("reason", "") for each in warnings)
         outcome.lasted_s = monotonic() - begun_s
         return outcome
 
-    def inject(self, fault: Fault, stack: ExitStack) -> ApiFault:
+    def inject_fault(self, fault: Fault, stack: ExitStack) -> ApiFault:
         """Inject a fault for the requests of the programs, until the stack is closed."""
         fault = replace(fault, meant=replace(fault.meant, user=f"{self._environment.user_prefix}*"))
-        return stack.enter_context(api_fault(self.cluster.record, self.cluster.directory, fault))
+        return stack.enter_context(inject_api_fault(self.cluster.record, self.cluster.directory, fault))
 
-    def restart(self, user: str = "") -> None:
+    def restart_programs(self, user: str = "") -> None:
         """Kill the program of a user, or else all, and start them again."""
         self._read_requests()
-        self._expect_start()
+        self._expect_program_start()
         users = {program.user for program in self._programs.programs}
         for each in {user} & users or users:
-            self._programs.restart_killed(each)
+            self._programs.kill_and_restart(each)
 
     def use_previous_release(self, *, is_used: bool) -> None:
         """Stop the programs, and choose which release starts next."""
@@ -139,28 +146,32 @@ class Run:
         """Return a change of a resource that the run has not judged yet; None if none comes soon."""
         deadline_s = monotonic() + _EXECUTED_S
         while True:
-            self._changes += self._objects.new()
+            self._changes += self._objects.new_changes()
             change = next((each for each in self._changes if resource_of(each.key) == resource), None)
             if change or monotonic() > deadline_s:
                 return change
             sleep(_EXECUTED_S / 100)
 
-    def settle(self, *, is_patient: bool = False) -> None:
+    def wait_until_settled(self, *, is_patient: bool = False) -> None:
         """Wait until nothing changes any more. `is_patient`: in repetitions, give the programs time to recover."""
         if not self._is_looping():
-            self._wait((lambda: Match.WRONG) if is_patient and not self._timeouts.is_brief else None)
+            self._poll_until_settled((lambda: GoalMatch.WRONG) if is_patient and not self._timeouts.is_brief else None)
 
-    def recover(self, is_done: Callable[[], bool]) -> bool:
+    def wait_for_recovery(self, is_done: Callable[[], bool]) -> bool:
         """Wait until the run has settled with a condition met, for as long as programs may take to recover."""
-        return self._wait(lambda: Match.EXACT if is_done() else Match.WRONG) is WaitDecision.REACHED
+        return (
+            self._poll_until_settled(lambda: GoalMatch.EXACT if is_done() else GoalMatch.WRONG) is WaitDecision.REACHED
+        )
 
-    def documents(self) -> list[Document]:
+    def changed_objects(self) -> list[Document]:
         """Return the objects that differ from the base state, without the values of Secrets."""
-        return self._secrets.hidden(self._objects.documents())
+        return self._secrets.redact_secrets(self._objects.current_objects())
 
     def differences(self) -> list[Difference]:
         """Return how the objects differ from those at the end of this step in the undisturbed runs."""
-        return self._baseline.phase_differences(len(self.outcome.phases), self.documents()) if self._baseline else []
+        return (
+            self._baseline.phase_differences(len(self.outcome.phases), self.changed_objects()) if self._baseline else []
+        )
 
     def events(self) -> list[Document]:
         """Return the Events of this run, a version for each time that one was recorded."""
@@ -170,21 +181,21 @@ class Run:
         """Return the exit codes of the programs that have failed in this run."""
         return self._programs.exit_codes
 
-    def _start(self) -> None:
+    def _start_programs(self) -> None:
         for each in self._injections:
             each.before_start()
         if not self._programs.are_running:
             self._programs.start()
-            self._expect_start()
-            self._wait((lambda: Match.EXACT) if self._baseline else None, has_events=False)
+            self._expect_program_start()
+            self._poll_until_settled((lambda: GoalMatch.EXACT) if self._baseline else None, has_events=False)
             self.outcome.start_requests = self._take_requests()
-            self.outcome.readiness = readiness(self.outcome.start_requests)
+            self.outcome.readiness = readiness_signals(self.outcome.start_requests)
         for each in self._injections:
             each.before_steps()
 
-    def _run_steps(self, steps: list[Step], goal: Goal | None) -> None:
+    def _run_steps(self, steps: list[Step], goal: WaitGoal | None) -> None:
         outcome, injection = self.outcome, self._injection
-        self._environment.user_requests.new()
+        self._environment.user_requests.new_requests()
         for phase, step in enumerate(steps):
             if phase == len(outcome.steps):  # What has failed before the deletion is judged already.
                 self._failures = RepeatedFailures()
@@ -192,42 +203,42 @@ class Run:
                 injection.run_step(phase, partial(self._run_step, step))
             else:
                 self._run_step(step)
-            compare = (lambda: goal.compare(self._step_end())) if goal else None
-            is_reached = not self._is_looping() and self._wait(compare) is WaitDecision.REACHED
+            compare = (lambda: goal.compare(self._state_after_step())) if goal else None
+            is_reached = not self._is_looping() and self._poll_until_settled(compare) is WaitDecision.REACHED
             if not phase and is_reached and injection and injection.after_first_step() and not self._is_looping():
-                self._wait(compare)
-            end = self._step_end()
+                self._poll_until_settled(compare)
+            end = self._state_after_step()
             outcome.first_step_requests = outcome.first_step_requests if phase else len(self.requests)
-            is_last = not self._is_looping() and self._judge(end, goal)
+            is_last = not self._is_looping() and self._judge_step(end, goal)
             outcome.phases.append([*end.documents])
             outcome.refused[phase], outcome.errors[phase] = [*end.refused], [*end.errors]
             if self._is_looping():
-                outcome.writers = self._writers()
+                outcome.writers = self._writers_by_revision()
                 return
             if is_last:
                 return
 
-    def _judge(self, end: StepEnd, goal: Goal | None) -> bool:
+    def _judge_step(self, end: StepEnd, goal: WaitGoal | None) -> bool:
         """Let the disturbance judge the end of a step. Returns whether the later steps are left out."""
-        if not (self._injection and isinstance(goal, UsualObjects)):
+        if not (self._injection and isinstance(goal, BaselineObjectsGoal)):
             return bool(goal and goal.ends_run(end))
         differences = goal.differences(end)
-        if (judged := self._injection.conclude(end, differences)) is not None:
+        if (judged := self._injection.judge_step(end, differences)) is not None:
             self.outcome.judged[end.phase] = judged
         return self._injection.is_over or any(map(is_harmful, [*differences, *(judged or ())]))
 
     def _is_looping(self) -> bool:
-        return bool(endless_changes(self.outcome, self._baseline.names if self._baseline else Names([])))
+        return bool(endless_changes(self.outcome, self._baseline.names if self._baseline else NamePatterns([])))
 
-    def _hits(self) -> int:
-        hits = [each.hits for each in self._injections]
+    def _hit_count(self) -> int:
+        hits = [each.hit_count for each in self._injections]
         return sum(hits) if all(hits) else 0
 
-    def _deletion(self, scenario: Scenario) -> Step:
+    def _deletion_step(self, scenario: Scenario) -> Step:
         def delete(cluster: FaultInjection) -> None:
-            by_programs = [] if scenario.steps[0][1] is not wait else self.outcome.start_requests
-            requests = [*by_programs, *self._environment.user_requests.new()]
-            for step in scenario.deletion or [deletion_of(requests)]:
+            by_programs = [] if scenario.steps[0][1] is not idle_step else self.outcome.start_requests
+            requests = [*by_programs, *self._environment.user_requests.new_requests()]
+            for step in scenario.deletion or [deletion_step(requests)]:
                 step(cluster)
 
         return delete
@@ -241,15 +252,15 @@ class Run:
             text = "".join([*traceback.format_exception_only(error), *traceback.format_exception(error)])
             self.outcome.failure = self.outcome.failure or text
 
-    def _step_end(self) -> StepEnd:
-        phase, documents = len(self.outcome.phases), self.documents()
+    def _state_after_step(self) -> StepEnd:
+        phase, documents = len(self.outcome.phases), self.changed_objects()
         left = len(self.outcome.steps) - phase
-        return StepEnd(phase, left, documents, self._failures.requests, self._failures.errors)
+        return StepEnd(phase, left, documents, self._failures.requests, self._failures.logged_errors)
 
-    def _wait(self, compare: Callable[[], Match] | None, *, has_events: bool = True) -> WaitDecision:
+    def _poll_until_settled(self, compare: Callable[[], GoalMatch] | None, *, has_events: bool = True) -> WaitDecision:
         """Poll until the run has settled, or never will. Before the first step, there are no events to come late."""
         delay_s = self._injection.delay_s if self._injection and has_events else 0.0
-        settling = Settling(self._timeouts, self._patience, monotonic(), compare, delay_s)
+        settling = SettleDetector(self._timeouts, self._patience, monotonic(), compare, delay_s)
         self._environment.passed_s()
         decision = WaitDecision.WAIT
         while decision in (WaitDecision.WAIT, WaitDecision.SYNC):
@@ -257,18 +268,18 @@ class Run:
                 self._environment.make_request()
             elif self._environment.cancelled.wait(_POLL_EVERY_S):
                 raise SweepCancelled
-            decision = settling.decide(self._sample(is_synced=decision is WaitDecision.SYNC))
+            decision = settling.decide(self._take_sample(is_synced=decision is WaitDecision.SYNC))
         self.outcome.unsettled_changes += settling.last_changes
         return decision
 
-    def _sample(self, *, is_synced: bool) -> Sample:
-        self._changes += self._objects.new()
+    def _take_sample(self, *, is_synced: bool) -> ActivitySample:
+        self._changes += self._objects.new_changes()
         requests, log = self._read_requests(), self._read_log()
         is_disturbed = any([each.poll(monotonic()) for each in self._injections])  # noqa: C419 - each must act
         self._programs.restart_failed()
         changes, self._changes = self._changes, []
         self._failures.add(monotonic(), requests, log, has_changed=bool(changes))
-        return Sample(
+        return ActivitySample(
             monotonic(),
             self._environment.passed_s(),
             changes,
@@ -276,28 +287,28 @@ class Run:
             is_busy=not is_synced and self._programs.is_busy(),  # The sample before this one has measured it.
             is_starting=self._missing is not None,
             is_disturbed=is_disturbed,
-            has_script=self._has_script(),
+            has_script=self._is_script_running(),
             exits=len(self._programs.exit_codes),
-            hits=self._hits() if self._programs.exit_codes else 0,
+            hits=self._hit_count() if self._programs.exit_codes else 0,
         )
 
-    def _has_script(self) -> bool:
+    def _is_script_running(self) -> bool:
         """Whether a script has yet to end. It may be idle between two of its steps."""
         if self._scripts is not None:
-            return bool(self._scripts and self._scripts - self._programs.ended)
-        ended, programs = self._programs.ended, self._programs.programs
+            return bool(self._scripts and self._scripts - self._programs.finished_programs)
+        ended, programs = self._programs.finished_programs, self._programs.programs
         left = {program.user for number, program in enumerate(programs) if number not in ended}
         # Those beside an ended script are controllers if they watch.
-        return bool(left - self._environment.requests.watching if ended else left)
+        return bool(left - self._environment.requests.watching_users if ended else left)
 
-    def _expect_start(self) -> None:
+    def _expect_program_start(self) -> None:
         self._missing = set(self._baseline.readiness if self._baseline else ())
 
     def _read_requests(self) -> list[LoggedRequest]:
-        new = self._environment.requests.new()
+        new = self._environment.requests.new_requests()
         self.requests += new
         if self._missing is not None and self.requests:
-            self._missing = self._missing - readiness(new) or None
+            self._missing = self._missing - readiness_signals(new) or None
         return new
 
     def _take_requests(self) -> list[LoggedRequest]:
@@ -306,14 +317,14 @@ class Run:
         return sorted(requests, key=lambda each: each.at)  # The log has them in the order of their responses.
 
     def _read_log(self) -> list[str]:
-        if lines := self._programs.new_log():
+        if lines := self._programs.new_log_lines():
             self._log += lines
             self.outcome.error_log = error_lines([*self.outcome.error_log, *lines])[:_ERRORS_MAX]
         return lines
 
-    def _writers(self) -> dict[int, str]:
+    def _writers_by_revision(self) -> dict[int, str]:
         self._read_requests()
         own = {revision: "the program" for each in self.requests for revision in each.revisions}
-        others = self._environment.requests.writers()
+        others = self._environment.requests.writers_by_revision()
         prefix = self._environment.user_prefix
         return {revision: user for revision, user in others.items() if not user.startswith(prefix)} | own

@@ -11,7 +11,7 @@ from enum import Enum, auto
 import msgspec
 
 from minik8s.sweep.observation.changes import StoreChange
-from minik8s.sweep.observation.loops import state_of
+from minik8s.sweep.observation.write_loops import state_fingerprint
 
 _START_S = 30.0
 """How long a program may take to start its watches, and to become the leader."""
@@ -47,7 +47,7 @@ class RunTimeouts(msgspec.Struct, frozen=True):
     """Whether a run may use the programs of the run before it, which saves their start."""
 
 
-class Match(Enum):
+class GoalMatch(Enum):
     """How the state of a cluster compares with the goal of a step."""
 
     EXACT = auto()
@@ -65,7 +65,7 @@ class WaitDecision(Enum):
     ENDLESS = auto()
 
 
-class Sample(msgspec.Struct, frozen=True):
+class ActivitySample(msgspec.Struct, frozen=True):
     """What a run has observed at one moment."""
 
     now_s: float
@@ -88,7 +88,7 @@ class Sample(msgspec.Struct, frozen=True):
     """How often the programs have failed in this run, and how many requests the disturbance has affected."""
 
 
-class Patience:
+class ActivityTracker:
     """Decides whether a run still waits for its programs. One object serves all steps of a run."""
 
     def __init__(self, timeouts: RunTimeouts) -> None:
@@ -96,7 +96,7 @@ class Patience:
         self._starting_s = self._script_idle_s = 0.0
         self._exits = 0  # when an object changed last
 
-    def is_active(self, sample: Sample) -> bool:
+    def is_active(self, sample: ActivitySample) -> bool:
         """Whether the programs are working, or are expected to."""
         if sample.changes:
             self._exits, self._script_idle_s = sample.exits, 0.0
@@ -110,15 +110,15 @@ class Patience:
         return sample.has_script and self._script_idle_s < self._script_max_s
 
 
-class Settling:
+class SettleDetector:
     """The wait after one step of a run."""
 
     def __init__(
         self,
         timeouts: RunTimeouts,
-        patience: Patience,
+        patience: ActivityTracker,
         now_s: float,
-        goal: Callable[[], Match] | None = None,
+        goal: Callable[[], GoalMatch] | None = None,
         delay_s: float = 0.0,
     ) -> None:
         """`delay_s`: for this time after a change, nothing may happen only because of the disturbance."""
@@ -134,7 +134,7 @@ class Settling:
         self.last_changes: list[StoreChange] = []
         """After the decision ENDLESS: the changes that did not end."""
 
-    def decide(self, sample: Sample) -> WaitDecision:
+    def decide(self, sample: ActivitySample) -> WaitDecision:
         """Take the next sample, and return what to do."""
         self._waited_s += sample.running_s
         self._quiet_s += sample.running_s
@@ -147,7 +147,7 @@ class Settling:
             return WaitDecision.ENDLESS
         is_over = self._quiet_s >= min(self._long_s, _LOAD_S) and sample.now_s - self._active_s >= self._long_s
         if is_over or (self._goal and self._quiet_s >= self._compare_at_s):
-            return self._compare(is_over=is_over) if sample.is_synced else WaitDecision.SYNC
+            return self._compare_with_goal(is_over=is_over) if sample.is_synced else WaitDecision.SYNC
         limit_s = self._long_s + self._timeouts.endless_s
         if sample.has_script or not self._changes:
             limit_s = max(limit_s, _BUSY_S)
@@ -158,15 +158,15 @@ class Settling:
             return WaitDecision.ENDLESS
         return WaitDecision.WAIT
 
-    def _compare(self, *, is_over: bool) -> WaitDecision:
-        match = self._goal() if self._goal else Match.EXACT
+    def _compare_with_goal(self, *, is_over: bool) -> WaitDecision:
+        match = self._goal() if self._goal else GoalMatch.EXACT
         tolerated_s = self._delay_s + self._timeouts.settle_s
-        if match is Match.EXACT or (match is Match.TOLERABLE and (is_over or self._quiet_s >= tolerated_s)):
+        if match is GoalMatch.EXACT or (match is GoalMatch.TOLERABLE and (is_over or self._quiet_s >= tolerated_s)):
             return WaitDecision.REACHED
         self._compare_at_s = tolerated_s if self._quiet_s < tolerated_s else self._quiet_s + _COMPARE_EVERY_S
         return WaitDecision.MISSED if is_over else WaitDecision.WAIT
 
-    def _is_looping(self, sample: Sample) -> bool:
+    def _is_looping(self, sample: ActivitySample) -> bool:
         """Whether objects have changed many times, and for long, without any reaching a new state."""
         if sample.is_disturbed:
             self._repeated, self._progress_s = 0, sample.now_s
@@ -174,7 +174,7 @@ class Settling:
         for change in sample.changes:
             self._repeated += 1
             self._counts[change.key] += 1
-            state = state_of(change) if self._counts[change.key] > _USUAL_CHANGES else change
+            state = state_fingerprint(change) if self._counts[change.key] > _USUAL_CHANGES else change
             if state not in self._states:
                 self._states.add(state)
                 self._repeated, self._progress_s = 0, sample.now_s

@@ -12,22 +12,22 @@ from msgspec.structs import replace
 from minik8s.cluster import rewind
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.cluster.directory.certificates import ADMINISTRATOR, Certificates
+from minik8s.cluster.directory.certificates import ADMINISTRATOR, ClusterCertificates
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.object_client import ObjectClient
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.observation.changes import ChangedObjects, RequestLogReader, store_watch
-from minik8s.sweep.observation.cpu_times import RunningTime
+from minik8s.sweep.observation.changes import ChangedObjects, RequestLogReader, watch_store
+from minik8s.sweep.observation.comparable_objects import Document
+from minik8s.sweep.observation.cpu_times import UncontendedTimeMeter
 from minik8s.sweep.observation.differences import Exemptions, is_harmful
-from minik8s.sweep.observation.loops import is_ignored_change
-from minik8s.sweep.observation.objects import Document
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
-from minik8s.sweep.observation.secret_values import SecretValues
-from minik8s.sweep.runs.goals import Goal
-from minik8s.sweep.runs.run import Run, RunEnvironment
+from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
+from minik8s.sweep.observation.write_loops import is_ignored_change
+from minik8s.sweep.runs.run import RunEnvironment, ScenarioRun
 from minik8s.sweep.runs.settling import RunTimeouts
-from minik8s.sweep.setup.cluster_programs import programs_in
+from minik8s.sweep.runs.wait_goals import WaitGoal
+from minik8s.sweep.setup.cluster_programs import prepare_programs
 from minik8s.sweep.setup.clusters import NewCluster
 from minik8s.sweep.setup.leases import ProgramLeases
 from minik8s.sweep.setup.scenario import Scenario
@@ -44,7 +44,7 @@ class SweepCluster:
         new_cluster: NewCluster,
         mark: str,
         cancelled: threading.Event,
-        secrets: SecretValues,
+        secrets: SharedSecretRedactor,
         exemptions: Exemptions | None = None,
     ) -> None:
         """Prepare runs of a scenario. `mark`: see `exit_guard.kill_at_exit`. Setting `cancelled` cancels runs."""
@@ -55,18 +55,18 @@ class SweepCluster:
     def __enter__(self) -> Self:
         with ExitStack() as stack:
             self._cluster = cluster = stack.enter_context(self._new_cluster())
-            self._certificates = Certificates(cluster.record, cluster.directory / "pki")
-            self._watch = stack.enter_context(store_watch(cluster.record, cluster.directory))
+            self._certificates = ClusterCertificates(cluster.record, cluster.directory / "pki")
+            self._watch = stack.enter_context(watch_store(cluster.record, cluster.directory))
             self._api = stack.enter_context(
-                closing(ApiClient(cluster.url, self._certificates.admin(), keep_alive=True))
+                closing(ApiClient(cluster.url, self._certificates.admin_identity(), keep_alive=True))
             )
             self._leases = ProgramLeases(self._watch, self._api)
-            self._programs = stack.enter_context(programs_in(cluster, self._scenario, self._leases, self._mark))
-            self._before = rewind.objects(cluster.record, self._certificates)
+            self._programs = stack.enter_context(prepare_programs(cluster, self._scenario, self._leases, self._mark))
+            self._before = rewind.read_restorable_objects(cluster.record, self._certificates)
             self._base = {key.removeprefix(rewind.ROOT).decode(): kv.value for key, kv in self._before.items()}
             state = read_state(cluster.directory)
             components = {task.process.pid for task in state.tasks if task.process} if state else set()
-            time = RunningTime(components)
+            time = UncontendedTimeMeter(components)
             prefix = self._scenario.user_prefix
             requests, user_requests = (
                 RequestLogReader(cluster.record, cluster.directory, user) for user in (prefix, ADMINISTRATOR)
@@ -77,8 +77,8 @@ class SweepCluster:
                 self._programs,
                 requests,
                 user_requests,
-                time.passed_s,
-                self._make_request,
+                time.elapsed_s,
+                self._probe_api_server,
                 self._cancelled,
                 user_prefix=prefix,
             )
@@ -93,7 +93,7 @@ class SweepCluster:
         timeouts: RunTimeouts,
         disturbance: Disturbance | None = None,
         baseline: Baseline | None = None,
-        goal: Goal | None = None,
+        goal: WaitGoal | None = None,
         undisturbed: UndisturbedRuns | None = None,
     ) -> RunOutcome:
         """Run the scenario once, and return how it ended.
@@ -106,7 +106,7 @@ class SweepCluster:
         objects = ChangedObjects(self._watch, self._base, self._is_ignored)
         if not self._programs.are_running:
             self._leases.delete()
-        run = Run(self._environment, objects, timeouts, baseline, self._secrets, undisturbed)
+        run = ScenarioRun(self._environment, objects, timeouts, baseline, self._secrets, undisturbed)
         is_usual = False
         try:
             outcome = self._without_secrets(run.execute(self._scenario, disturbance, goal))
@@ -120,7 +120,7 @@ class SweepCluster:
         finally:
             if not is_usual or (disturbance and disturbance.distorts_watches):
                 self._programs.stop()
-            rewind.put_back(self._cluster.record, self._certificates, self._before)
+            rewind.restore_objects(self._cluster.record, self._certificates, self._before)
 
     def definitions(self) -> list[Document]:
         """Return the CustomResourceDefinitions of the base state."""
@@ -137,7 +137,7 @@ class SweepCluster:
         """Hide the values of Secrets in the texts of a run, before a report shortens them."""
         changed = (each.value for each in outcome.changes if each.key.startswith("secrets/") and each.value)
         self._secrets.add([*self._base_objects("secrets/"), *map(msgspec.json.decode, changed)])
-        hide = self._secrets.text
+        hide = self._secrets.redact_text
 
         def hidden(requests: list[LoggedRequest]) -> list[LoggedRequest]:
             return [replace(each, message=hide(each.message)) if each.message else each for each in requests]
@@ -152,7 +152,7 @@ class SweepCluster:
         outcome.refused = {phase: hidden(requests) for phase, requests in outcome.refused.items()}
         return outcome
 
-    def _make_request(self) -> None:
+    def _probe_api_server(self) -> None:
         """Make a request that the API server and the store must handle."""
         with suppress(OSError, http.client.HTTPException):
-            self._api.text("/api/v1/namespaces/default", _REQUEST_S)
+            self._api.get_text("/api/v1/namespaces/default", _REQUEST_S)

@@ -4,23 +4,25 @@ import os
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 
-from minik8s.cluster.directory.certificates import Certificates
-from minik8s.install.local_pod import LocalPod
-from minik8s.install.running import without_placeholders
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.install.local_pod import LocalPodEnvironment
+from minik8s.install.operator_runner import fill_placeholders
 from minik8s.kubectl.connection import kubeconfig
 from minik8s.sweep.setup.leases import ProgramLeases
-from minik8s.sweep.setup.program import Programs, SweptProgram
+from minik8s.sweep.setup.program import ProgramSupervisor, ProgramUnderTest
 from minik8s.sweep.setup.scenario import Scenario
 from minik8s.testing.cluster_handle import ClusterHandle
 from minik8s.testing.exit_guard import VARIABLE
 
 
 @contextmanager
-def programs_in(cluster: ClusterHandle, scenario: Scenario, leases: ProgramLeases, mark: str) -> Iterator[Programs]:
+def prepare_programs(
+    cluster: ClusterHandle, scenario: Scenario, leases: ProgramLeases, mark: str
+) -> Iterator[ProgramSupervisor]:
     """Yield the programs, which are not started yet, and stop them at the end. `mark`: see `kill_at_exit`."""
     directory = cluster.directory / "sweep"  # The files in `logs` are searched for crashes of components.
     (directory / "tmp").mkdir(parents=True)  # Killed programs leave their files here, which end with the cluster.
-    certificates = Certificates(cluster.record, cluster.directory / "pki")
+    certificates = ClusterCertificates(cluster.record, cluster.directory / "pki")
     containers = scenario.installation.containers if scenario.installation else ()
     with ExitStack() as stack:
         programs = []
@@ -28,25 +30,29 @@ def programs_in(cluster: ClusterHandle, scenario: Scenario, leases: ProgramLease
             pod = None
             if scenario.installation and containers:
                 container = containers[number % len(containers)]
-                pod = stack.enter_context(LocalPod(cluster, scenario.installation, container, number))
+                pod = stack.enter_context(LocalPodEnvironment(cluster, scenario.installation, container, number))
                 line, user, environment = pod.command, container.user, pod.environment | scenario.environment
             else:
                 line, user, path = [*command], f"{scenario.user_prefix}:{number}", directory / f"kubeconfig-{number}"
-                kubeconfig.add(path, kubeconfig.entries("sweep", cluster.url, certificates.administrator(user)))
+                kubeconfig.add_entries(
+                    path, kubeconfig.admin_kubeconfig("sweep", cluster.url, certificates.named_admin_identity(user))
+                )
                 own = {"KUBECONFIG": str(path), "TMPDIR": str(directory / "tmp")}
                 environment = os.environ | scenario.environment | own
-            previous = replaced_words(line, *scenario.previous_release) if scenario.previous_release else []
+            previous = replace_words(line, *scenario.previous_release) if scenario.previous_release else []
             line, previous = (
-                [without_placeholders(word, environment["KUBECONFIG"]) for word in each] for each in (line, previous)
+                [fill_placeholders(word, environment["KUBECONFIG"]) for word in each] for each in (line, previous)
             )
             log = directory / f"program-{number}.log"
-            programs.append(SweptProgram(line, environment | {VARIABLE: mark}, log, user, pod, previous))
-        together = Programs(programs, leases if containers else None, has_standby=len(programs) > len(containers))
+            programs.append(ProgramUnderTest(line, environment | {VARIABLE: mark}, log, user, pod, previous))
+        together = ProgramSupervisor(
+            programs, leases if containers else None, has_standby=len(programs) > len(containers)
+        )
         stack.callback(together.stop)
         yield together
 
 
-def replaced_words(line: Sequence[str], old: Sequence[str], new: Sequence[str]) -> list[str]:
+def replace_words(line: Sequence[str], old: Sequence[str], new: Sequence[str]) -> list[str]:
     """Return a command line in which the first occurrence of some words is replaced. Pure."""
     for start in range(len(line)):
         if [*line[start : start + len(old)]] == [*old]:

@@ -13,7 +13,7 @@ from minik8s.sweep.setup.scenario import Scenario
 from minik8s.testing.cluster import Cluster
 from minik8s.testing.fault_injection import FaultInjection, Fork
 from minik8s.testing.snapshots import ClusterSnapshot
-from minik8s.timeline.secrets import redactor_of
+from minik8s.timeline.secret_collection import redactor_of
 
 NewCluster = Callable[[], AbstractContextManager[FaultInjection]]
 _ATTEMPTS = 3
@@ -22,18 +22,18 @@ _FAILED_CALLS = (CallError, ClusterError, HTTPException, OSError)
 
 
 @contextmanager
-def clusters_for(scenario: Scenario) -> Iterator[NewCluster]:
+def cluster_factory(scenario: Scenario) -> Iterator[NewCluster]:
     """Yield a function that starts a cluster in the base state of a scenario.
 
     With simulated pods, the clusters are forks of one snapshot, which start at once and share memory.
     """
     if scenario.engine != "fake":
-        yield partial(_prepared, scenario)
+        yield partial(_prepared_cluster, scenario)
         return
     with ExitStack() as stack:
         for attempts_left in reversed(range(_ATTEMPTS)):
             try:
-                snapshot = stack.enter_context(_snapshot(scenario))
+                snapshot = stack.enter_context(_base_snapshot(scenario))
                 break
             except _FAILED_CALLS:
                 if not attempts_left:
@@ -42,20 +42,20 @@ def clusters_for(scenario: Scenario) -> Iterator[NewCluster]:
 
 
 @contextmanager
-def _snapshot(scenario: Scenario) -> Iterator[ClusterSnapshot[Fork]]:
+def _base_snapshot(scenario: Scenario) -> Iterator[ClusterSnapshot[Fork]]:
     with ExitStack() as stack:
-        with _prepared(scenario) as cluster:
+        with _prepared_cluster(scenario) as cluster:
             saved = stack.enter_context(cluster.snapshot().saved())
         # The cluster has ended. The snapshot can reuse its supervisor, which has imported all modules.
         yield stack.enter_context(saved)
 
 
 @contextmanager
-def _prepared(scenario: Scenario) -> Iterator[Cluster]:
+def _prepared_cluster(scenario: Scenario) -> Iterator[Cluster]:
     flags = scenario.extra_config
     with Cluster(stores=1, apiservers=1, nodes=1, engine=scenario.engine, extra_config=flags) as cluster:
         try:
             prepare(cluster, scenario)
         except InstallError as error:  # The program's log may have Secrets that are in no manifest.
-            raise InstallError(redactor_of(cluster.record, cluster.directory).text(str(error))) from None
+            raise InstallError(redactor_of(cluster.record, cluster.directory).redact_text(str(error))) from None
         yield cluster

@@ -10,7 +10,7 @@ from http.client import HTTPException
 
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.sweep.observation.changes import ChangeLog, StoreChange
-from minik8s.sweep.observation.objects import PEERINGS
+from minik8s.sweep.observation.comparable_objects import PEERINGS
 
 _REQUEST_S = 30.0
 
@@ -23,13 +23,13 @@ class ProgramLeases:
 
     def holders(self) -> set[str]:
         """Return the identities of the leaders."""
-        leases = map(json.loads, _created(self._watch.changes).values())
+        leases = map(json.loads, _created_leases(self._watch.changes).values())
         return {lease.get("spec", {}).get("holderIdentity") or "" for lease in leases}
 
     def delete(self) -> None:
         """Delete the Leases, whose programs must have ended. New ones would have to wait until they expire."""
         with suppress(OSError, HTTPException):  # The programs then only start later.
-            for key in _created(self._watch.changes):
+            for key in _created_leases(self._watch.changes):
                 _, namespace, name = key.split("/")
                 self._api.delete(f"/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{name}", _REQUEST_S)
             for key in {change.key for change in self._watch.changes if change.key.startswith(PEERINGS)}:
@@ -38,7 +38,7 @@ class ProgramLeases:
                 self._api.patch(f"/apis/{group}/v1/{place}{resource}/{name}", {"status": None}, _REQUEST_S)
 
 
-def _created(changes: Iterable[StoreChange]) -> dict[str, bytes]:
+def _created_leases(changes: Iterable[StoreChange]) -> dict[str, bytes]:
     """Return the Leases that these changes have created and not deleted, by their keys."""
     found: dict[str, bytes] = {}
     for change in changes:

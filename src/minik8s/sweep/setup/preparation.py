@@ -9,16 +9,16 @@ from collections.abc import Sequence
 from pathlib import Path
 from time import monotonic, sleep
 
-from minik8s.install import applying
+from minik8s.install import apply_objects
 from minik8s.install.errors import InstallError
-from minik8s.install.installation import Installation, plan
-from minik8s.install.objects import CRD
-from minik8s.install.rendering import render
-from minik8s.install.running import RunningOperator, running
-from minik8s.sweep.observation.changes import ChangedObjects, ChangeLog, RequestLogReader, store_watch
+from minik8s.install.installation_plan import InstallationPlan, plan_installation
+from minik8s.install.manifest_lookup import CRD
+from minik8s.install.manifest_rendering import render
+from minik8s.install.operator_runner import RunningOperator, run_operators
+from minik8s.sweep.observation.changes import ChangedObjects, ChangeLog, RequestLogReader, watch_store
 from minik8s.sweep.setup.leases import ProgramLeases
 from minik8s.sweep.setup.program import READY_S
-from minik8s.sweep.setup.scenario import Scenario, in_namespace
+from minik8s.sweep.setup.scenario import Scenario, namespace_flags
 from minik8s.testing.cluster_handle import ClusterHandle, KubectlError
 from minik8s.testing.exit_guard import VARIABLE, kill_at_exit
 
@@ -33,41 +33,47 @@ def prepare(cluster: ClusterHandle, scenario: Scenario) -> None:
     for path in scenario.crds:
         cluster.install_crds(path)
     if installation := scenario.installation:
-        applying.install(cluster, installation, scenario.report, lambda: _apply_given(cluster, scenario))
+        apply_objects.install(cluster, installation, scenario.report, lambda: _apply_given_manifests(cluster, scenario))
     else:
-        _apply_given(cluster, scenario)
+        _apply_given_manifests(cluster, scenario)
     if installation and installation.containers:
-        _start_once(cluster, scenario, installation)
+        _start_programs_once(cluster, scenario, installation)
     else:
         _check_manifests(cluster, scenario, is_running=False)
 
 
-def _apply_given(cluster: ClusterHandle, scenario: Scenario) -> None:
+def _apply_given_manifests(cluster: ClusterHandle, scenario: Scenario) -> None:
     for path in scenario.given:
         documents = render(path, namespace=scenario.namespace)
-        applying.apply(cluster, [each for each in documents if each["kind"] == CRD], scenario.namespace)
+        apply_objects.apply(cluster, [each for each in documents if each["kind"] == CRD], scenario.namespace)
         if others := [each for each in documents if each["kind"] != CRD]:
             try:
-                cluster.kubectl("apply", *in_namespace(scenario.namespace), "-f", "-", stdin=applying.as_text(others))
+                cluster.kubectl(
+                    "apply", *namespace_flags(scenario.namespace), "-f", "-", stdin=apply_objects.kubectl_input(others)
+                )
             except KubectlError as error:
-                raise InstallError(f"cannot apply {path}: {_reason(error, path)}") from error
-        if scenario.engine == "fake" and not scenario.installation and (skipped := plan(documents, []).unserved):
+                raise InstallError(f"cannot apply {path}: {_kubectl_message(error, path)}") from error
+        if (
+            scenario.engine == "fake"
+            and not scenario.installation
+            and (skipped := plan_installation(documents, []).unserved)
+        ):
             scenario.report(
                 f"simulated pods serve no webhooks, so those of the Service {', '.join(skipped)} are skipped. "
                 f"To let the program serve them, use --install {path} instead of --given"
             )
 
 
-def _start_once(cluster: ClusterHandle, scenario: Scenario, installation: Installation) -> None:
+def _start_programs_once(cluster: ClusterHandle, scenario: Scenario, installation: InstallationPlan) -> None:
     requests = RequestLogReader(cluster.record, cluster.directory, scenario.user_prefix)
-    with store_watch(cluster.record, cluster.directory) as watch:
+    with watch_store(cluster.record, cluster.directory) as watch:
         with (
             kill_at_exit() as mark,
-            running(cluster, installation, scenario.environment | {VARIABLE: mark}) as operators,
+            run_operators(cluster, installation, scenario.environment | {VARIABLE: mark}) as operators,
         ):
             _wait_until_idle(operators, watch, requests)
             _check_manifests(cluster, scenario, is_running=True)
-        ProgramLeases(watch, applying.api_of(cluster)).delete()
+        ProgramLeases(watch, apply_objects.admin_client(cluster)).delete()
 
 
 def _wait_until_idle(operators: Sequence[RunningOperator], watch: ChangeLog, requests: RequestLogReader) -> None:
@@ -76,14 +82,14 @@ def _wait_until_idle(operators: Sequence[RunningOperator], watch: ChangeLog, req
     deadline_s, changed_s = monotonic() + READY_S, monotonic()
     while monotonic() < deadline_s and (silent or monotonic() - changed_s < _IDLE_S):
         sleep(_POLL_EVERY_S)
-        new = requests.new()
+        new = requests.new_requests()
         silent -= {request.user for request in new}
-        if objects.new() or any(request.verb in ("list", "watch") for request in new):
+        if objects.new_changes() or any(request.verb in ("list", "watch") for request in new):
             changed_s = monotonic()
         if not silent:  # Changes that never end are left to the undisturbed runs.
             deadline_s = min(deadline_s, monotonic() + _CHANGING_S)
         for operator in operators:
-            operator.check()
+            operator.check_crash_loop()
 
 
 def _check_manifests(cluster: ClusterHandle, scenario: Scenario, *, is_running: bool) -> None:
@@ -93,13 +99,13 @@ def _check_manifests(cluster: ClusterHandle, scenario: Scenario, *, is_running: 
         documents = render(path, namespace=scenario.namespace)
         has_definitions = has_definitions or any(each["kind"] == CRD for each in documents)
         try:
-            line = ("apply", "--dry-run=server", *in_namespace(scenario.namespace), "-f", "-")
-            cluster.kubectl(*line, stdin=applying.as_text(documents))
+            line = ("apply", "--dry-run=server", *namespace_flags(scenario.namespace), "-f", "-")
+            cluster.kubectl(*line, stdin=apply_objects.kubectl_input(documents))
         except KubectlError as error:
             if _INVALID.search(str(error)) or (is_running and not has_definitions and _UNKNOWN.search(str(error))):
-                raise InstallError(f"the cluster refuses {path}: {_reason(error, path)}") from error
+                raise InstallError(f"the cluster refuses {path}: {_kubectl_message(error, path)}") from error
 
 
-def _reason(error: KubectlError, path: Path) -> str:
+def _kubectl_message(error: KubectlError, path: Path) -> str:
     """Return the message of kubectl without its command line."""
     return str(error).partition(" -f -: ")[2].replace("STDIN", str(path))

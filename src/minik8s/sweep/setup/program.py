@@ -11,7 +11,7 @@ from math import inf
 from pathlib import Path
 from time import monotonic, time
 
-from minik8s.install.local_pod import LocalPod
+from minik8s.install.local_pod import LocalPodEnvironment
 from minik8s.sweep.observation.cpu_times import CpuTimes, cpu_times, wait_for_disk, with_descendants
 from minik8s.sweep.observation.failures import last_error
 from minik8s.sweep.observation.outcomes import ProgramEvent
@@ -25,10 +25,10 @@ _COLOR = re.compile(r"\x1b\[[0-9;]*m")
 _RESTART_S, _RESTART_MAX_S = 0.25, 5.0
 _CPU_SAMPLES = 4
 _BUSY = 0.4
-"""Programs that use more of a CPU during `_CPU_SAMPLES` calls of `Programs.is_busy` are busy."""
+"""Programs that use more of a CPU during `_CPU_SAMPLES` calls of `ProgramSupervisor.is_busy` are busy."""
 
 
-class SweptProgram:
+class ProgramUnderTest:
     """A program under test: one command line, which can be started again after it was killed.
 
     Its processes form a group of their own, so that a signal reaches all of them.
@@ -40,7 +40,7 @@ class SweptProgram:
         environment: Mapping[str, str],
         log: Path,
         user: str = "",
-        pod: LocalPod | None = None,
+        pod: LocalPodEnvironment | None = None,
         previous_command: Sequence[str] = (),
     ) -> None:
         """Prepare a program. `user` is its name in the requests to the cluster. An installed operator has a `pod`."""
@@ -68,7 +68,7 @@ class SweptProgram:
 
     def kill(self) -> None:
         """Kill the program with all of its processes (SIGKILL)."""
-        self._signal(signal.SIGKILL)
+        self._send_signal(signal.SIGKILL)
         if self._process:
             self._process.wait()
         self._process = None
@@ -76,7 +76,7 @@ class SweptProgram:
     def stop(self) -> None:
         """Ask the program to end, and kill it if it does not."""
         if self._process:
-            self._signal(signal.SIGTERM)
+            self._send_signal(signal.SIGTERM)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 self._process.wait(_STOP_S)
         self.kill()
@@ -96,12 +96,12 @@ class SweptProgram:
 
     def is_starting(self) -> bool:
         """Whether the program runs in a pod that is not ready yet, so that its webhooks would refuse a step."""
-        if self._pod and self.is_running and monotonic() < self._ready_by_s and self._pod.why_unready():
+        if self._pod and self.is_running and monotonic() < self._ready_by_s and self._pod.unready_reason():
             return True
         self._ready_by_s = 0.0
         return False
 
-    def holds(self, holders: Iterable[str]) -> bool:
+    def holds_lease(self, holders: Iterable[str]) -> bool:
         """Whether the program is among the holders of Leases, whose identities begin with the name of their pod."""
         return self._pod is not None and self._pod.name in {each.split("_")[0] for each in holders}
 
@@ -109,7 +109,7 @@ class SweptProgram:
         """Return the process of the program and all its descendants."""
         return with_descendants([self._process.pid] if self._process else [])
 
-    def new_log(self) -> list[str]:
+    def new_log_lines(self) -> list[str]:
         """Return the whole lines that the program has printed since the last call; of very many, the last ones."""
         with contextlib.suppress(FileNotFoundError):
             if (size := self._log.stat().st_size) > self._log_position:
@@ -127,17 +127,17 @@ class SweptProgram:
             log.seek(max(self._start_position, self._log.stat().st_size - _LOG_BYTES))
             return last_error(_COLOR.sub("", log.read().decode(errors="replace")).splitlines())
 
-    def _signal(self, number: int) -> None:
+    def _send_signal(self, number: int) -> None:
         if self._process:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(self._process.pid, number)
 
 
-class Programs:
+class ProgramSupervisor:
     """The programs of a scenario. Those that fail are started again, as a Deployment or a Job would do."""
 
     def __init__(
-        self, programs: Sequence[SweptProgram], leases: ProgramLeases | None = None, *, has_standby: bool = False
+        self, programs: Sequence[ProgramUnderTest], leases: ProgramLeases | None = None, *, has_standby: bool = False
     ) -> None:
         """`leases` are those of an installed operator. `has_standby`: whether another instance can take them over."""
         self.programs, self._leases, self._has_standby = programs, leases, has_standby
@@ -153,7 +153,7 @@ class Programs:
         return all(program.is_running for program in self.programs)
 
     @property
-    def ended(self) -> frozenset[int]:
+    def finished_programs(self) -> frozenset[int]:
         """The numbers of the programs that have ended with the exit code 0, as scripts do."""
         return frozenset(
             number for number, program in enumerate(self.programs) if number not in self._due and not program.is_running
@@ -181,11 +181,11 @@ class Programs:
         for program in self.programs:
             program.is_previous_release = is_used
 
-    def restart_killed(self, user: str) -> None:
+    def kill_and_restart(self, user: str) -> None:
         """Kill the program of this user (SIGKILL), and start it again. Of several, it is the leader."""
         own = [program for program in self.programs if program.user == user]
         holders = self._leases.holders() if self._leases and self._has_standby else ()
-        for program in [program for program in own if program.holds(holders)] or own:
+        for program in [program for program in own if program.holds_lease(holders)] or own:
             program.kill()
             self.events.append(ProgramEvent(time(), "fault", "the program was killed"))
             self._restart(program)
@@ -208,11 +208,11 @@ class Programs:
         """Whether a program will start again, is starting, or used a CPU during the last calls of this method."""
         return self._uses_cpu() or bool(self._due) or any(program.is_starting() for program in self.programs)
 
-    def new_log(self) -> list[str]:
+    def new_log_lines(self) -> list[str]:
         """Return the lines that the programs have printed since the last call."""
-        return [line for program in self.programs for line in program.new_log()]
+        return [line for program in self.programs for line in program.new_log_lines()]
 
-    def _restart(self, program: SweptProgram) -> None:
+    def _restart(self, program: ProgramUnderTest) -> None:
         if self._leases and not self._has_standby:
             self._leases.delete()  # Nothing would happen until they expire.
         program.start()
@@ -229,11 +229,11 @@ class Programs:
         used = 0.0
         for thread_id, (used_s, waited_s) in now.items():
             had_used_s, had_waited_s = before.get(thread_id, (0.0, 0.0))
-            used += utilization(used_s - had_used_s, waited_s - had_waited_s, until_s - since_s)
+            used += cpu_utilization(used_s - had_used_s, waited_s - had_waited_s, until_s - since_s)
         return used > _BUSY or wait_for_disk(processes)
 
 
-def utilization(used_s: float, waited_s: float, passed_s: float) -> float:
+def cpu_utilization(used_s: float, waited_s: float, passed_s: float) -> float:
     """Return which share of the time a thread would use a CPU if it never had to wait for one. Pure.
 
     On a busy machine, a program that runs now and then waits for a CPU each time, and yet is idle.

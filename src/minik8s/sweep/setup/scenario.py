@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.install.applying import as_text
-from minik8s.install.installation import Installation
-from minik8s.install.rendering import is_chart, is_kustomization, render
+from minik8s.install.apply_objects import kubectl_input
+from minik8s.install.installation_plan import InstallationPlan
+from minik8s.install.manifest_rendering import is_chart, is_kustomization, render
 
 if TYPE_CHECKING:
     from minik8s.testing.fault_injection import FaultInjection
@@ -39,7 +39,7 @@ class Scenario:
     on_unexpected: "Callable[[FaultInjection, Any, Any, float], None] | None" = None
     """Is called after each run that may show a finding, before its objects are restored: with the disturbance,
     the `RunOutcome` and the duration of the run."""
-    installation: Installation | None = None
+    installation: InstallationPlan | None = None
     """The operator's own manifests. `programs` are then the commands of its replaced containers, once or repeated."""
     manifests: Sequence[Path] = ()
     """The manifests that the steps apply, to check them before the first run."""
@@ -57,23 +57,23 @@ class Scenario:
         return commonprefix(users) or "minik8s:sweep"  # noqa: RUF071 - these are not paths
 
 
-def wait(cluster: "FaultInjection") -> None:
+def idle_step(cluster: "FaultInjection") -> None:
     """Do nothing: the only step of a scenario whose program is a script that creates objects itself."""
 
 
-def manifests(steps: Sequence[Path], namespace: str = "default") -> tuple[list[tuple[str, Step]], list[Step]]:
+def manifest_steps(steps: Sequence[Path], namespace: str = "default") -> tuple[list[tuple[str, Step]], list[Step]]:
     """Return the steps that apply manifests one after the other, and those that delete their objects.
 
     Raises InstallError if one cannot be read.
     """
-    texts = {path: as_text(render(path, namespace=namespace)) for path in steps}
+    texts = {path: kubectl_input(render(path, namespace=namespace)) for path in steps}
 
     def step(path: Path, verb: str, *options: str) -> Step:
         is_rendered = is_kustomization(path) or is_chart(path) or '"generateName"' in texts[path]
         source = "-" if is_rendered else path  # Errors of kubectl name a file.
 
         def run(cluster: "FaultInjection") -> None:
-            cluster.kubectl(verb, *in_namespace(namespace), "-f", source, *options, stdin=texts[path])
+            cluster.kubectl(verb, *namespace_flags(namespace), "-f", source, *options, stdin=texts[path])
 
         return run
 
@@ -81,7 +81,7 @@ def manifests(steps: Sequence[Path], namespace: str = "default") -> tuple[list[t
     return [(f"apply {path}", step(path, "apply")) for path in steps], deletion
 
 
-def in_namespace(namespace: str) -> tuple[str, ...]:
+def namespace_flags(namespace: str) -> tuple[str, ...]:
     """Return the flags of kubectl for a namespace.
 
     With `default` there are none, as kubectl refuses objects that name another namespace than its flag.
@@ -89,15 +89,15 @@ def in_namespace(namespace: str) -> tuple[str, ...]:
     return () if namespace == "default" else ("-n", namespace)
 
 
-def has_created(request: LoggedRequest) -> bool:
+def has_created_object(request: LoggedRequest) -> bool:
     """Whether a request has created an object, also by server-side apply, and not only changed one."""
     is_creation = request.verb == "create" or (request.verb == "patch" and request.code != 200)
     return is_creation and request.has_changed and bool(request.name) and "/" not in request.resource
 
 
-def deletion_of(requests: Iterable[LoggedRequest]) -> Step:
+def deletion_step(requests: Iterable[LoggedRequest]) -> Step:
     """Return the step that deletes the objects that these requests have created, the newest first."""
-    names = [(each.namespace, f"{each.resource}/{each.name}") for each in requests if has_created(each)]
+    names = [(each.namespace, f"{each.resource}/{each.name}") for each in requests if has_created_object(each)]
 
     def delete(cluster: "FaultInjection") -> None:
         for namespace, name in reversed(dict.fromkeys(names)):

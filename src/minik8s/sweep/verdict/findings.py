@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 import msgspec
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.disturbances.classes import cause
+from minik8s.sweep.disturbances.catalog import describe_cause
 from minik8s.sweep.disturbances.disturbance import UNANSWERED, Disturbance
 from minik8s.sweep.observation.differences import Difference, main_difference
 from minik8s.sweep.observation.failures import is_refused
@@ -65,14 +65,14 @@ class Finding(msgspec.Struct):
     @property
     def sentence(self) -> str:
         """The cause and the effect in one sentence."""
-        result = effect(self.differences, self.outcome.steps).removesuffix(".")
+        result = describe_effect(self.differences, self.outcome.steps).removesuffix(".")
         if self.disturbance:
-            return f"If {cause(self.disturbance)}, {result}."
+            return f"If {describe_cause(self.disturbance)}, {result}."
         share = f"in {self.seen} of {self.runs} runs " if self.seen < self.runs else ""
         return f"Without any disturbance, {share}{result}."
 
 
-def finding(
+def build_finding(
     disturbance: Disturbance, differences: list[Difference], outcome: RunOutcome, seen: int, runs: int
 ) -> Finding:
     """Return the finding that `seen` of `runs` runs with this disturbance have shown, the last one with `outcome`."""
@@ -83,11 +83,11 @@ def finding(
     return Finding(disturbance, differences, requests, seen, runs, outcome=outcome)
 
 
-def effect(differences: Sequence[Difference], steps: Sequence[str] = ()) -> str:
+def describe_effect(differences: Sequence[Difference], steps: Sequence[str] = ()) -> str:
     """Return a clause that describes the main difference, with its step unless that is the first one."""
     main = main_difference(differences)
     has_step = steps and main.phase and main.kind not in ("left", "stuck")
-    return f"{step_text(main.phase, steps)}, {describe(main)}" if has_step else describe(main)
+    return f"{step_text(main.phase, steps)}, {describe_difference(main)}" if has_step else describe_difference(main)
 
 
 def step_text(phase: int, steps: Sequence[str]) -> str:
@@ -97,7 +97,7 @@ def step_text(phase: int, steps: Sequence[str]) -> str:
     return "after the start" if steps[phase] == "wait" else f"after `{steps[phase].rpartition('::')[2]}`"
 
 
-def describe(one: Difference) -> str:
+def describe_difference(one: Difference) -> str:
     """Return a clause that describes a difference."""
     match one.kind:
         case "failed":
@@ -124,17 +124,17 @@ def describe(one: Difference) -> str:
         case "stuck":
             return f"{one.object} stays in deletion{f', with the finalizer {one.actual}' if one.actual else ''}"
         case "refused":
-            return f"`{one.path} {one.object}` is refused again and again: {shortened(one.actual)}"
+            return f"`{one.path} {one.object}` is refused again and again: {shorten_line(one.actual)}"
         case "errors":
-            return f"the program logs an error again and again: {shortened(one.actual)}"
+            return f"the program logs an error again and again: {shorten_line(one.actual)}"
         case "waiting":
-            return f"the program waits for an answer of its pods: {shortened(one.actual)}"
+            return f"the program waits for an answer of its pods: {shorten_line(one.actual)}"
         case "read-only":
             return f"the program {one.actual}"
         case "unready":
-            return f"{one.object} does not become ready: {shortened(one.actual)}"
+            return f"{one.object} does not become ready: {shorten_line(one.actual)}"
     if clause := _CLAUSES.get(one.kind):
-        return clause.format(object=one.object, path=one.path, actual=shortened(one.actual))
+        return clause.format(object=one.object, path=one.path, actual=shorten_line(one.actual))
     return _describe_change(one)
 
 
@@ -149,7 +149,7 @@ def _describe_change(one: Difference) -> str:
     return f"`{one.path}` of {one.object} stays {one.actual} instead of {one.expected}"
 
 
-def shortened(line: str) -> str:
+def shorten_line(line: str) -> str:
     """Return a line of a log at a readable length. Values of Secrets must be hidden before."""
     line = " ".join(line.split())
     half = _LINE_CHARACTERS_MAX // 2  # Loggers put the error first or last.
@@ -162,7 +162,7 @@ def requests_of(outcome: RunOutcome, disturbance: Disturbance) -> list[LoggedReq
     return outcome.start_requests if is_write_at_start else outcome.requests
 
 
-def matters(request: LoggedRequest) -> bool:
+def is_relevant_request(request: LoggedRequest) -> bool:
     """Whether a request can explain a result: a write or a refused read, but no Event and no Lease that works."""
     is_routine = request.resource == "events" or (request.resource == "leases" and request.code < 400)
     return not is_routine and (request.is_write or is_refused(request))
@@ -170,22 +170,22 @@ def matters(request: LoggedRequest) -> bool:
 
 def last_requests(outcome: RunOutcome) -> list[LoggedRequest]:
     """Return the last requests of a run that matter. Of equal failed attempts, only the last is kept."""
-    requests = enumerate(filter(matters, (*outcome.start_requests, *outcome.requests)))
-    kept = {_attempt(each) if each.code >= 400 else number: each for number, each in requests}
+    requests = enumerate(filter(is_relevant_request, (*outcome.start_requests, *outcome.requests)))
+    kept = {_attempt_key(each) if each.code >= 400 else number: each for number, each in requests}
     return sorted(kept.values(), key=lambda each: each.at)[-(_BEFORE + _AFTER + 1) :]
 
 
 def requests_since(requests: Sequence[LoggedRequest], at: str) -> list[LoggedRequest]:
     """Return the first requests that matter after a time, with the last ones before it."""
     first: dict[object, LoggedRequest] = {}  # Of equal failed attempts, only the first is kept.
-    for number, each in enumerate(filter(matters, requests)):
-        first.setdefault(_attempt(each) if each.code >= 400 else number, each)
+    for number, each in enumerate(filter(is_relevant_request, requests)):
+        first.setdefault(_attempt_key(each) if each.code >= 400 else number, each)
     shown = [*first.values()]
     place = sum(each.at < at for each in shown)
     return shown[max(0, place - _BEFORE) : place + _AFTER]
 
 
-def _attempt(request: LoggedRequest) -> tuple[str, str, str, str, int]:
+def _attempt_key(request: LoggedRequest) -> tuple[str, str, str, str, int]:
     return request.verb, request.resource, request.namespace, request.name, request.code
 
 
@@ -194,15 +194,15 @@ def requests_around(requests: Sequence[LoggedRequest], disturbance: Disturbance)
 
     If a watch was disturbed, they are the first ones of the scenario. Of equal attempts, only the first is kept.
     """
-    chosen = disturbance.moment.filter
+    chosen = disturbance.moment.request_filter
     number, place = 0, 0
     shown: list[LoggedRequest] = []
     seen = set()
     is_read = disturbance.moment.verb in ("get", "list")
-    for request in (each for each in requests if matters(each) or (is_read and chosen.matches(each))):
+    for request in (each for each in requests if is_relevant_request(each) or (is_read and chosen.matches(each))):
         is_chosen = disturbance.moment.verb != "watch" and chosen.matches(request)
         number += is_chosen
-        attempt = _attempt(request)
+        attempt = _attempt_key(request)
         if is_chosen and number == disturbance.moment.number:
             place = len(shown)
             code = 0 if disturbance.kind in UNANSWERED else request.code

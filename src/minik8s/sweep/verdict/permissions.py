@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.sweep.disturbances.field_values import MARK
+from minik8s.sweep.observation.comparable_objects import Document, ObjectId
 from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.objects import Document, ObjectId
 from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.verdict.findings import Finding, last_requests
 
@@ -46,21 +46,21 @@ class Permission(NamedTuple):
         )
 
 
-def granted(objects: Sequence[Document]) -> dict[str, list[Permission]]:
+def granted_permissions(objects: Sequence[Document]) -> dict[str, list[Permission]]:
     """Return the permissions of each ServiceAccount that a binding among these objects names, by its user name."""
     roles = {(each["kind"], each["metadata"].get("namespace", ""), each["metadata"]["name"]): each for each in objects}
     found: dict[str, list[Permission]] = defaultdict(list)
     for binding in (each for each in objects if "roleRef" in each):
         namespace, role = binding["metadata"].get("namespace", ""), binding["roleRef"]
         key = role["kind"], namespace if role["kind"] == "Role" else "", role["name"]
-        permissions = [*_permissions(roles.get(key, {}).get("rules") or (), namespace)]
+        permissions = [*_permissions_of_rules(roles.get(key, {}).get("rules") or (), namespace)]
         for each in binding.get("subjects") or ():
             if each["kind"] == "ServiceAccount" and not binding["metadata"]["name"].startswith("system:"):
                 found[f"{_ACCOUNT}{each.get('namespace') or namespace}:{each['name']}"] += permissions
     return found
 
 
-def _permissions(rules: Iterable[Document], namespace: str) -> Iterator[Permission]:
+def _permissions_of_rules(rules: Iterable[Document], namespace: str) -> Iterator[Permission]:
     for rule in rules:
         names = tuple(rule.get("resourceNames") or ())
         for group in rule.get("apiGroups") or ():
@@ -73,14 +73,14 @@ class Permissions:
 
     def __init__(self, objects: Sequence[Document], undisturbed: Sequence[LoggedRequest]) -> None:
         """`objects`: the roles and bindings of the base state. `undisturbed`: the requests of the undisturbed runs."""
-        accounts, users = granted(objects), {each.user for each in undisturbed}
-        needed = [*_distinct(undisturbed)]
-        fitting = [user for user, own in accounts.items() if needed and all(_allows(own, each) for each in needed)]
+        accounts, users = granted_permissions(objects), {each.user for each in undisturbed}
+        needed = [*_distinct_requests(undisturbed)]
+        fitting = [user for user, own in accounts.items() if needed and all(_is_allowed(own, each) for each in needed)]
         self._assumed = fitting[0] if len(fitting) == 1 and not users & accounts.keys() else ""
         self._granted = {user: own for user, own in accounts.items() if user in (*users, self._assumed)}
         self._unused = {user: dict.fromkeys(own) for user, own in self._granted.items()}
         self._usual: set[str] = set()
-        self._undisturbed = self.forbidden(undisturbed)
+        self._undisturbed = self.record_and_find_forbidden(undisturbed)
         self._usual = {each.id for each in self._undisturbed}
 
     def findings(self, run: RunOutcome, problems: Sequence[Finding]) -> list[Finding]:
@@ -95,14 +95,14 @@ class Permissions:
             if each.path not in ("get", "list") and (each.object.kind, each.path) not in known
         ]
 
-    def forbidden(self, requests: Iterable[LoggedRequest]) -> list[Difference]:
+    def record_and_find_forbidden(self, requests: Iterable[LoggedRequest]) -> list[Difference]:
         """Note the requests of a run, and return the forbidden ones that undisturbed runs do not make."""
         found = {}
-        for request in _distinct(requests):
+        for request in _distinct_requests(requests):
             user = self._assumed or request.user
             self._unused[user] = {each: None for each in self._unused.get(user, ()) if not each.allows(request)}
             match = _FORBIDDEN.search(request.message) if request.code == 403 else None
-            if match or (self._assumed and not _allows(self._granted[user], request)):
+            if match or (self._assumed and not _is_allowed(self._granted[user], request)):
                 target = ObjectId((request.resource, request.namespace, ""))
                 account = (match[1] if match else user).removeprefix(_ACCOUNT).replace(":", "/")
                 one = Difference("forbidden", 0, target, request.verb, actual=account)
@@ -110,7 +110,7 @@ class Permissions:
         return [each for name, each in found.items() if name not in self._usual]
 
     @property
-    def unused(self) -> list[str]:
+    def unused_verb_lines(self) -> list[str]:
         """A line for each resource with the granted verbs that no request has needed."""
         verbs: dict[str, dict[str, None]] = defaultdict(dict)
         for each in (each for own in self._unused.values() for each in own):
@@ -121,11 +121,11 @@ class Permissions:
         return [f"{name}: {', '.join(own)}" for name, own in sorted(verbs.items())]
 
 
-def _distinct(requests: Iterable[LoggedRequest]) -> Iterable[LoggedRequest]:
+def _distinct_requests(requests: Iterable[LoggedRequest]) -> Iterable[LoggedRequest]:
     own = (each for each in requests if each.resource and each.resource not in _OF_ALL_USERS)
     own = (each for each in own if each.namespace != MARK)  # The scenario has no roles for the sweep's own namespace.
     return {(each.user, each.verb, each.path, each.name, each.code): each for each in own}.values()
 
 
-def _allows(permissions: Iterable[Permission], request: LoggedRequest) -> bool:
+def _is_allowed(permissions: Iterable[Permission], request: LoggedRequest) -> bool:
     return any(each.allows(request) for each in permissions)

@@ -9,10 +9,10 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from minik8s.sweep.observation.differences import Difference, is_harmful, is_number, main_difference
+from minik8s.sweep.observation.differences import Difference, is_harmful, is_number_change, main_difference
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 from minik8s.sweep.verdict.findings import Finding, last_requests
-from minik8s.sweep.verdict.trials import Effect, effect_key
+from minik8s.sweep.verdict.reproduction import Effect, effect_key
 
 _PREVENTED_MIN = 5
 """From this many disturbances that create a missing object, the undisturbed runs are the ones with a problem."""
@@ -29,12 +29,12 @@ def undisturbed_race(found: Finding, usual_run: RunOutcome, disturbances: int) -
     if not is_missing or prevented < _PREVENTED_MIN or prevented * 2 < disturbances:
         return None
     requests = last_requests(usual_run)
-    runs, differences = found.undisturbed_runs, reverse(found.differences)
+    runs, differences = found.undisturbed_runs, invert_differences(found.differences)
     seen = runs - found.undisturbed_seen
     return Finding(None, differences, requests, seen, runs, prevented=prevented, outcome=usual_run)
 
 
-def reverse(differences: Sequence[Difference]) -> list[Difference]:
+def invert_differences(differences: Sequence[Difference]) -> list[Difference]:
     """Return how the other result differs from this one. Differences that only one of them can have are left out."""
     kinds = {"extra": "missing", "missing": "extra", "changed": "changed"}
     return [
@@ -46,11 +46,11 @@ def reverse(differences: Sequence[Difference]) -> list[Difference]:
 
 def main_effect(baseline: Baseline, run: RunOutcome) -> tuple[Effect, list[Difference]] | None:
     """Return how an undisturbed run differs from the complete result. Numbers such as those of retries do not count."""
-    differences = [each for each in baseline.differences(run) if is_harmful(each) and not is_number(each)]
+    differences = [each for each in baseline.differences(run) if is_harmful(each) and not is_number_change(each)]
     return (effect_key(main_difference(differences)), differences) if differences else None
 
 
-def races(baseline: Baseline, runs: Sequence[RunOutcome], repetitions: Sequence[RunOutcome]) -> list[Finding]:
+def find_races(baseline: Baseline, runs: Sequence[RunOutcome], repetitions: Sequence[RunOutcome]) -> list[Finding]:
     """Return the races that occurred in `runs`, and again in patient `repetitions`.
 
     `baseline` is the complete result of the runs, see `Baseline`.

@@ -8,7 +8,7 @@ from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.verdict.findings import Finding
 
 
-class NotTried(NamedTuple):
+class SkippedSweepPart(NamedTuple):
     """A part of a sweep that has no result, with the reason."""
 
     name: str  # the ID of the disturbance, or what else could not be tried
@@ -28,7 +28,7 @@ class SweepResult:
     planned: int = 0
     tried: int = 0
     """The number of disturbances that were planned and tried. Some of them may not have taken effect."""
-    not_tried: list[NotTried] = field(default_factory=list)
+    not_tried: list[SkippedSweepPart] = field(default_factory=list)
     """What the sweep should have tried, and could not: it is incomplete."""
     judged: set[Disturbance] = field(default_factory=set)
     """The disturbances of which the sweep has found out whether they are a finding."""
@@ -46,7 +46,7 @@ class SweepResult:
     """The accepted findings that have occurred, each with the user's reason. They are not repeated."""
     obsolete: list[str] = field(default_factory=list)
     """The IDs of accepted findings that have not occurred, although everything was tried."""
-    without_effect: list[NotTried] = field(default_factory=list)
+    without_effect: list[SkippedSweepPart] = field(default_factory=list)
     """Disturbances that found nothing to disturb, or that the cluster does not allow."""
     over_budget: list[Disturbance] = field(default_factory=list)
     """Disturbances for which the time did not suffice."""
@@ -64,6 +64,6 @@ class SweepResult:
         return not (self.has_ended_early or self.not_tried)
 
 
-def reason(error: BaseException) -> str:
+def describe_error(error: BaseException) -> str:
     """Return an error as the reason why something was not tried."""
     return f"{type(error).__name__}: {error}" if str(error) else type(error).__name__

@@ -12,7 +12,7 @@ from statistics import fmean
 from typing import NamedTuple
 
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.verdict.trials import Trial
+from minik8s.sweep.verdict.reproduction import ReproductionTrial
 
 _IDLE_MIN = 0.15
 
@@ -23,17 +23,17 @@ class Shard(NamedTuple):
     number: int = 1  # from 1
     shards: int = 1
 
-    def has(self, disturbance: Disturbance) -> bool:
+    def contains(self, disturbance: Disturbance) -> bool:
         """Whether a disturbance belongs to this part. That does not depend on the others, as plans can differ."""
         return zlib.crc32(disturbance.id.encode()) % self.shards == self.number - 1
 
 
 @dataclass(frozen=True, eq=False)
-class Attempt:
+class PlannedRun:
     """A run that a sweep wants to make."""
 
     disturbance: Disturbance | None  # None: an undisturbed run that waits for the loser of a race to recover
-    trial: Trial | None = None  # what it repeats
+    trial: ReproductionTrial | None = None  # what it repeats
     is_second: bool = False  # whether the first run with the disturbance did not reach its request
 
     @property
@@ -42,7 +42,7 @@ class Attempt:
         return bool(self.trial) or not self.disturbance
 
     @property
-    def is_patient(self) -> bool:
+    def waits_for_recovery(self) -> bool:
         """Whether it waits for the whole `--recover`. After one that has not recovered, the others need not."""
         return self.is_repetition and not (self.trial and self.trial.seen)
 
@@ -56,44 +56,44 @@ class RunSchedule:
         """`run_s`: how long a first run may take. With a budget, there may be no end at which to repeat runs."""
         self._working_max, self._clusters_max, self._recover_s = clusters, max(clusters, clusters_max), recover_s
         self._repetitions_max = max(self._clusters_max // 2, int(has_budget))
-        self._first_runs, self._repetitions = deque[Attempt](), deque[Attempt]()
-        self._running: dict[Attempt, tuple[float, bool]] = {}  # with its start, and whether it is patient
+        self._first_runs, self._repetitions = deque[PlannedRun](), deque[PlannedRun]()
+        self._running: dict[PlannedRun, tuple[float, bool]] = {}  # with its start, and whether it is patient
         self._run_s = run_s
         self._durations_s: dict[str, list[float]] = defaultdict(list)  # of the first runs of each kind
 
-    def add(self, attempts: Iterable[Attempt]) -> None:
+    def queue_attempts(self, attempts: Iterable[PlannedRun]) -> None:
         """Let runs wait for a cluster."""
         for each in attempts:
-            if each.is_repetition and not each.is_patient:  # It is short, and completes a finding.
+            if each.is_repetition and not each.waits_for_recovery:  # It is short, and completes a finding.
                 self._repetitions.appendleft(each)
             else:
                 (self._repetitions if each.is_repetition else self._first_runs).append(each)
 
-    def grow(self, idle_share: float) -> None:
+    def add_clusters_if_idle(self, idle_share: float) -> None:
         """Let more runs work at the same time if the CPUs are idle although runs wait for a cluster."""
         if idle_share > _IDLE_MIN and (self._first_runs or self._repetitions):
             self._working_max = min(int(self._working_max * (1 + idle_share)), self._clusters_max)
 
-    def start(self, now_s: float) -> Iterator[Attempt]:
+    def start_attempts(self, now_s: float) -> Iterator[PlannedRun]:
         """Yield the runs that begin now."""
         while (self._first_runs or self._repetitions) and self._has_free_cluster(now_s):
             has_room = sum(each.is_repetition for each in self._running) < self._repetitions_max
             attempt = ((self._repetitions if has_room else None) or self._first_runs or self._repetitions).popleft()
-            self._running[attempt] = now_s, attempt.is_patient
+            self._running[attempt] = now_s, attempt.waits_for_recovery
             yield attempt
 
-    def end(self, attempt: Attempt, now_s: float) -> None:
+    def finish_attempt(self, attempt: PlannedRun, now_s: float) -> None:
         """Free the cluster of a run."""
         begun_s, _ = self._running.pop(attempt)
         if attempt.disturbance and not attempt.trial:
             self._durations_s[attempt.disturbance.kind].append(now_s - begun_s)
 
     @property
-    def left(self) -> list[Attempt]:
+    def unfinished_attempts(self) -> list[PlannedRun]:
         """The runs that have not ended."""
         return [*self._running, *self._first_runs, *self._repetitions]
 
-    def left_s(self, now_s: float) -> float:
+    def estimate_remaining_s(self, now_s: float) -> float:
         """Estimate how long these runs take if no program recovers in a repetition."""
         means_s = {kind: fmean(durations_s) for kind, durations_s in self._durations_s.items()}
         usual_s = fmean(means_s.values()) if means_s else self._run_s
@@ -101,13 +101,13 @@ class RunSchedule:
             if each.disturbance and not each.trial and each.disturbance.kind not in self._durations_s:
                 means_s[each.disturbance.kind] = max(usual_s, now_s - begun_s)
 
-        def left_s(attempt: Attempt, passed_s: float, is_patient: bool) -> float:
+        def left_s(attempt: PlannedRun, passed_s: float, is_patient: bool) -> float:
             run_s = means_s.get(attempt.disturbance.kind, usual_s) if attempt.disturbance else usual_s
             return max(run_s + self._recover_s * is_patient - passed_s, run_s / 2)
 
         times_s = [left_s(each, now_s - begun_s, is_patient) for each, (begun_s, is_patient) in self._running.items()]
-        times_s += [left_s(each, 0.0, each.is_patient) for each in (*self._first_runs, *self._repetitions)]
-        waiting_s = self._recover_s * sum(each.is_patient for each in self.left)
+        times_s += [left_s(each, 0.0, each.waits_for_recovery) for each in (*self._first_runs, *self._repetitions)]
+        waiting_s = self._recover_s * sum(each.waits_for_recovery for each in self.unfinished_attempts)
         return max([(sum(times_s) - waiting_s) / self._working_max, sum(times_s) / self._clusters_max, *times_s])
 
     def _has_free_cluster(self, now_s: float) -> bool:

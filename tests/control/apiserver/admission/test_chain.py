@@ -62,7 +62,13 @@ def test_plugin_without_resources_is_an_error():
 
 
 def test_few_plugins_are_called_for_a_deployment():
-    concerned = [type(each).__name__ for each in AdmissionConfig().builtin() if "deployments.apps" in each.on_create]
+    concerned = [
+        type(each).__name__
+        for each in AdmissionConfig().create_builtin_plugins()
+        if "deployments.apps" in each.on_create
+    ]
     assert concerned == ["PodSecurity"]
-    general = [type(each).__name__ for each in AdmissionConfig().builtin() if each.on_create == EVERYTHING]
+    general = [
+        type(each).__name__ for each in AdmissionConfig().create_builtin_plugins() if each.on_create == EVERYTHING
+    ]
     assert general == ["NamespaceLifecycle", "NodeRestriction"]

@@ -5,14 +5,14 @@ import re
 import pytest
 
 from minik8s.control.apiserver.admission.configuration import (
-    event_limits,
-    image_policy,
-    limited_resources,
-    node_selectors,
     parse,
-    pod_security,
-    tolerations,
-    webhook_credentials,
+    parse_event_rate_limits,
+    parse_image_policy,
+    parse_limited_resources,
+    parse_node_selectors,
+    parse_pod_security,
+    parse_toleration_rules,
+    parse_webhook_credentials,
 )
 from minik8s.control.apiserver.admission.event_rate_limit import Limit
 from minik8s.control.apiserver.admission.limited_resources import LimitedResource
@@ -56,7 +56,7 @@ def test_invalid_admission_config_file_is_rejected(given, why):
 def test_invalid_pod_security_config_is_rejected(given, why):
     version = "pod-security.admission.config.k8s.io/v1"
     with pytest.raises(ValueError, match=re.escape(why)):
-        pod_security({"apiVersion": version, "kind": "PodSecurityConfiguration"} | given)
+        parse_pod_security({"apiVersion": version, "kind": "PodSecurityConfiguration"} | given)
 
 
 def test_plugins_are_configured_in_the_file_or_in_others():
@@ -73,7 +73,7 @@ def test_legacy_config_file_formats_are_accepted(field):
 
 def test_event_rate_limit_config_is_read():
     limit = {"type": "User", "qps": 5, "burst": 10}
-    assert event_limits(LIMITS | {"limits": [limit, limit | {"cacheSize": 3}]}) == (
+    assert parse_event_rate_limits(LIMITS | {"limits": [limit, limit | {"cacheSize": 3}]}) == (
         Limit("User", 5, 10, 4096),
         Limit("User", 5, 10, 3),
     )
@@ -99,29 +99,31 @@ def test_event_rate_limit_config_is_read():
 )
 def test_invalid_event_rate_limits_are_rejected(given, why):
     with pytest.raises(ValueError, match=re.escape(why)):
-        event_limits(given)
+        parse_event_rate_limits(given)
 
 
 def test_cluster_wide_toleration_config_is_read():
     given = {"apiVersion": "podtolerationrestriction.admission.k8s.io/v1alpha1", "kind": "Configuration"}
     one = {"key": "a", "operator": "Exists"}
-    assert tolerations(None) == tolerations(given) == TolerationRules()
-    assert tolerations(given | {"default": [one], "whitelist": [one]}) == TolerationRules((one,), (one,))
-    assert tolerations(given | {"default": [one | {"other": 1}]}).defaults == (one,)
+    assert parse_toleration_rules(None) == parse_toleration_rules(given) == TolerationRules()
+    assert parse_toleration_rules(given | {"default": [one], "whitelist": [one]}) == TolerationRules((one,), (one,))
+    assert parse_toleration_rules(given | {"default": [one | {"other": 1}]}).defaults == (one,)
     with pytest.raises(ValueError, match=r"default\[0\].key: cannot unmarshal number"):
-        tolerations(given | {"default": [{"key": 1}]})
+        parse_toleration_rules(given | {"default": [{"key": 1}]})
     why = "invalid config: [podtolerationrestriction.whitelist[0].operator: Invalid value: "
     with pytest.raises(ValueError, match=re.escape(why)):
-        tolerations(given | {"whitelist": [{}]})
+        parse_toleration_rules(given | {"whitelist": [{}]})
     with pytest.raises(ValueError, match='no kind "Configuration" is registered for version "v1"'):
-        tolerations(given | {"apiVersion": "v1"})
+        parse_toleration_rules(given | {"apiVersion": "v1"})
 
 
 def test_limited_resources_config_is_read():
     given = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "ResourceQuotaConfiguration"}
     scope = {"scopeName": "PriorityClass", "operator": "Exists"}
     limit = {"resource": "pods", "matchScopes": [scope]}
-    assert limited_resources(given | {"limitedResources": [limit]}) == (LimitedResource("pods", matchScopes=[scope]),)
+    assert parse_limited_resources(given | {"limitedResources": [limit]}) == (
+        LimitedResource("pods", matchScopes=[scope]),
+    )
     for wrong, why in (
         ({"limitedResources": [{}]}, "limitedResources[0].resource: Required value"),
         ({"limitedResources": [{"x": 1}]}, 'unknown field "limitedResources[0].x"'),
@@ -129,7 +131,7 @@ def test_limited_resources_config_is_read():
         ({"limited": []}, 'unknown field "limited"'),
     ):
         with pytest.raises(ValueError, match=re.escape(why)):
-            limited_resources(given | wrong)
+            parse_limited_resources(given | wrong)
 
 
 @pytest.mark.parametrize(
@@ -142,21 +144,21 @@ def test_limited_resources_config_is_read():
 def test_unusable_webhook_credentials_are_rejected(given, why):
     kind = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "WebhookAdmissionConfiguration"}
     with pytest.raises(ValueError, match=why):
-        webhook_credentials(kind | given, dict)
+        parse_webhook_credentials(kind | given, dict)
 
 
 def test_namespace_node_selector_config_is_read():
-    assert node_selectors(None) == node_selectors({}) == {}
-    assert node_selectors({"podNodeSelectorPluginConfig": {"n": "a=b"}}) == {"n": "a=b"}
+    assert parse_node_selectors(None) == parse_node_selectors({}) == {}
+    assert parse_node_selectors({"podNodeSelectorPluginConfig": {"n": "a=b"}}) == {"n": "a=b"}
     with pytest.raises(ValueError, match=r"podNodeSelectorPluginConfig\[...\]: cannot unmarshal number"):
-        node_selectors({"podNodeSelectorPluginConfig": {"n": 1}})
+        parse_node_selectors({"podNodeSelectorPluginConfig": {"n": 1}})
 
 
 def test_image_policy_config_has_upstream_default_times():
     def webhook(name, **times):
         return WebhookConfig(name, **times)
 
-    found = image_policy({"imagePolicy": {"kubeConfigFile": "k", "allowTTL": -1, "retryBackoff": 200}}, webhook)
+    found = parse_image_policy({"imagePolicy": {"kubeConfigFile": "k", "allowTTL": -1, "retryBackoff": 200}}, webhook)
     assert (found.webhook.allowed_ttl_s, found.webhook.denied_ttl_s, found.webhook.first_wait_s) == (0, 30, 0.2)
     assert not found.default_allow
     for policy, why in (
@@ -166,4 +168,4 @@ def test_image_policy_config_has_upstream_default_times():
         ({"imagePolicy": {"retryBackoff": -2}}, "valid value is between 1ns and 5m0s, got -2ms"),
     ):
         with pytest.raises(ValueError, match=why):
-            image_policy(policy, webhook)
+            parse_image_policy(policy, webhook)

@@ -19,7 +19,7 @@ ValidatingAdmissionPolicy ValidatingAdmissionWebhook
 
 
 def test_every_upstream_plugin_can_be_enabled_and_disabled():
-    assert enabled_plugins.names() == UPSTREAM.split()
+    assert enabled_plugins.all_plugin_names() == UPSTREAM.split()
 
 
 @pytest.mark.parametrize(
@@ -36,12 +36,16 @@ def test_every_upstream_plugin_can_be_enabled_and_disabled():
 )
 def test_unknown_plugins_are_rejected(enabled, disabled, why):
     with pytest.raises(ValueError, match=why):
-        enabled_plugins.check(enabled, disabled)
+        enabled_plugins.check_plugin_names(enabled, disabled)
 
 
 def test_default_plugins_are_those_of_upstream_and_node_restriction():
-    chosen = [type(plugin).__name__ for plugin in AdmissionConfig(allow_loopback_endpoints=True).builtin()]
+    chosen = [
+        type(plugin).__name__ for plugin in AdmissionConfig(allow_loopback_endpoints=True).create_builtin_plugins()
+    ]
     assert not {"AlwaysDeny", "AlwaysPullImages", "DenyServiceExternalIPs", "PodNodeSelector"} & set(chosen)
     assert "NodeDeclaredFeatureValidator" in chosen
     assert chosen.index("NamespaceLifecycle") < chosen.index("LimitRanger") < chosen.index("PodSecurity")
-    assert "PodSecurity" not in [type(each).__name__ for each in AdmissionConfig(disabled=["PodSecurity"]).builtin()]
+    assert "PodSecurity" not in [
+        type(each).__name__ for each in AdmissionConfig(disabled=["PodSecurity"]).create_builtin_plugins()
+    ]

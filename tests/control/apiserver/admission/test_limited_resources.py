@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
-from minik8s.control.apiserver.admission.limited_resources import LimitedResource, check
+from minik8s.control.apiserver.admission.limited_resources import LimitedResource, check_limited_resources
 from minik8s.control.apiserver.core import CoreConfig
 from tests.control.apiserver.admission.storageclasses import refusal
 from tests.control.apiserver.admission.test_namespace_lifecycle import attributes
@@ -41,7 +41,7 @@ def asking(cpu, **spec):
 )
 def test_limited_resource_without_a_covering_quota_is_rejected(limit, quotas, document, why):
     with pytest.raises(StatusError) as caught:
-        check([limit], quotas, document, attributes(), now_s=0)
+        check_limited_resources([limit], quotas, document, attributes(), now_s=0)
     assert (caught.value.code, caught.value.message) == why
 
 
@@ -58,7 +58,7 @@ def test_limited_resource_without_a_covering_quota_is_rejected(limit, quotas, do
     ids=["not asked for", "as before", "covered by two", "of another kind", "out of scope", "covered"],
 )
 def test_unlimited_resources_are_admitted(limit, quotas, document, old):
-    check([limit], quotas, document, attributes(old=old), now_s=0)
+    check_limited_resources([limit], quotas, document, attributes(old=old), now_s=0)
 
 
 @scenario

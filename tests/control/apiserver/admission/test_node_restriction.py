@@ -5,7 +5,7 @@ import copy
 import pytest
 
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver.admission.node_restriction import NodeRestriction, check_eviction, check_token
+from minik8s.control.apiserver.admission.node_restriction import NodeRestriction, check_eviction, check_token_request
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
 from minik8s.control.apiserver.request.users import ADMIN, User
 from tests.control.apiserver.resources.kinds import KINDS
@@ -239,12 +239,12 @@ POD = {"apiVersion": "v1", "kind": "Pod", "name": "own", "uid": "u1"}
     ],
 )
 def test_a_node_asks_for_tokens_of_its_own_pods(reference, why):
-    run(check_token(ADMIN, "default", "sa", reference, Wanting()))
+    run(check_token_request(ADMIN, "default", "sa", reference, Wanting()))
     if not why:
-        run(check_token(N1, "default", "sa", reference, Wanting()))
+        run(check_token_request(N1, "default", "sa", reference, Wanting()))
         return
     with pytest.raises(StatusError, match=why):
-        run(check_token(N1, "default", "sa", reference, Wanting()))
+        run(check_token_request(N1, "default", "sa", reference, Wanting()))
 
 
 TOKENS = [{"serviceAccountToken": {"path": "token"}}, {"serviceAccountToken": {"path": "v", "audience": "vault"}}]
@@ -278,14 +278,14 @@ class Wanting(Objects):
     ],
 )
 def test_a_node_asks_for_tokens_that_volumes_want(audiences, why):
-    run(check_token(ADMIN, "default", "sa", POD, Wanting(), audiences=audiences))
+    run(check_token_request(ADMIN, "default", "sa", POD, Wanting(), audiences=audiences))
     if not why:
-        run(check_token(N1, "default", "sa", POD, Wanting(), audiences=audiences))
+        run(check_token_request(N1, "default", "sa", POD, Wanting(), audiences=audiences))
         return
     with pytest.raises(StatusError, match=why):
-        run(check_token(N1, "default", "sa", POD, Wanting(), audiences=audiences))
+        run(check_token_request(N1, "default", "sa", POD, Wanting(), audiences=audiences))
 
 
 def test_a_node_asks_for_no_token_that_no_volume_wants():
     with pytest.raises(StatusError, match="not found in pod spec volume"):
-        run(check_token(N1, "default", "sa", POD, Objects()))
+        run(check_token_request(N1, "default", "sa", POD, Objects()))

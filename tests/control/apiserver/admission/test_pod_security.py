@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver.admission.configuration import parse, pod_security
+from minik8s.control.apiserver.admission.configuration import parse, parse_pod_security
 from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
 from minik8s.control.apiserver.core import CoreConfig
 from tests.control.apiserver.admission.world import cluster, pod
@@ -92,7 +92,7 @@ async def test_configuration_sets_defaults_and_exemptions():
             }
         ],
     }
-    config = pod_security(parse(given, str, bool)["PodSecurity"])
+    config = parse_pod_security(parse(given, str, bool)["PodSecurity"])
     async with cluster(CoreConfig(admission=AdmissionConfig(pod_security=config))) as made:
         with pytest.raises(StatusError, match=r'violates PodSecurity "baseline:v1\.30": privileged'):
             await made.create("pods", PRIVILEGED)

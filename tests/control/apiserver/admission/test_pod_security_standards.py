@@ -4,7 +4,7 @@ import copy
 
 import pytest
 
-from minik8s.control.apiserver.admission.pod_security_standards import LATEST, findings
+from minik8s.control.apiserver.admission.pod_security_standards import LATEST, find_pod_violations
 
 GOOD = {
     "securityContext": {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}},
@@ -30,7 +30,7 @@ def good(context=None, pod_context=None, **container):
 def violations_of(level, spec, annotations=None, minor=LATEST):
     return [
         f"{reason} ({detail})" if detail else reason
-        for reason, detail in findings(level, minor, annotations or {}, spec)
+        for reason, detail in find_pod_violations(level, minor, annotations or {}, spec)
     ]
 
 

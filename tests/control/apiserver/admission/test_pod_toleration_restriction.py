@@ -9,7 +9,7 @@ from minik8s.control.apiserver.admission.pod_toleration_restriction import (
     DEFAULTS,
     PodTolerationRestriction,
     TolerationRules,
-    covers,
+    toleration_covers,
 )
 from tests.control.apiserver.admission.test_namespace_lifecycle import admit, attributes, refusal
 
@@ -122,4 +122,4 @@ def test_an_annotation_that_cannot_be_read_is_a_failure(said):
     ],
 )
 def test_one_toleration_covers_another_by_upstreams_rule(wide, narrow, is_covered):
-    assert covers(wide, narrow) is is_covered
+    assert toleration_covers(wide, narrow) is is_covered

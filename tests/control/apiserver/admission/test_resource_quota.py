@@ -56,7 +56,7 @@ async def test_two_apiservers_never_exceed_a_quota_together():
     async with local_store() as store, local_core(store=store) as one, local_core(store=store, seed=2) as other:
         faces = [Cluster(one), Cluster(other)]
         await limit(faces[0], {"configmaps": "10"})
-        await other.cache.reach(one.cache.revision, 5)
+        await other.cache.wait_for_revision(one.cache.revision, 5)
 
         async def create(number):
             try:

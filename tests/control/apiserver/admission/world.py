@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.api.request import MERGE_PATCH, Request, Response
-from minik8s.control.apiserver.core import Core, CoreConfig
+from minik8s.control.apiserver.core import ApiServerCore, CoreConfig
 from tests.control.apiserver.harness import ADMIN, local_core
 
 _RBAC = ("rbac.authorization.k8s.io", "v1")
@@ -52,7 +52,7 @@ CLUSTER = frozenset(
 class Cluster:
     """Calls as one user; bodies are documents."""
 
-    def __init__(self, core: Core, user: Any = ADMIN) -> None:
+    def __init__(self, core: ApiServerCore, user: Any = ADMIN) -> None:
         self.core = core
         self._handler = core.api.as_user(user)
 
@@ -79,7 +79,7 @@ class Cluster:
 
     async def create(self, plural: str, body: Mapping[str, Any], **more: Any) -> dict[str, Any]:
         answer = msgspec.json.decode((await self.call("create", plural, "", body, **more)).body)
-        await self.core.cache.reach(int(answer["metadata"].get("resourceVersion", 0)), 5)
+        await self.core.cache.wait_for_revision(int(answer["metadata"].get("resourceVersion", 0)), 5)
         return answer
 
     async def get(self, plural: str, name: str, **more: Any) -> dict[str, Any]:
@@ -89,7 +89,7 @@ class Cluster:
         answer = msgspec.json.decode(
             (await self.call("patch", plural, name, body, content_type=MERGE_PATCH, **more)).body
         )
-        await self.core.cache.reach(int(answer["metadata"]["resourceVersion"]), 5)
+        await self.core.cache.wait_for_revision(int(answer["metadata"]["resourceVersion"]), 5)
         return answer
 
 

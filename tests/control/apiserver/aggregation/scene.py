@@ -13,8 +13,8 @@ from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
 from minik8s.control.apiserver.aggregation.default_backends import DefaultBackend
 from minik8s.control.apiserver.core import CoreConfig
-from minik8s.control.apiserver.server import ApiServer, Config
-from minik8s.kit.crypto.tls import Authority, client_context, server_context
+from minik8s.control.apiserver.server import ApiServer, ApiServerConfig
+from minik8s.kit.crypto.tls import CertificateAuthority, client_context, server_context
 from minik8s.kit.time.clock import SystemClock
 from tests.control.apiserver.extensions.samples import call
 from tests.control.apiserver.harness import ADMIN, local_store, running
@@ -71,12 +71,12 @@ class Scene:
     """An apiserver, an extension server, and the certificates around them."""
 
     def __init__(self, directory):
-        authority = Authority(directory, "ca")
+        authority = CertificateAuthority(directory, "ca")
         self.serving = authority.issue("serving", user="kube-apiserver", hosts=["127.0.0.1"])
         self.admin = authority.issue("admin", user="kubernetes-admin", groups=["system:masters"])
-        front = Authority(directory / "front", "front-proxy-ca")
+        front = CertificateAuthority(directory / "front", "front-proxy-ca")
         self.front_proxy = front.issue("front-proxy-client", user="front-proxy-client")
-        other = Authority(directory / "extension", "ca")
+        other = CertificateAuthority(directory / "extension", "ca")
         own = other.issue("extension", user="extension", hosts=["fruit.shop.svc"])
         self.extension_identity = replace(own, ca_file=self.front_proxy.ca_file)
         self.extension_ca = own.ca_file
@@ -99,7 +99,7 @@ class Scene:
         core = CoreConfig(
             admission=admission, has_api_services=True, stand_ins=stand_ins, has_running_pods=has_running_pods
         )
-        config = Config(
+        config = ApiServerConfig(
             identity=self.serving, secure_port=0, grpc_port=0, front_proxy_identity=self.front_proxy, core=core
         )
         try:
@@ -107,7 +107,7 @@ class Scene:
                 server = ApiServer(config, store, clock=SystemClock(), rng=random.Random(1))
                 async with running(server.run()):
                     await server.listening.wait()
-                    await until(lambda: not server.core.not_ready())
+                    await until(lambda: not server.core.not_ready_reason())
                     yield server
         finally:
             await runner.cleanup()

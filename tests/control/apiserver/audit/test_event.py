@@ -1,17 +1,17 @@
 """What an event of the audit log holds."""
 
-from minik8s.control.apiserver.audit.event import Origin
+from minik8s.control.apiserver.audit.event import RequestOrigin
 from tests.control.apiserver.audit.test_policy import ORIGIN, asked, lines, parsed
 from tests.control.apiserver.harness import scenario
 
 
 @scenario
 async def test_invalid_text_is_still_written(tmp_path):
-    hostile = Origin("/api/\udcff", ("127.0.0.1",), "agent \udcfe\ud800")
+    hostile = RequestOrigin("/api/\udcff", ("127.0.0.1",), "agent \udcfe\ud800")
 
     async def work(log):
-        log.note(log.begin(asked(), hostile, "id"), "ResponseComplete", 200)
-        log.note(log.begin(asked(), ORIGIN, "next"), "ResponseComplete", 200)
+        log.record_stage(log.begin_request_audit(asked(), hostile, "id"), "ResponseComplete", 200)
+        log.record_stage(log.begin_request_audit(asked(), ORIGIN, "next"), "ResponseComplete", 200)
 
     first, second = await lines(tmp_path, parsed({"level": "Metadata"}), work)
     assert (first["requestURI"], first["userAgent"], second["auditID"]) == ("/api/?", "agent ??", "next")

@@ -7,12 +7,12 @@ from msgspec.structs import replace
 from prometheus_client import CollectorRegistry
 
 from minik8s.api.request import Request
-from minik8s.control.apiserver.audit.file import FileConfig
+from minik8s.control.apiserver.audit.file import AuditFileConfig
 from minik8s.control.apiserver.audit.log import AuditConfig, AuditLog
 from minik8s.control.apiserver.metrics import Metrics
-from minik8s.control.apiserver.request.authorization import Attributes, of_request
+from minik8s.control.apiserver.request.authorization import Attributes, attributes_from_request
 from minik8s.control.apiserver.request.users import User
-from minik8s.control.apiserver.request_lifecycle import CallsConfig, RequestLifecycle
+from minik8s.control.apiserver.request_lifecycle import RequestLifecycle, RequestLimitsConfig
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import SystemClock
 from tests.control.apiserver.audit.test_policy import BOB, ORIGIN, asked, lines, parsed
@@ -23,10 +23,10 @@ def worked(
     body=b'{"kind":"Secret",\n"data":{"k":"dg=="},"metadata":{"managedFields":[1]}}', content_type="application/json"
 ):
     async def work(log):
-        trail = log.begin(asked("update"), ORIGIN, "id-1")
-        log.note(trail, "RequestReceived")
+        trail = log.begin_request_audit(asked("update"), ORIGIN, "id-1")
+        log.record_stage(trail, "RequestReceived")
         trail.request_body, trail.content_type, trail.response_body = body, content_type, b'{"kind":"Secret"}'
-        log.note(trail, "ResponseComplete", 200)
+        log.record_stage(trail, "ResponseComplete", 200)
 
     return work
 
@@ -56,10 +56,10 @@ async def test_bodies_are_logged_only_at_the_levels_of_the_policy(tmp_path, leve
 async def test_admission_annotations_are_logged(tmp_path):
     async def work(log):
         calls = RequestLifecycle(
-            CallsConfig(), Metrics(CollectorRegistry(), lambda request: True), clock=SystemClock(), audit=log
+            RequestLimitsConfig(), Metrics(CollectorRegistry(), lambda request: True), clock=SystemClock(), audit=log
         )
         request = Request("create", "", "v1", "secrets", "default")
-        async with calls.serving(of_request(BOB, request), request, ORIGIN, "id-1"):
+        async with calls.serving(attributes_from_request(BOB, request), request, ORIGIN, "id-1"):
             replace(request, body=b"{}").annotations["policy/key"] = "value"
 
     received, complete = await lines(tmp_path, parsed({"level": "Metadata"}), work)
@@ -71,11 +71,11 @@ async def test_admission_annotations_are_logged(tmp_path):
 async def test_name_of_a_created_object_is_taken_from_its_body(tmp_path):
     async def work(log):
         calls = RequestLifecycle(
-            CallsConfig(), Metrics(CollectorRegistry(), lambda request: True), clock=SystemClock(), audit=log
+            RequestLimitsConfig(), Metrics(CollectorRegistry(), lambda request: True), clock=SystemClock(), audit=log
         )
         request = Request("create", "", "v1", "secrets", "default", body=b'{"metadata":{"name":"new"}}')
-        async with calls.serving(of_request(BOB, request), request, ORIGIN, "id-1") as exchange:
-            exchange.received(request)
+        async with calls.serving(attributes_from_request(BOB, request), request, ORIGIN, "id-1") as exchange:
+            exchange.record_request(request)
 
     received, complete = await lines(tmp_path, parsed({"level": "Metadata"}), work)
     assert [event["objectRef"].get("name") for event in (received, complete)] == [None, "new"]
@@ -107,8 +107,8 @@ async def test_any_request_body_gives_a_valid_log_line(tmp_path, body, content_t
 async def test_impersonating_and_impersonated_users_are_both_logged(tmp_path):
     async def work(log):
         user = User("alice", impersonator=BOB)
-        trail = log.begin(Attributes(user, "get", path="/version"), ORIGIN, "id")
-        log.note(trail, "ResponseComplete", 403)
+        trail = log.begin_request_audit(Attributes(user, "get", path="/version"), ORIGIN, "id")
+        log.record_stage(trail, "ResponseComplete", 403)
 
     (event,) = await lines(tmp_path, parsed({"level": "Metadata"}), work)
     assert (event["user"]["username"], event["impersonatedUser"]["username"]) == ("bob", "alice")
@@ -119,11 +119,11 @@ async def test_impersonating_and_impersonated_users_are_both_logged(tmp_path):
 async def test_a_full_queue_makes_requests_wait_and_loses_nothing(tmp_path):
     async def work(log):
         async def one(number):
-            await log.room()
-            log.note(log.begin(asked(), ORIGIN, str(number)), "ResponseComplete", 200)
+            await log.wait_for_queue_space()
+            log.record_stage(log.begin_request_audit(asked(), ORIGIN, str(number)), "ResponseComplete", 200)
 
         await asyncio.gather(*(one(number) for number in range(500)))
-        waiting = asyncio.ensure_future(log.room())
+        waiting = asyncio.ensure_future(log.wait_for_queue_space())
         assert not waiting.done()
         await waiting
 
@@ -134,7 +134,7 @@ async def test_a_full_queue_makes_requests_wait_and_loses_nothing(tmp_path):
 @scenario
 async def test_unwritable_log_path_is_reported_at_the_start(tmp_path):
     (tmp_path / "file").touch()
-    config = AuditConfig(parsed({"level": "Metadata"}), FileConfig(str(tmp_path / "file" / "audit.log")))
+    config = AuditConfig(parsed({"level": "Metadata"}), AuditFileConfig(str(tmp_path / "file" / "audit.log")))
     with pytest.raises(StartError, match="cannot write the audit log"):
-        async with AuditLog(config, CollectorRegistry(), clock=SystemClock()).writing():
+        async with AuditLog(config, CollectorRegistry(), clock=SystemClock()).run_background_writer():
             pass

@@ -7,8 +7,8 @@ import pytest
 from prometheus_client import CollectorRegistry
 
 from minik8s.control.apiserver.audit import policy
-from minik8s.control.apiserver.audit.event import Origin
-from minik8s.control.apiserver.audit.file import FileConfig
+from minik8s.control.apiserver.audit.event import RequestOrigin
+from minik8s.control.apiserver.audit.file import AuditFileConfig
 from minik8s.control.apiserver.audit.log import AuditConfig, AuditLog
 from minik8s.control.apiserver.audit.policy import AuditLevel
 from minik8s.control.apiserver.request.authorization import Attributes
@@ -16,7 +16,7 @@ from minik8s.control.apiserver.request.users import User
 from minik8s.kit.time.clock import SystemClock
 
 BOB = User("bob", ("dev", "system:authenticated"), "7", {"scopes": ("a", "b")})
-ORIGIN = Origin("/api/v1/namespaces/default/secrets/a?x=1", ("127.0.0.1",), "kubectl/v1.31")
+ORIGIN = RequestOrigin("/api/v1/namespaces/default/secrets/a?x=1", ("127.0.0.1",), "kubectl/v1.31")
 
 
 def parsed(*rules, **more):
@@ -61,14 +61,14 @@ PATH = Attributes(BOB, "get", path="/healthz/ping")
     ],
 )
 def test_rule_matches_the_requests_that_it_names(rule, intent, is_matched):
-    level = parsed(rule | {"level": "Metadata"}).decide(intent).level
+    level = parsed(rule | {"level": "Metadata"}).evaluate_request(intent).level
     assert level is (AuditLevel.METADATA if is_matched else AuditLevel.NONE)
 
 
 def test_the_first_rule_that_matches_decides():
     found = parsed({"level": "None", "users": ["bob"]}, {"level": "RequestResponse"})
-    assert found.decide(asked()).level is AuditLevel.NONE
-    assert found.decide(Attributes(User("eve"), "get", resource="pods")).level is AuditLevel.REQUEST_RESPONSE
+    assert found.evaluate_request(asked()).level is AuditLevel.NONE
+    assert found.evaluate_request(Attributes(User("eve"), "get", resource="pods")).level is AuditLevel.REQUEST_RESPONSE
 
 
 @pytest.mark.parametrize(
@@ -100,16 +100,16 @@ def test_policy_may_lack_its_kind_and_have_unknown_fields():
     resources = [{"group": "", "resource": ["pods"]}]
     rules = [{"level": "None", "namespace": "a"}, {"level": "Metadata", "resources": resources}]
     document = {"apiVersion": "audit.k8s.io/v1", "rules": rules, "rule": 1}
-    assert policy.parse(document).decide(asked()).level is AuditLevel.NONE
-    assert policy.unknown(document) == ["rule", "rules[0].namespace", "rules[1].resources[0].resource"]
+    assert policy.parse(document).evaluate_request(asked()).level is AuditLevel.NONE
+    assert policy.unknown_field_paths(document) == ["rule", "rules[0].namespace", "rules[1].resources[0].resource"]
 
 
 async def lines(tmp_path, rules, work, **limits):
     """What is written while `work(log)` runs."""
     path = tmp_path / "logs" / "audit.log"
-    config = AuditConfig(rules, FileConfig(str(path)), **limits)
+    config = AuditConfig(rules, AuditFileConfig(str(path)), **limits)
     log = AuditLog(config, CollectorRegistry(), clock=SystemClock())
-    async with log.writing():
+    async with log.run_background_writer():
         await work(log)
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
     return [json.loads(line) for line in path.read_text().splitlines()]

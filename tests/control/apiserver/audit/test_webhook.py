@@ -39,9 +39,9 @@ async def audit(webhook, count):
     """Audits requests, and returns the number of events that were dropped."""
     registry = CollectorRegistry()
     log = AuditLog(AuditConfig(parsed({"level": "Metadata"}), None, webhook=webhook), registry, clock=SystemClock())
-    async with log.writing():
+    async with log.run_background_writer():
         for number in range(count):
-            log.note(log.begin(asked("update"), ORIGIN, str(number)), "ResponseComplete", 200)
+            log.record_stage(log.begin_request_audit(asked("update"), ORIGIN, str(number)), "ResponseComplete", 200)
     return registry.get_sample_value("apiserver_audit_error_total", {"plugin": "webhook"})
 
 
@@ -62,5 +62,5 @@ async def test_events_are_dropped_and_counted_if_the_webhook_keeps_failing():
 
 def test_a_full_buffer_drops_new_events():
     dropped = []
-    AuditWebhook(None, dropped.append).add([b"{}"] * (BUFFER_EVENTS_MAX + 3))
+    AuditWebhook(None, dropped.append).buffer_events([b"{}"] * (BUFFER_EVENTS_MAX + 3))
     assert dropped == [3]

@@ -15,7 +15,7 @@ from tests.control.apiserver.harness import scenario
 class Known:
     """Knows the token `good`, refuses `bad`, and has never heard of others."""
 
-    async def read(self, token, audiences):
+    async def authenticate(self, token, audiences):
         if token == "bad":
             raise InvalidCredentials("it is bad")
         return VerifiedToken(User("bob", ("g",))) if token == "good" else None

@@ -5,9 +5,9 @@ import base64
 import pytest
 
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver.authn.assembly import AuthenticationConfig
 from minik8s.control.apiserver.authn.authentication_methods import InvalidCredentials
-from minik8s.control.apiserver.authn.bootstrap_tokens import BootstrapTokens
+from minik8s.control.apiserver.authn.authenticator_builder import AuthenticationConfig
+from minik8s.control.apiserver.authn.bootstrap_tokens import BootstrapTokenAuthenticator
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.request.users import User
 from minik8s.kit.time.clock import SystemClock
@@ -38,7 +38,9 @@ class Secrets:
 
 @scenario
 async def test_bootstrap_token_authenticates_a_bootstrapper():
-    verified = await BootstrapTokens(Secrets(), SystemClock()).read("abcdef.0123456789abcdef", ["a"])
+    verified = await BootstrapTokenAuthenticator(Secrets(), SystemClock()).authenticate(
+        "abcdef.0123456789abcdef", ["a"]
+    )
     groups = ("system:bootstrappers", "system:bootstrappers:kubeadm:default-node-token")
     assert verified.user == User("system:bootstrap:abcdef", groups)
 
@@ -47,7 +49,7 @@ async def test_bootstrap_token_authenticates_a_bootstrapper():
 def test_other_tokens_are_not_for_bootstrapping(token):
     @scenario
     async def check():
-        assert await BootstrapTokens(Secrets(), SystemClock()).read(token, ["a"]) is None
+        assert await BootstrapTokenAuthenticator(Secrets(), SystemClock()).authenticate(token, ["a"]) is None
 
     check()
 
@@ -75,7 +77,7 @@ def test_bootstrap_tokens_that_are_refused(token, secrets):
     @scenario
     async def check():
         with pytest.raises(InvalidCredentials):
-            await BootstrapTokens(secrets, SystemClock()).read(token, ["a"])
+            await BootstrapTokenAuthenticator(secrets, SystemClock()).authenticate(token, ["a"])
 
     check()
 

@@ -11,7 +11,7 @@ from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.authn.certificates import CertificateAuthenticator
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
 from minik8s.control.apiserver.request.users import ANONYMOUS, CREDENTIAL_ID
-from minik8s.kit.crypto.tls import Authority
+from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.kit.time.clock import SystemClock
 from tests.clocks import HandClock
 from tests.control.apiserver.authn.test_authenticator import authenticator, bearing
@@ -45,6 +45,6 @@ async def test_a_certificate_that_cannot_be_read_is_refused():
 
 @scenario
 async def test_certificate_of_another_trusted_ca_authenticates_no_user(certificate, tmp_path: Path):
-    other = x509.load_pem_x509_certificate(Authority(tmp_path).cert_file.read_bytes())
+    other = x509.load_pem_x509_certificate(CertificateAuthority(tmp_path).cert_file.read_bytes())
     reader = CertificateAuthenticator(SystemClock(), (other,))
     assert await authenticator(certificates=reader).authenticate(RequestCredentials(certificate)) == ANONYMOUS

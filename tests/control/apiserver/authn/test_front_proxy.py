@@ -7,9 +7,9 @@ from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.authn.authenticator import Authenticator
 from minik8s.control.apiserver.authn.certificates import CertificateAuthenticator
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
-from minik8s.control.apiserver.authn.front_proxy import FrontProxy, FrontProxyConfig
+from minik8s.control.apiserver.authn.front_proxy import FrontProxyAuthenticator, FrontProxyConfig
 from minik8s.control.apiserver.request.users import ANONYMOUS, User
-from minik8s.kit.crypto.tls import Authority
+from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.kit.time.clock import SystemClock
 from tests.control.apiserver.harness import scenario
 
@@ -17,8 +17,8 @@ from tests.control.apiserver.harness import scenario
 @pytest.fixture(scope="module")
 def proxy_world(tmp_path_factory):
     """A front proxy's certificate, one of the same authority with another name, a user's, and the two authorities."""
-    clients = Authority(tmp_path_factory.mktemp("clients"), "ca")
-    proxies = Authority(tmp_path_factory.mktemp("proxies"), "front-proxy-ca")
+    clients = CertificateAuthority(tmp_path_factory.mktemp("clients"), "ca")
+    proxies = CertificateAuthority(tmp_path_factory.mktemp("proxies"), "front-proxy-ca")
     certificates = {
         "proxy": proxies.issue("proxy", user="front-proxy-client"),
         "other": proxies.issue("other", user="other"),
@@ -32,7 +32,7 @@ def proxy_world(tmp_path_factory):
     clock = SystemClock()
     authenticator = Authenticator(
         clock,
-        front_proxy=FrontProxy(FrontProxyConfig(of["proxies"], ("front-proxy-client",)), clock),
+        front_proxy=FrontProxyAuthenticator(FrontProxyConfig(of["proxies"], ("front-proxy-client",)), clock),
         certificates=CertificateAuthenticator(clock, of["clients"]),
     )
     return authenticator, read

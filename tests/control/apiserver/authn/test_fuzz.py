@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver.authn.assembly import AuthenticationConfig, build
+from minik8s.control.apiserver.authn.authenticator_builder import AuthenticationConfig, build_authenticator
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
 from minik8s.control.apiserver.authz.chain import AlwaysDenyAuthorizer
 from minik8s.control.apiserver.request.users import ANONYMOUS
@@ -24,7 +24,7 @@ class Everything:
     cached = get
 
 
-AUTHENTICATOR = build(
+AUTHENTICATOR = build_authenticator(
     AuthenticationConfig(accounts=accounts(), are_bootstrap_tokens_enabled=True),
     Everything(),
     AlwaysDenyAuthorizer(),

@@ -122,4 +122,4 @@ def test_impersonation_without_a_user_is_a_bad_request(pair, fields):
 
 def test_user_equality_ignores_the_impersonator():
     assert replace(CALLER, impersonator=ANONYMOUS) == CALLER
-    assert CALLER.info() == {"username": "ann", "uid": "u1", "groups": ["devs", "system:authenticated"]}
+    assert CALLER.to_user_info() == {"username": "ann", "uid": "u1", "groups": ["devs", "system:authenticated"]}

@@ -5,7 +5,7 @@ import copy
 import pytest
 
 from minik8s.control.apiserver.authn import jwt_config
-from minik8s.kit.crypto.tls import Authority
+from minik8s.kit.crypto.tls import CertificateAuthority
 from tests.control.apiserver.authn.issuers import STRUCTURED
 
 RULES, MAPPINGS = ("jwt", 0, "claimValidationRules"), ("jwt", 0, "claimMappings")
@@ -101,7 +101,7 @@ def extra(*keys):
 )
 def test_invalid_configuration_is_rejected_with_upstream_messages(place, value, words):
     with pytest.raises(ValueError) as caught:
-        jwt_config.of_document(with_value(place, value))
+        jwt_config.issuers_from_document(with_value(place, value))
     assert words in str(caught.value)
 
 
@@ -110,12 +110,12 @@ def test_duplicate_issuer_is_rejected():
     document["jwt"][0]["issuer"]["discoveryURL"] = "https://y"
     document["jwt"] *= 2
     with pytest.raises(ValueError, match=r"jwt\[1\].issuer.url: Duplicate .* jwt\[1\].issuer.discoveryURL: Duplicate"):
-        jwt_config.of_document(document)
+        jwt_config.issuers_from_document(document)
 
 
 def test_service_account_issuer_is_rejected():
     with pytest.raises(ValueError, match=r"URL must not overlap with disallowed issuers: \[https://x\]"):
-        jwt_config.read(with_value(("kind",), "AuthenticationConfiguration"), ["https://x"])
+        jwt_config.parse_configuration(with_value(("kind",), "AuthenticationConfiguration"), ["https://x"])
 
 
 @pytest.mark.parametrize(
@@ -132,12 +132,12 @@ def test_service_account_issuer_is_rejected():
     ],
 )
 def test_configuration_that_upstream_accepts_is_accepted(place, value):
-    jwt_config.of_document(with_value(place, value))
+    jwt_config.issuers_from_document(with_value(place, value))
 
 
 def test_an_email_address_may_be_verified_by_a_rule(tmp_path):
     document = with_value(USERNAME, {"expression": "claims.email"})
-    document["jwt"][0]["issuer"]["certificateAuthority"] = Authority(tmp_path, "ca").cert_file.read_text()
+    document["jwt"][0]["issuer"]["certificateAuthority"] = CertificateAuthority(tmp_path, "ca").cert_file.read_text()
     document["jwt"][0]["claimValidationRules"] = [{"expression": "claims.?email_verified.orValue(true) == true"}]
-    (config,) = jwt_config.of_document(document)
+    (config,) = jwt_config.issuers_from_document(document)
     assert config.username({"email": "ann@example.org"}) == "ann@example.org"

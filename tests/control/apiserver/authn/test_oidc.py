@@ -12,12 +12,12 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from minik8s.control.apiserver.authn import jwt_config
-from minik8s.control.apiserver.authn.assembly import AuthenticationConfig, build
 from minik8s.control.apiserver.authn.authentication_methods import InvalidCredentials
+from minik8s.control.apiserver.authn.authenticator_builder import AuthenticationConfig, build_authenticator
 from minik8s.control.apiserver.authn.oidc import JwtTokenAuthenticator
 from minik8s.control.apiserver.authz.chain import AlwaysDenyAuthorizer
 from minik8s.kit.crypto.jws import SigningKey
-from minik8s.kit.crypto.tls import Authority
+from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.kit.net.proxies import ProxySettings
 from tests.clocks import HandClock
 from tests.control.apiserver.authn.issuers import STRUCTURED
@@ -54,7 +54,7 @@ class LittleIssuer:
             url = "https://elsewhere" if self.break_with == "issuer" else self.url
             scheme = "http" if self.break_with == "plain" else "https"
             return web.json_response({"issuer": url, "jwks_uri": self.url.replace("https", scheme) + "/keys"})
-        keys = [] if self.break_with == "keys" else [key.public.jwk() for key in self.keys]
+        keys = [] if self.break_with == "keys" else [key.public.to_jwk() for key in self.keys]
         return web.json_response({"keys": [{"kty": "oct", "k": "AAAA"}, *keys]})
 
     def token(self, key=None, **changes):
@@ -74,13 +74,13 @@ class LittleIssuer:
             "signing_algorithms": ("ES256", "RS256"),
             "ca_pem": self.ca_pem,
         }
-        return jwt_config.of_flags(**(given | flags))
+        return jwt_config.issuer_from_flags(**(given | flags))
 
     def reader(self, config=None):
         return JwtTokenAuthenticator(config or self.config(), clock=self.clock)
 
     async def user(self, token, reader=None):
-        return (await (reader or self.reader()).read(token, ["api"])).user
+        return (await (reader or self.reader()).authenticate(token, ["api"])).user
 
 
 def at_issuer(test):
@@ -89,7 +89,7 @@ def at_issuer(test):
     def run(tmp_path):
         @scenario
         async def main():
-            authority = Authority(tmp_path)
+            authority = CertificateAuthority(tmp_path)
             identity = authority.issue("issuer", user="issuer", hosts=["127.0.0.1", "issuer.example"])
             context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
             context.load_cert_chain(identity.cert_file, identity.key_file)
@@ -134,10 +134,10 @@ async def test_issuer_is_reached_through_a_proxy(issuer):
 @at_issuer
 async def test_token_is_valid_only_for_the_audience_of_this_api(issuer):
     config = AuthenticationConfig(issuers=(issuer.config(),))
-    authenticator = build(config, None, AlwaysDenyAuthorizer(), clock=issuer.clock, rng=random.Random(1))
+    authenticator = build_authenticator(config, None, AlwaysDenyAuthorizer(), clock=issuer.clock, rng=random.Random(1))
     assert (await authenticator.authenticate(bearing(issuer.token()))).groups == ("system:authenticated",)
     with pytest.raises(InvalidCredentials):
-        await authenticator.review(issuer.token(), ["another"])
+        await authenticator.review_token(issuer.token(), ["another"])
 
 
 BAD = {
@@ -162,7 +162,7 @@ async def test_bad_claims_are_refused(issuer):
     for name, changes in BAD.items():
         with pytest.raises(InvalidCredentials):
             pytest.fail(f"{name}: {await issuer.user(issuer.token(**({'hd': 'acme.org'} | changes)), reader)}")
-    assert await reader.read(issuer.token(iss="https://another"), ["api"]) is None
+    assert await reader.authenticate(issuer.token(iss="https://another"), ["api"]) is None
 
 
 @at_issuer
@@ -242,7 +242,7 @@ async def test_an_issuer_that_hangs_is_waited_for_once_and_not_long(issuer):
 async def test_structured_configuration_maps_claims_by_expressions(issuer):
     document = msgspec.json.decode(msgspec.json.encode(STRUCTURED))
     document["jwt"][0]["issuer"] |= {"url": issuer.url, "certificateAuthority": issuer.ca_pem}
-    (config,) = jwt_config.of_document(document)
+    (config,) = jwt_config.issuers_from_document(document)
     reader = issuer.reader(config)
     claims = {"hd": "acme.org", "roles": ["dev", "none"], "oid": "7", "tenant": "t", "jti": None}
     user = await issuer.user(issuer.token(**claims), reader)

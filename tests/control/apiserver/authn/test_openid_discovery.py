@@ -8,7 +8,7 @@ from tests.control.apiserver.authn.tokens import ISSUER, accounts, signing_key
 
 
 def test_openid_discovery_points_to_the_signing_keys():
-    found = openid_discovery.documents(accounts(), "https://127.0.0.1:6443")
+    found = openid_discovery.build_discovery_documents(accounts(), "https://127.0.0.1:6443")
     configuration = msgspec.json.decode(found["/.well-known/openid-configuration"][0])
     assert configuration == {
         "issuer": ISSUER,
@@ -20,6 +20,6 @@ def test_openid_discovery_points_to_the_signing_keys():
     body, content_type = found["/openid/v1/jwks"]
     assert content_type == "application/jwk-set+json"
     (jwk,) = msgspec.json.decode(body)["keys"]
-    assert jws.from_jwk(jwk).key.public_numbers() == signing_key().public.key.public_numbers()
+    assert jws.key_from_jwk(jwk).key.public_numbers() == signing_key().public.key.public_numbers()
     assert "d" not in jwk
-    assert openid_discovery.documents(accounts(signing_key=None), "") == {}
+    assert openid_discovery.build_discovery_documents(accounts(signing_key=None), "") == {}

@@ -59,7 +59,7 @@ async def test_a_token_of_a_pod_names_the_pod_and_its_node():
         await remove(core.api, "nodes", "n1", "")  # The pod may outlive its node.
         await core.authenticator.authenticate(bearing(text))
         await remove(core.api, "pods", "p")
-        await core.cache.reach(await core.registry.current_revision(), 5)
+        await core.cache.wait_for_revision(await core.registry.current_revision(), 5)
         assert await refused(core, text)
         await make(core.api, "pods", "p", spec=POD)  # Of the same name, but another.
         assert await refused(core, text)
@@ -71,7 +71,7 @@ async def test_token_is_invalid_after_its_service_account_is_deleted_or_recreate
         await make(core.api, "serviceaccounts", "robot")
         text = await token(core.api)
         await remove(core.api, "serviceaccounts", "robot")
-        await core.cache.reach(await core.registry.current_revision(), 5)
+        await core.cache.wait_for_revision(await core.registry.current_revision(), 5)
         assert await refused(core, text)
         await make(core.api, "serviceaccounts", "robot")
         assert await refused(core, text)
@@ -85,7 +85,7 @@ async def test_token_bound_to_a_secret_is_invalid_after_its_deletion():
         text = await token(core.api, boundObjectRef={"kind": "Secret", "apiVersion": "v1", "name": "s"})
         await core.authenticator.authenticate(bearing(text))
         await remove(core.api, "secrets", "s")
-        await core.cache.reach(await core.registry.current_revision(), 5)
+        await core.cache.wait_for_revision(await core.registry.current_revision(), 5)
         assert await refused(core, text)
 
 
@@ -107,10 +107,10 @@ async def test_token_for_another_audience_is_rejected_but_can_be_reviewed():
         await make(core.api, "serviceaccounts", "robot")
         text = await token(core.api, audiences=["vault", "other"])
         assert await refused(core, text)
-        verified = await core.authenticator.review(text, ["vault", "x"])
+        verified = await core.authenticator.review_token(text, ["vault", "x"])
         assert (verified.user.name, verified.audiences) == ("system:serviceaccount:default:robot", ("vault",))
         with pytest.raises(InvalidCredentials, match="invalid for the target audiences"):
-            await core.authenticator.review(text, ["x"])
+            await core.authenticator.review_token(text, ["x"])
 
 
 def _claims(account, **changes):
@@ -192,7 +192,7 @@ async def test_forged_tokens_are_refused():
         good = key.sign(_claims(made))
         header, claims, signature = good.split(".")
         await core.authenticator.authenticate(bearing(good))
-        pem = json.dumps(key.public.jwk()).encode()
+        pem = json.dumps(key.public.to_jwk()).encode()
         confused = f"{_part({'alg': 'HS256', 'kid': key.public.id})}.{claims}"
         mac = hmac.new(pem, confused.encode(), hashlib.sha256).digest()
         other = signing_key("rsa").sign(_claims(made))
@@ -249,5 +249,5 @@ async def test_legacy_token_is_valid_while_its_secret_exists():
         user = await core.authenticator.authenticate(bearing(text))
         assert (user.name, user.uid) == ("system:serviceaccount:default:robot", made["metadata"]["uid"])
         await remove(core.api, "secrets", "s")
-        await core.cache.reach(await core.registry.current_revision(), 5)
+        await core.cache.wait_for_revision(await core.registry.current_revision(), 5)
         assert await refused(core, text)

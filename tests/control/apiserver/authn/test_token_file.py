@@ -13,11 +13,13 @@ async def test_a_token_file_names_users(tmp_path):
     file = tmp_path / "tokens.csv"
     file.write_text('secret1,bob,u1,"devs,ops"\nsecret2,eve,u2\n\nsecret1,mallory,u3\n,nobody,u4\n')
     known = token_file.load(file)
-    assert (await known.read("secret2", ["a"])).user == User("eve", (), "u2")
-    assert (await known.read("secret1", ["a"])).user == User("mallory", (), "u3")  # As upstream: the last one counts.
-    assert await known.read("", ["a"]) is None
-    assert await known.read("secret", ["a"]) is None
-    assert await known.read("\udcff", ["a"]) is None
+    assert (await known.authenticate("secret2", ["a"])).user == User("eve", (), "u2")
+    assert (await known.authenticate("secret1", ["a"])).user == User(
+        "mallory", (), "u3"
+    )  # As upstream: the last one counts.
+    assert await known.authenticate("", ["a"]) is None
+    assert await known.authenticate("secret", ["a"]) is None
+    assert await known.authenticate("\udcff", ["a"]) is None
 
 
 @pytest.mark.parametrize("text", ["secret,bob\n", b"\xff\xfe,a,b"])

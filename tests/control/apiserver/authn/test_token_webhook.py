@@ -6,7 +6,7 @@ import pytest
 from aiohttp import web
 
 from minik8s.control.apiserver.authn.authentication_methods import InvalidCredentials
-from minik8s.control.apiserver.authn.token_webhook import TokenWebhook
+from minik8s.control.apiserver.authn.token_webhook import WebhookTokenAuthenticator
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import WebhookConfig
 from tests.clocks import HandClock
@@ -29,7 +29,7 @@ class LittleWebhook:
     def reader(self):
         url = f"http://127.0.0.1:{self.port}/"
         config = WebhookConfig(url, token="ours", allowed_ttl_s=120, denied_ttl_s=120, first_wait_s=0.001)
-        return TokenWebhook(config, ("api",), clock=self.clock, rng=random.Random(1))
+        return WebhookTokenAuthenticator(config, ("api",), clock=self.clock, rng=random.Random(1))
 
 
 def at_webhook(test):
@@ -65,12 +65,12 @@ BOB = {"username": "bob", "uid": "7", "groups": ["a"], "extra": {"k": ["v"]}}
 async def test_webhook_result_authenticates_the_user_and_is_cached_for_two_minutes(hook, reader):
     hook.answer = {"authenticated": True, "user": BOB}
     for _ in range(3):
-        verified = await reader.read("t", ["api"])
+        verified = await reader.authenticate("t", ["api"])
         assert (verified.user, verified.audiences) == (User("bob", ("a",), "7", {"k": ("v",)}), ("api",))
     assert hook.asked == [{"token": "t", "audiences": ["api"]}]
     hook.clock.at_s += 121
     hook.answer = {"authenticated": False}
-    assert await reader.read("t", ["api"]) is None
+    assert await reader.authenticate("t", ["api"]) is None
     assert len(hook.asked) == 2
 
 
@@ -78,11 +78,11 @@ async def test_webhook_result_authenticates_the_user_and_is_cached_for_two_minut
 async def test_audiences_are_checked(hook, reader):
     hook.answer = {"authenticated": True, "user": BOB}
     with pytest.raises(InvalidCredentials, match="other audiences"):  # It says none: it means this API.
-        await reader.read("t", ["vault"])
+        await reader.authenticate("t", ["vault"])
     hook.answer = {"authenticated": True, "user": BOB, "audiences": ["vault"]}
-    assert (await reader.read("u", ["vault", "x"])).audiences == ("vault",)
+    assert (await reader.authenticate("u", ["vault", "x"])).audiences == ("vault",)
     with pytest.raises(InvalidCredentials, match="other audiences"):
-        await reader.read("u", ["api"])
+        await reader.authenticate("u", ["api"])
 
 
 @at_webhook
@@ -90,7 +90,7 @@ async def test_invalid_webhook_response_authenticates_no_user(hook, reader):
     wrong = [{"authenticated": "yes"}, {"authenticated": True, "user": {"username": 5}}, [], {"error": "no"}, None]
     for number, hook.answer in enumerate(wrong):
         with pytest.raises(InvalidCredentials):
-            await reader.read(f"t{number}", ["api"])
+            await reader.authenticate(f"t{number}", ["api"])
     for number, hook.answer in enumerate([{}, {"authenticated": True}, {"authenticated": True, "user": {}}]):
-        assert await reader.read(f"u{number}", ["api"]) is None
+        assert await reader.authenticate(f"u{number}", ["api"]) is None
     assert len([spec for spec in hook.asked if spec["token"] == "t4"]) == 5  # It may come back.

@@ -8,9 +8,9 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
-from minik8s.control.apiserver.authn.assembly import AuthenticationConfig
+from minik8s.control.apiserver.authn.authenticator_builder import AuthenticationConfig
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
-from minik8s.control.apiserver.authn.service_account_tokens import AccountConfig
+from minik8s.control.apiserver.authn.service_account_tokens import ServiceAccountTokenConfig
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.kit.crypto.jws import SigningKey, verification_key
 from tests.control.apiserver.harness import ADMIN
@@ -26,7 +26,7 @@ def signing_key(kind="ec"):
 
 def accounts(**changes):
     key = signing_key()
-    return AccountConfig(**({"signing_key": key, "keys": (key.public,)} | changes))
+    return ServiceAccountTokenConfig(**({"signing_key": key, "keys": (key.public,)} | changes))
 
 
 def config(**changes):

@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.api.request import Request
-from minik8s.control.apiserver.request.authorization import of_request
+from minik8s.control.apiserver.request.authorization import attributes_from_request
 from minik8s.control.apiserver.request.users import User
 from tests.control.apiserver.authz.test_rbac import AUTHENTICATED, allowed
 from tests.control.apiserver.harness import local_core, scenario
@@ -33,4 +33,4 @@ async def test_components_have_upstreams_roles(who, verb, group, resource, expec
     async with local_core() as core:
         plural, _, subresource = resource.partition("/")
         request = Request(verb, group, "v1", plural, "default", "a", subresource)
-        assert await allowed(core, of_request(User(who, (AUTHENTICATED,)), request)) is expected
+        assert await allowed(core, attributes_from_request(User(who, (AUTHENTICATED,)), request)) is expected

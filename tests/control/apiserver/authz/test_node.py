@@ -5,7 +5,7 @@ import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
-from minik8s.control.apiserver.request.authorization import of_request
+from minik8s.control.apiserver.request.authorization import attributes_from_request
 from minik8s.control.apiserver.request.users import ADMIN, User
 from tests.control.apiserver.authz.test_rbac import AUTHENTICATED
 from tests.control.apiserver.harness import local_core, scenario
@@ -55,7 +55,7 @@ async def ask(core, text, user=N1):
     namespace, _, name = place.partition("/")
     query = {"fieldSelector": selector[0]} if selector else {}
     request = Request(verb, group, "v1", plural, namespace, name, subresource, query)
-    return await core.authorizer.authorize(of_request(user, request))
+    return await core.authorizer.authorize(attributes_from_request(user, request))
 
 
 VOLUME = {

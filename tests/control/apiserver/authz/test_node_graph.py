@@ -1,11 +1,11 @@
 """What a pod refers to."""
 
-from minik8s.control.apiserver.authz.node_graph import references
+from minik8s.control.apiserver.authz.node_graph import pod_references
 from tests.control.apiserver.authz.test_node import SPEC
 
 
 def test_every_object_that_a_pod_references_is_in_the_graph():
-    assert set(references({"metadata": {"name": "p"}, "spec": SPEC})) == {
+    assert set(pod_references({"metadata": {"name": "p"}, "spec": SPEC})) == {
         ("serviceaccounts", "sa"),
         *(("secrets", f"{each}") for each in ("pull", "env-secret", "from-secret", "vol-secret", "proj-secret")),
         ("secrets", "csi-secret"),
@@ -15,4 +15,4 @@ def test_every_object_that_a_pod_references_is_in_the_graph():
         ("persistentvolumeclaims", "p-f"),
     }
     mirror = {"name": "p", "annotations": {"kubernetes.io/config.mirror": "h"}}
-    assert list(references({"metadata": mirror, "spec": SPEC})) == []
+    assert list(pod_references({"metadata": mirror, "spec": SPEC})) == []

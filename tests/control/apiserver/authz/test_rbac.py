@@ -8,8 +8,8 @@ import pytest
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, MERGE_PATCH, Request
 from minik8s.control.apiserver.authz.bootstrap_policy import parse_rule
-from minik8s.control.apiserver.core import Core, CoreConfig
-from minik8s.control.apiserver.request.authorization import Attributes, Decision, require
+from minik8s.control.apiserver.core import ApiServerCore, CoreConfig
+from minik8s.control.apiserver.request.authorization import Attributes, Decision, require_authorized
 from minik8s.control.apiserver.request.users import ADMIN, ANONYMOUS, User
 from minik8s.kit.time.clock import SystemClock
 from tests.control.apiserver.harness import local_core, local_store, scenario
@@ -189,7 +189,7 @@ async def seen(handler, request):
 @scenario
 async def test_denial_before_roles_are_loaded_is_temporary():
     async with local_store() as store:
-        core = Core(CoreConfig(), store, clock=SystemClock(), rng=random.Random(1))
+        core = ApiServerCore(CoreConfig(), store, clock=SystemClock(), rng=random.Random(1))
         with pytest.raises(StatusError) as caught:
             await core.api.as_user(BOB).call(Request("list", "", "v1", "pods", "default"))
         assert (caught.value.code, caught.value.retry_after_s) == (503, 1)
@@ -229,7 +229,7 @@ async def test_non_resource_urls_are_authorized(who, verb, path, expected):
         assert await allowed(core, intent) is expected
         if not expected:
             with pytest.raises(StatusError) as caught:
-                await require(core.authorizer, intent)
+                await require_authorized(core.authorizer, intent)
             assert caught.value.message == f'forbidden: User "{who.name}" cannot {verb} path "{path}"'
 
 

@@ -9,7 +9,7 @@ from aiohttp import web
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
-from minik8s.control.apiserver.authz.webhook import WebhookAuthorizer, review
+from minik8s.control.apiserver.authz.webhook import WebhookAuthorizer, build_subject_access_review
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.request.authorization import Attributes, Decision
 from minik8s.control.apiserver.request.users import ADMIN, User
@@ -89,9 +89,11 @@ async def test_contradictory_webhook_response_is_an_error():
 
 
 def test_paths_and_selectors_are_sent_to_the_webhook():
-    asked = review(Attributes(BOB, "get", path="/metrics"))["spec"]
+    asked = build_subject_access_review(Attributes(BOB, "get", path="/metrics"))["spec"]
     assert asked["nonResourceAttributes"] == {"path": "/metrics", "verb": "get"}
-    asked = review(Attributes(BOB, "list", resource="pods", field_selector="a=b,c!=d"))["spec"]["resourceAttributes"]
+    asked = build_subject_access_review(Attributes(BOB, "list", resource="pods", field_selector="a=b,c!=d"))["spec"][
+        "resourceAttributes"
+    ]
     requirements = [
         {"key": "a", "operator": "In", "values": ["b"]},
         {"key": "c", "operator": "NotIn", "values": ["d"]},

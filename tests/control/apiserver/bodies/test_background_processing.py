@@ -6,7 +6,7 @@ import threading
 
 import pytest
 
-from minik8s.control.apiserver.bodies.background_processing import offload
+from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
 from minik8s.control.apiserver.resources.configmap import CONFIGMAPS
 from minik8s.control.apiserver.resources.validatingadmissionpolicy import VALIDATINGADMISSIONPOLICIES
 from tests.control.apiserver.harness import local_api, scenario
@@ -21,14 +21,14 @@ CIDRS = [f"10.{number >> 8}.{number & 255}.0/24" for number in range(1, 8000)]
 )
 @scenario
 async def test_document_size_decides_between_event_loop_and_thread(resource, size_bytes, is_here):
-    where = await offload(resource, size_bytes, threading.get_ident)
+    where = await run_in_thread_if_large(resource, size_bytes, threading.get_ident)
     assert (where == threading.get_ident()) is is_here
 
 
 @scenario
 async def test_errors_in_background_work_are_raised():
     with pytest.raises(ZeroDivisionError):
-        await offload(CONFIGMAPS, 100_000, lambda: 1 // 0)
+        await run_in_thread_if_large(CONFIGMAPS, 100_000, lambda: 1 // 0)
 
 
 @scenario

@@ -14,7 +14,7 @@ YAML = "application/yaml"
 
 def decode(kind, body, content_type="application/json", field_validation="Strict"):
     body = body if isinstance(body, bytes) else body.encode()
-    return decoding.decode(body, content_type, KINDS[kind], field_validation)
+    return decoding.decode_body(body, content_type, KINDS[kind], field_validation)
 
 
 def refusal(*args, **kwargs):
@@ -144,7 +144,7 @@ def test_a_missing_content_type_is_json():
 
 def test_checked_document_shares_no_data_with_the_input():
     tree = {"spec": {"containers": [{"name": "a", "env": None}]}, "bogus": 1}
-    document, warnings = decoding.check(tree, KINDS["Pod"], "Warn")
+    document, warnings = decoding.check_document(tree, KINDS["Pod"], "Warn")
     assert warnings == ['unknown field "bogus"']
     assert document["spec"] == {"containers": [{"name": "a"}]}
     assert document["spec"]["containers"] is not tree["spec"]["containers"]

@@ -9,11 +9,11 @@ import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
-from minik8s.control.apiserver.admission.allocation import ServiceAddresses
 from minik8s.control.apiserver.admission.chain import AdmissionChain
 from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
+from minik8s.control.apiserver.admission.service_allocation import ServiceAddressAllocator
 from minik8s.control.apiserver.bodies import decoding
-from minik8s.control.apiserver.rest.printers import table
+from minik8s.control.apiserver.rest.printers import build_table
 from minik8s.control.apiserver.rules.objectmeta import validate_metadata
 from tests.control.apiserver.harness import ADMIN, local_api
 from tests.control.apiserver.resources.kinds import KINDS
@@ -70,8 +70,8 @@ def mutilate(document, rng):
 def pass_through(kind, document, old):
     """All that the write path and the readers do to a document of the kind."""
     resource = KINDS[kind]
-    checked, _ = decoding.check(document, resource, "Warn")
-    again, warnings = decoding.check(checked, resource, "Strict")
+    checked, _ = decoding.check_document(document, resource, "Warn")
+    again, warnings = decoding.check_document(checked, resource, "Strict")
     assert (again, warnings) == (checked, []), "what was stored would be refused"
     updated = copy.deepcopy(checked)
     resource.default(updated)
@@ -85,8 +85,8 @@ def pass_through(kind, document, old):
         assert twice == made, "a write that changes nothing would change something"
     for made, before in ((created, None), (updated, old)):
         attributes = attributes_of(kind, old=before, verb="update" if before else "create")
-        addresses = ServiceAddresses(service_cidr="10.96.0.0/16", random=random.Random(1))
-        chain = [AdmissionChain([plugin]) for plugin in (*AdmissionConfig().builtin(), addresses)]
+        addresses = ServiceAddressAllocator(service_cidr="10.96.0.0/16", random=random.Random(1))
+        chain = [AdmissionChain([plugin]) for plugin in (*AdmissionConfig().create_builtin_plugins(), addresses)]
         for plugin in chain:
             run_quietly(plugin.mutate(made, attributes))
         causes = validate_metadata(made["metadata"]) + resource.validate(made)
@@ -97,7 +97,7 @@ def pass_through(kind, document, old):
                 run_quietly(plugin.validate(made, attributes))
             resource.fields(made)
             msgspec.json.decode(msgspec.json.encode(made), type=resource.model)  # as typed readers do
-            table(resource, [{**made, "status": checked.get("status", {})}], now_s=1e9)
+            build_table(resource, [{**made, "status": checked.get("status", {})}], now_s=1e9)
 
 
 def run_quietly(coroutine):
@@ -112,7 +112,7 @@ def test_mutilated_documents_are_refused_or_handled(kind):
     handled = 0
     seed = copy.deepcopy(SEEDS[kind])
     seed["metadata"] = {"name": "x", **seed.get("metadata", {})}
-    old, _ = decoding.check(seed, KINDS[kind])
+    old, _ = decoding.check_document(seed, KINDS[kind])
     KINDS[kind].default(old)
     for _ in range(100):
         document = copy.deepcopy(seed)

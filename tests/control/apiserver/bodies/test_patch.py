@@ -11,7 +11,7 @@ from minik8s.api.patches import strategic_merge
 from minik8s.api.request import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, Request
 from minik8s.control.apiserver.bodies import patch
 from minik8s.control.apiserver.resources.pod import PODS
-from minik8s.kit.data.tree import copied
+from minik8s.kit.data.json_tree import deep_copy
 from tests.control.apiserver.fields.steps import SPEC
 
 MERGES = [  # RFC 7386, appendix A: (target, patch, result)
@@ -92,8 +92,8 @@ def test_changing_the_result_does_not_change_the_patch(content_type, change):
 @given(SPEC, SPEC)
 @settings(max_examples=60, deadline=None)
 def test_merge_patch_is_idempotent(live, change):
-    once = patch.apply_merge_patch(copied(live), change)
-    assert patch.apply_merge_patch(copied(once), change) == once
+    once = patch.apply_merge_patch(deep_copy(live), change)
+    assert patch.apply_merge_patch(deep_copy(once), change) == once
 
 
 @given(SPEC, SPEC)
@@ -102,8 +102,8 @@ def test_strategic_merge_patch_is_idempotent_and_keeps_the_element_order(live, c
     wanted = [item["name"] for item in change.get("containers", [])]
     if wanted:
         change = change | {"$setElementOrder/containers": [{"name": name} for name in wanted]}
-    once = strategic_merge.merge({"spec": copied(live)}, {"spec": copied(change)}, Pod)
-    assert strategic_merge.merge(copied(once), {"spec": copied(change)}, Pod) == once
+    once = strategic_merge.merge({"spec": deep_copy(live)}, {"spec": deep_copy(change)}, Pod)
+    assert strategic_merge.merge(deep_copy(once), {"spec": deep_copy(change)}, Pod) == once
     names = [item["name"] for item in once["spec"].get("containers", [])]
     assert [name for name in names if name in wanted] == wanted
     kept = [item["name"] for item in live.get("containers", []) if item["name"] not in wanted]

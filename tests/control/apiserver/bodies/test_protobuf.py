@@ -21,7 +21,7 @@ def decoded(document):
 
 def whole(kind):
     """A seed as it is stored: with defaults, without what a client cannot send."""
-    document, _ = decoding.check(SEEDS[kind] | {"metadata": {"name": "x"}}, KINDS[kind], "Strict")
+    document, _ = decoding.check_document(SEEDS[kind] | {"metadata": {"name": "x"}}, KINDS[kind], "Strict")
     KINDS[kind].default(document)
     return document
 
@@ -29,7 +29,7 @@ def whole(kind):
 @pytest.mark.parametrize("kind", sorted(SEEDS.keys() - WITH_RAW))
 def test_every_kind_survives_a_protobuf_round_trip(kind):
     document = whole(kind)
-    again, warnings = decoding.check(decoded(document), KINDS[kind], "Strict")
+    again, warnings = decoding.check_document(decoded(document), KINDS[kind], "Strict")
     KINDS[kind].default(again)  # A zero that Go holds by value comes as nothing and is made again.
     assert (again, warnings) == (document, [])
 

@@ -2,7 +2,7 @@
 
 from minik8s.api import errors
 from minik8s.api.request import Request
-from minik8s.control.apiserver.builtin_objects.bootstrap import bootstrap
+from minik8s.control.apiserver.builtin_objects.bootstrap import create_builtin_objects
 from minik8s.control.apiserver.request.users import ADMIN
 from tests.control.apiserver.harness import local_core, scenario
 
@@ -25,7 +25,7 @@ class Late:
 async def test_concurrent_api_servers_bootstrap_without_conflicts():
     async with local_core() as core:
         handler = Late(core)
-        await bootstrap(
+        await create_builtin_objects(
             handler, service_cidr=core.config.service_cidr, bind_address="", secure_port=1, grpc_port=2, now=""
         )
         assert handler.has_looked

@@ -8,9 +8,9 @@ import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
-from minik8s.control.apiserver.authz.bootstrap_policy import AUTOUPDATE, parse_rule, policy
-from minik8s.control.apiserver.builtin_objects.bootstrap_rbac import improved, reconcile
-from minik8s.control.apiserver.core import Core, CoreConfig
+from minik8s.control.apiserver.authz.bootstrap_policy import AUTOUPDATE, default_rbac_policy, parse_rule
+from minik8s.control.apiserver.builtin_objects.bootstrap_rbac import merge_missing_defaults, reconcile
+from minik8s.control.apiserver.core import ApiServerCore, CoreConfig
 from minik8s.control.apiserver.request.users import ADMIN, User
 from minik8s.kit.time.clock import SystemClock
 from tests.control.apiserver.authz.test_rbac import RBAC, user, write
@@ -31,7 +31,7 @@ async def test_bootstrap_policy_equals_the_same_objects_created_through_the_api(
     """It takes no way through the API, yet nobody can tell."""
     async with local_core() as core:
         server = core.api.as_user(ADMIN)
-        for plural, wanted in policy().items():
+        for plural, wanted in default_rbac_policy().items():
             name, namespace = wanted["metadata"]["name"], wanted["metadata"].get("namespace", "")
             found = await stored(core, plural, name, namespace)
             await write(core, "delete", plural, namespace, name)
@@ -98,10 +98,10 @@ async def test_several_apiservers_may_start_at_once():
         opened = [local_core(store=store, seed=seed) for seed in range(3)]
         cores = await asyncio.gather(*(each.__aenter__() for each in opened))
         try:
-            for plural, wanted in policy().items():
+            for plural, wanted in default_rbac_policy().items():
                 metadata = wanted["metadata"]
                 found = await stored(cores[0], plural, metadata["name"], metadata.get("namespace", ""))
-                assert improved(found, wanted) is None
+                assert merge_missing_defaults(found, wanted) is None
         finally:
             for each in opened:
                 await each.__aexit__(None, None, None)
@@ -119,7 +119,7 @@ async def test_no_request_is_denied_before_the_bootstrap_policy_exists():
     """Requests that come while it is being made wait for it."""
     scheduler, bob = (User(name, ("system:authenticated",)) for name in ("system:kube-scheduler", "bob"))
     async with local_store() as store:
-        core = Core(CoreConfig(), store, clock=SystemClock(), rng=random.Random(1))
+        core = ApiServerCore(CoreConfig(), store, clock=SystemClock(), rng=random.Random(1))
         async with running(core.run()):
             asked = Request("list", "", "v1", "nodes")
             answer, refusal = await asyncio.gather(

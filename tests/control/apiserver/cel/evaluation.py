@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.control.apiserver import cel
 from minik8s.control.apiserver.cel import DYN, CelError
-from minik8s.control.apiserver.cel.checker import check
+from minik8s.control.apiserver.cel.checker import check_expression
 
 SELF = {
     "replicas": 3,
@@ -29,7 +29,7 @@ def evaluate(source, **more):
 
 def holds(source):
     """Whether an expression is true, which new rules may contain."""
-    assert str(check(source, dict.fromkeys(("self", "oldSelf"), DYN)).result) == "bool"
+    assert str(check_expression(source, dict.fromkeys(("self", "oldSelf"), DYN)).result_type) == "bool"
     return evaluate(source) is True
 
 

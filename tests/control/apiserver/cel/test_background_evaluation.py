@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from minik8s.control.apiserver import cel
-from minik8s.control.apiserver.cel import DYN, Budget, CelError, CostExceeded
+from minik8s.control.apiserver.cel import DYN, CelError, CostBudget, CostExceeded
 from minik8s.control.apiserver.cel.background_evaluation import evaluate_with_offload
 from tests.control.apiserver.harness import scenario
 
@@ -13,13 +13,13 @@ SUM = cel.compile("lists.range(n).all(x, lists.range(n).all(y, x + y >= 0))", {"
 
 
 def evaluation(n, budget):
-    return lambda: SUM.evaluate({"n": n}, budget.part())
+    return lambda: SUM.evaluate({"n": n}, budget.sub_budget())
 
 
 @scenario
 async def test_event_loop_continues_during_a_long_evaluation():
     turns = 0
-    budget = Budget()
+    budget = CostBudget()
     evaluating = asyncio.ensure_future(evaluate_with_offload(budget, evaluation(300, budget)))
     while not evaluating.done():
         await asyncio.sleep(0)
@@ -31,7 +31,7 @@ async def test_event_loop_continues_during_a_long_evaluation():
 @pytest.mark.parametrize("n", [3, 300], ids=["short", "long"])
 @scenario
 async def test_background_evaluation_is_charged_its_actual_cost(n):
-    alone, budget = Budget(), Budget()
+    alone, budget = CostBudget(), CostBudget()
     evaluation(n, alone)()
     assert await evaluate_with_offload(budget, evaluation(n, budget)) is True
     assert budget.left == alone.left
@@ -40,14 +40,14 @@ async def test_background_evaluation_is_charged_its_actual_cost(n):
 @scenario
 async def test_exhausted_budget_is_reported():
     for steps in (100, 50_000):
-        budget = Budget(steps)
+        budget = CostBudget(steps)
         with pytest.raises(CostExceeded):
             await evaluate_with_offload(budget, evaluation(500, budget))
 
 
 @scenario
 async def test_other_errors_are_reported_at_once():
-    budget = Budget()
+    budget = CostBudget()
     with pytest.raises(CelError, match="division by zero"):
-        await evaluate_with_offload(budget, lambda: cel.compile("1 / 0").evaluate({}, budget.part()))
-    assert 0 < Budget().left - budget.left < 10
+        await evaluate_with_offload(budget, lambda: cel.compile("1 / 0").evaluate({}, budget.sub_budget()))
+    assert 0 < CostBudget().left - budget.left < 10

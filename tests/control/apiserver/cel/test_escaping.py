@@ -2,7 +2,13 @@
 
 import pytest
 
-from minik8s.control.apiserver.cel.escaping import KEYWORDS, EscapedFields, escaped, unescaped, with_fields
+from minik8s.control.apiserver.cel.escaping import (
+    KEYWORDS,
+    EscapedFields,
+    escape_field_name,
+    unescape_field_name,
+    with_escaped_fields,
+)
 
 
 @pytest.mark.parametrize(
@@ -17,13 +23,13 @@ from minik8s.control.apiserver.cel.escaping import KEYWORDS, EscapedFields, esca
     ],
 )
 def test_fields_have_identifiers(name, identifier):
-    assert escaped(name) == identifier
-    assert unescaped(identifier) == name
+    assert escape_field_name(name) == identifier
+    assert unescape_field_name(identifier) == name
 
 
 @pytest.mark.parametrize("name", ["1a", "a b", ""])
 def test_some_fields_have_no_identifier(name):
-    assert escaped(name) is None
+    assert escape_field_name(name) is None
 
 
 @pytest.mark.parametrize("name", sorted(KEYWORDS))
@@ -33,6 +39,6 @@ def test_a_field_called_as_a_keyword_has_two_names(name):
 
 
 def test_fields_of_a_document_without_a_schema_have_identifiers():
-    document = with_fields({"a.b": [{"c-d": 1}]})
+    document = with_escaped_fields({"a.b": [{"c-d": 1}]})
     assert document["a__dot__b"][0]["c__dash__d"] == 1
     assert "a__dash__b" not in document

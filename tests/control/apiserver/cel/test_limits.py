@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from minik8s.control.apiserver import cel
-from minik8s.control.apiserver.cel import DYN, Budget, CelError, CostExceeded
+from minik8s.control.apiserver.cel import DYN, CelError, CostBudget, CostExceeded
 from minik8s.control.apiserver.cel.errors import COST_MAX
 from tests.thorough import IS_THOROUGH
 
@@ -26,7 +26,9 @@ def attempt(source):
     with contextlib.suppress(CelError):  # What is stored may say more.
         cel.compile(source, {"self": DYN, "a": DYN})
     try:
-        return cel.compile_stored(source, ["self", "a"]).evaluate({"self": {"a": LIST}, "a": "text"}, Budget(20_000))
+        return cel.compile_stored(source, ["self", "a"]).evaluate(
+            {"self": {"a": LIST}, "a": "text"}, CostBudget(20_000)
+        )
     except CelError as error:
         return error
     finally:
@@ -64,7 +66,7 @@ def test_cost_limit_error_cannot_be_ignored_by_operators(source):
     share = 1 if IS_THOROUGH or source == EXPENSIVE[0] else 0.1  # of the usual budget, and so of the time
     started = time.process_time()
     with pytest.raises(CostExceeded, match="actual cost limit exceeded"):
-        program.evaluate({"self": LIST}, None if share == 1 else Budget(int(COST_MAX * share)))
+        program.evaluate({"self": LIST}, None if share == 1 else CostBudget(int(COST_MAX * share)))
     assert time.process_time() - started < SECONDS_MAX * share
 
 
@@ -97,7 +99,7 @@ def test_hostile_texts_are_refused_quickly(source):
 
 
 def test_several_evaluations_can_share_a_budget():
-    program, budget = cel.compile("self.all(x, x >= 0)", {"self": DYN}), Budget(2000)
+    program, budget = cel.compile("self.all(x, x >= 0)", {"self": DYN}), CostBudget(2000)
     assert program.evaluate({"self": LIST}, budget) is True
     with pytest.raises(CostExceeded):
         for _ in range(10):

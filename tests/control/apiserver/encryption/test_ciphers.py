@@ -22,7 +22,7 @@ def configuration(*providers: dict, names: tuple[str, ...] = ("secrets",)) -> di
 
 
 def sealed(store, *providers: dict):
-    keyrings = keyring.parse(configuration(*providers), os.urandom)
+    keyrings = keyring.parse_keyrings(configuration(*providers), os.urandom)
     return EncryptedStore(store, keyrings_by_prefix(keyrings, resources.STORED))
 
 

@@ -39,9 +39,11 @@ from tests.control.apiserver.encryption.test_ciphers import configuration
 )
 def test_invalid_configuration_error_names_the_field(document, why):
     with pytest.raises(ValueError, match=why):
-        keyring.parse(document, os.urandom)
+        keyring.parse_keyrings(document, os.urandom)
 
 
 def test_the_older_name_of_a_configuration_is_read():
     document = configuration({"identity": {}})
-    assert keyring.parse(document | {"apiVersion": "v1", "kind": "EncryptionConfig"}, os.urandom).keys() == {"secrets"}
+    assert keyring.parse_keyrings(document | {"apiVersion": "v1", "kind": "EncryptionConfig"}, os.urandom).keys() == {
+        "secrets"
+    }

@@ -92,6 +92,6 @@ async def test_undecryptable_value_fails_only_its_own_kind():
 def test_named_resources_take_precedence_over_wildcards():
     both = configuration(GCM1) | {}
     both["resources"].append({"resources": ["*.apps", "widgets.example.com"], "providers": [GCM2]})
-    found = keyrings_by_prefix(keyring.parse(both, os.urandom), resources.STORED)
+    found = keyrings_by_prefix(keyring.parse_keyrings(both, os.urandom), resources.STORED)
     assert {b"/registry/secrets/", b"/registry/deployments/", b"/registry/example.com/widgets/"} <= set(found)
     assert b"/registry/pods/" not in found

@@ -1,6 +1,6 @@
 """Tables of custom objects."""
 
-from minik8s.control.apiserver.extensions.custom_columns import columns_of
+from minik8s.control.apiserver.extensions.custom_columns import printer_columns
 
 DOCUMENT = {
     "spec": {"a": [{"n": "x", "v": 1}, {"n": "y", "v": 2}], "b.c": True, "z": None},
@@ -18,14 +18,14 @@ def test_cells_have_the_type_of_their_column():
         {"name": "Z", "type": "string", "jsonPath": ".spec.z"},
         {"name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"},
     ]
-    assert [column.name for column in columns_of(asked)] == ["Name", "N", "V", "B", "X", "O", "Z", "Age"]
-    cells = [column.cell(DOCUMENT, 1795132900.0) for column in columns_of(asked)]
+    assert [column.name for column in printer_columns(asked)] == ["Name", "N", "V", "B", "X", "O", "Z", "Age"]
+    cells = [column.cell(DOCUMENT, 1795132900.0) for column in printer_columns(asked)]
     assert cells == ["g", '[{"n":"x","v":1},{"n":"y","v":2}]', 1, True, None, None, "<no value>", "100s"]
-    assert [column.name for column in columns_of([])] == ["Name", "Age"]
+    assert [column.name for column in printer_columns([])] == ["Name", "Age"]
 
 
 def test_columns_stop_at_an_invalid_jsonpath():
     asked = [
         {"name": name, "type": "string", "jsonPath": path} for name, path in (("A", ".a"), ("B", ".b["), ("C", ".c"))
     ]
-    assert [column.name for column in columns_of(asked)] == ["Name", "A"]
+    assert [column.name for column in printer_columns(asked)] == ["Name", "A"]

@@ -23,7 +23,7 @@ STORED = (
 
 
 def reading(schema=SCHEMA, api_version="example.com/v1", memory=None):
-    nodes = dict.fromkeys(("example.com/v1", "example.com/v2"), structural.build(schema))
+    nodes = dict.fromkeys(("example.com/v1", "example.com/v2"), structural.build_schema_tree(schema))
     return CustomObjectDecoder(api_version, nodes, NoConversion(), memory or ConversionCache())
 
 
@@ -35,7 +35,7 @@ def with_default(value):
 
 @scenario
 async def test_object_unaffected_by_its_definition_is_returned_byte_for_byte():
-    (shown,) = await reading().bodies([STORED])
+    (shown,) = await reading().convert_bodies([STORED])
     assert shown is STORED
 
 
@@ -43,17 +43,17 @@ async def test_object_unaffected_by_its_definition_is_returned_byte_for_byte():
 async def test_each_definition_revision_has_its_own_decoding():
     memory = ConversionCache()
     for _ in range(2):
-        assert await reading(memory=memory).bodies([STORED]) == [STORED]
-        other = await reading(api_version="example.com/v2", memory=memory).bodies([STORED])
+        assert await reading(memory=memory).convert_bodies([STORED]) == [STORED]
+        other = await reading(api_version="example.com/v2", memory=memory).convert_bodies([STORED])
         assert other == [STORED.replace(b"com/v1", b"com/v2")]
-        changed = await reading(with_default("big"), memory=memory).bodies([STORED])
+        changed = await reading(with_default("big"), memory=memory).convert_bodies([STORED])
         assert changed == [STORED.replace(b'"red"', b'"red","size":"big"')]
 
 
 @scenario
 async def test_a_version_that_the_definition_does_not_have_cannot_be_read():
     with pytest.raises(StatusError, match=r"request to convert CR from an invalid group/version: example\.com/v3"):
-        await reading().bodies([STORED.replace(b"com/v1", b"com/v3")])
+        await reading().convert_bodies([STORED.replace(b"com/v1", b"com/v3")])
 
 
 @scenario
@@ -61,7 +61,7 @@ async def test_decoding_cache_is_bounded_and_drops_the_oldest():
     memory = ConversionCache(bytes_max=3 * len(STORED))
     reader = reading(memory=memory)
     bodies = [STORED.replace(b'"7"', b'"%d"' % number) for number in range(5)]
-    assert await reader.bodies(bodies) == bodies
+    assert await reader.convert_bodies(bodies) == bodies
     assert [memory.find(reader, body) for body in bodies] == [None, None, *bodies[2:]]
 
 
@@ -70,7 +70,7 @@ async def test_concurrent_lists_cache_an_object_once():
     bodies = [STORED.replace(b'"7"', b'"%d"' % number) for number in range(1000, 1300)]  # more than are read at a time
     memory = ConversionCache(bytes_max=sum(map(len, bodies)))
     reader = reading(memory=memory)
-    await asyncio.gather(reader.bodies(bodies), reader.bodies(bodies))
+    await asyncio.gather(reader.convert_bodies(bodies), reader.convert_bodies(bodies))
     assert [memory.find(reader, body) for body in bodies] == bodies
 
 

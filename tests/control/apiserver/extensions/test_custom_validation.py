@@ -5,7 +5,7 @@ import copy
 import pytest
 
 from minik8s.api.request import MERGE_PATCH
-from minik8s.control.apiserver.extensions.custom_validation import CustomObjectValidator, warnings
+from minik8s.control.apiserver.extensions.custom_validation import CustomObjectValidator, finalizer_warnings
 from tests.control.apiserver.extensions.samples import (
     GADGETS,
     SCHEMA,
@@ -26,9 +26,9 @@ async def test_unchanged_invalid_fields_do_not_block_an_update():
         tree({"type": "object", "properties": {"a": TEXT | {"maxLength": 1}, "b": TEXT | {"maxLength": 1}}})
     )
     old = {"spec": {"a": "long", "b": "x"}}
-    assert [cause.field for cause in await checks.causes(old, None)] == ["spec.a"]
-    assert await checks.causes({"spec": {"a": "long", "b": "y"}}, old) == []
-    found = await checks.causes({"spec": {"a": "longer", "b": "yy"}}, old)
+    assert [cause.field for cause in await checks.validation_errors(old, None)] == ["spec.a"]
+    assert await checks.validation_errors({"spec": {"a": "long", "b": "y"}}, old) == []
+    found = await checks.validation_errors({"spec": {"a": "longer", "b": "yy"}}, old)
     assert [cause.field for cause in found] == ["spec.a", "spec.b"]
 
 
@@ -39,9 +39,9 @@ async def test_unchanged_invalid_items_of_map_lists_are_ratcheted(keys):
     marks = {"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": keys} if keys else {}
     checks = CustomObjectValidator(tree({"type": "array", "items": item, **marks}))
     old = {"spec": [{"name": "a", "v": "long"}]}
-    assert await checks.causes({"status": 1, **old}, old) == []
+    assert await checks.validation_errors({"status": 1, **old}, old) == []
     longer = {"spec": [{"name": "b", "v": "x"}, *old["spec"]]}
-    assert [cause.field for cause in await checks.causes(longer, old)] == ([] if keys else ["spec[1].v"])
+    assert [cause.field for cause in await checks.validation_errors(longer, old)] == ([] if keys else ["spec[1].v"])
 
 
 @scenario
@@ -54,7 +54,7 @@ async def test_embedded_resources_need_api_version_and_kind():
         ({"apiVersion": "", "kind": 1}, ["must not be empty", "must be a string"]),
         ({"apiVersion": "a.b/v1", "kind": "Pod"}, []),
     ):
-        causes = [f"{cause.field}: {cause.message}" for cause in await checks.causes({"spec": inner}, None)]
+        causes = [f"{cause.field}: {cause.message}" for cause in await checks.validation_errors({"spec": inner}, None)]
         assert len(causes) == len(expected)
         assert all(words in cause for words, cause in zip(expected, causes, strict=True))
 
@@ -62,7 +62,7 @@ async def test_embedded_resources_need_api_version_and_kind():
 @scenario
 async def test_ratcheting_distinguishes_one_from_true():
     checks = CustomObjectValidator(tree({"type": "integer"}))
-    assert [cause.field for cause in await checks.causes({"spec": True}, {"spec": 1})] == ["spec"]
+    assert [cause.field for cause in await checks.validation_errors({"spec": True}, {"spec": 1})] == ["spec"]
 
 
 @scenario
@@ -110,10 +110,10 @@ async def test_validation_errors_match_upstream():
 )
 def test_unqualified_finalizers_cause_one_warning(name, expected):
     document = {"metadata": {"finalizers": [name]}}
-    found = warnings(document, {"metadata": {}})
+    found = finalizer_warnings(document, {"metadata": {}})
     assert len(found) == len(expected)
     assert all(words in warning for words, warning in zip(expected, found, strict=True))
-    assert warnings(document, document) == []
+    assert finalizer_warnings(document, document) == []
 
 
 @scenario

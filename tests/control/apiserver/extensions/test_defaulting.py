@@ -27,7 +27,7 @@ from tests.control.apiserver.schemas.samples import TEXT, tree
 )
 def test_defaults_are_filled_in(schema, given_spec, filled):
     document = {} if given_spec is ... else {"spec": given_spec}
-    defaulting.default(document, tree(schema))
+    defaulting.apply_defaults(document, tree(schema))
     assert document == ({} if filled is ... else {"spec": filled})
 
 

@@ -4,7 +4,7 @@ import asyncio
 
 import msgspec
 
-from minik8s.control.apiserver.rest.documents import Documents
+from minik8s.control.apiserver.rest.discovery_documents import DiscoveryDocuments
 from tests.control.apiserver.extensions.samples import CRDS, GADGETS, call, define, gadget
 from tests.control.apiserver.harness import ADMIN, local_core, local_store, scenario
 from tests.waiting import until
@@ -29,7 +29,7 @@ async def test_discovery_and_openapi_of_every_apiserver_follow_definitions():
         return "example.com" in [group["name"] for group in groups], "apis/example.com/v1" in index
 
     async with local_store() as store, local_core(store=store) as one, local_core(store=store, seed=2) as other:
-        documents_of = {core: Documents(core.served) for core in (one, other)}
+        documents_of = {core: DiscoveryDocuments(core.served) for core in (one, other)}
         assert shown(other) == (False, False)
         await define(one.api.as_user(ADMIN))
         async with asyncio.timeout(120):  # It takes milliseconds; this machine may be busy.

@@ -8,14 +8,14 @@ import msgspec
 
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.bodies import decoding
-from minik8s.control.apiserver.extensions import naming
+from minik8s.control.apiserver.extensions import crd_name_status
 from minik8s.control.apiserver.extensions.conversion import NoConversion
-from minik8s.control.apiserver.extensions.custom_kind import resources_of
+from minik8s.control.apiserver.extensions.custom_kind import build_resources
 from minik8s.control.apiserver.extensions.custom_object_decoding import ConversionCache
-from minik8s.control.apiserver.extensions.subresources import view_of
+from minik8s.control.apiserver.extensions.subresources import subresource_view
 from minik8s.control.apiserver.resources.customresourcedefinition import CUSTOMRESOURCEDEFINITIONS
 from minik8s.control.apiserver.rest import openapi
-from minik8s.control.apiserver.rest.printers import table
+from minik8s.control.apiserver.rest.printers import build_table
 from tests.control.apiserver.bodies.test_hostile_documents import VALUES, mutilate, places
 from tests.control.apiserver.seeds import DEFINITION
 
@@ -40,7 +40,7 @@ def accepted(rng):
     mutilate(document, rng)
     resource = CUSTOMRESOURCEDEFINITIONS
     try:
-        document, _ = decoding.decode(msgspec.json.encode(document), "application/json", resource, "Ignore")
+        document, _ = decoding.decode_body(msgspec.json.encode(document), "application/json", resource, "Ignore")
     except (StatusError, TypeError):
         return None
     resource.prepare_create(document)
@@ -55,12 +55,12 @@ def test_no_object_of_an_accepted_kind_makes_the_server_fail():
     definitions = [plain, *(made for _ in range(150) if (made := accepted(rng)))]
     assert len(definitions) > 5
     for definition in definitions:
-        judged = naming.judged(definition, [definition], "2026-11-20T00:00:00Z")
-        resources = resources_of(judged, NoConversion(), ConversionCache())
+        judged = crd_name_status.with_naming_status(definition, [definition], "2026-11-20T00:00:00Z")
+        resources = build_resources(judged, NoConversion(), ConversionCache())
         for resource in resources:
             for _ in range(300 if definition is plain else 5):
                 judge(resource, rng)
-    openapi.render(resources[:1])
+    openapi.render_group_version(resources[:1])
 
 
 def judge(resource, rng):
@@ -71,7 +71,7 @@ def judge(resource, rng):
         node[key] = copy.deepcopy(rng.choice(VALUES))
     document |= {"apiVersion": resource.api_version, "kind": resource.kind}
     try:
-        made, _ = decoding.check(document, resource)
+        made, _ = decoding.check_document(document, resource)
     except StatusError as error:
         assert error.code == 400, error
         return
@@ -82,9 +82,9 @@ def judge(resource, rng):
     asyncio.run(resource.custom.validate(made, None, ()))
     asyncio.run(resource.custom.validate(made, old, ()))
     resource.fields(made)
-    table(resource, [made], now_s=1795132900.0)
+    build_table(resource, [made], now_s=1795132900.0)
     for name in resource.subresources:
-        view = view_of(resource, name)
+        view = subresource_view(resource, name)
         seen = view.read(made)
         try:
             view.write(made, {"metadata": {}, "spec": {"replicas": 2}} if name == "scale" else seen)

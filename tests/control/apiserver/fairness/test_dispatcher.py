@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.control.apiserver.fairness.defaults import LEVELS, SCHEMAS
 from minik8s.control.apiserver.fairness.dispatcher import ADJUSTMENT_S, Dispatcher
-from minik8s.control.apiserver.fairness.flow_schema import of_document
+from minik8s.control.apiserver.fairness.flow_schema import matcher_from_document
 from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.request.users import ADMIN, User
 
@@ -19,16 +19,16 @@ class World:
         self.configure(levels)
 
     def configure(self, levels):
-        self.dispatcher.configure(map(of_document, SCHEMAS.values()), levels, 0)
+        self.dispatcher.configure(map(matcher_from_document, SCHEMAS.values()), levels, 0)
 
     def arrive(self, name="bob", *, seats=1, is_free=False, groups=(), at_s=0.0):
         user = User(name, (*groups, "system:authenticated")) if name != "admin" else ADMIN
-        flow = self.dispatcher.flow_of(Attributes(user, "get", resource="pods", namespace="a"))
-        return self.dispatcher.arrive(flow, seats, at_s, is_free=is_free)
+        flow = self.dispatcher.flow_for_request(Attributes(user, "get", resource="pods", namespace="a"))
+        return self.dispatcher.dispatch_or_enqueue(flow, seats, at_s, is_free=is_free)
 
     def order(self, count):
         """Whose turn it is, one after another."""
-        return [self.dispatcher.next(0).flow.key for _ in range(count)]
+        return [self.dispatcher.dispatch_next(0).flow.key for _ in range(count)]
 
 
 def test_request_is_not_delayed_long_by_a_greedy_user():
@@ -64,9 +64,9 @@ def test_continuously_busy_client_does_not_delay_others():
         world.arrive(name)
     had = Counter()
     for _ in range(420):
-        ticket = world.dispatcher.next(0)
+        ticket = world.dispatcher.dispatch_next(0)
         had[ticket.flow.key] += 1
-        world.dispatcher.leave(ticket, 0)
+        world.dispatcher.finish_request(ticket, 0)
         world.arrive(ticket.flow.key)
     assert set(had) == {"busy", *users}
     assert min(had.values()) >= 15 and max(had.values()) <= 25, "20 turns are everybody's part"
@@ -80,14 +80,14 @@ def test_a_level_that_had_no_seats_does_not_make_up_for_its_turns():
         world.arrive("bob")
         world.arrive(account, groups=groups)
     for _ in range(150):
-        world.dispatcher.leave(world.dispatcher.next(0), 0)
+        world.dispatcher.finish_request(world.dispatcher.dispatch_next(0), 0)
     for ticket in running:
-        world.dispatcher.leave(ticket, 0)
+        world.dispatcher.finish_request(ticket, 0)
     order = []
     for _ in range(12):
-        ticket = world.dispatcher.next(0)
+        ticket = world.dispatcher.dispatch_next(0)
         order.append(ticket.flow.key)
-        world.dispatcher.leave(ticket, 0)
+        world.dispatcher.finish_request(ticket, 0)
     assert order.count(account) >= 8, "100 shares against 20"
 
 
@@ -106,12 +106,12 @@ def test_seat_exhaustion_affects_only_its_own_level():
     running = [world.arrive("bob", is_free=True) for _ in range(limit)]
     assert all(ticket.runs for ticket in running)
     late = world.arrive("ann", is_free=True)
-    assert not late.runs and world.dispatcher.next(0) is None
+    assert not late.runs and world.dispatcher.dispatch_next(0) is None
     assert world.arrive("n", groups=["system:nodes"], is_free=True).runs
     assert world.arrive("admin").runs
-    world.dispatcher.leave(running[0], 1)
-    world.dispatcher.leave(running[0], 1)
-    assert world.dispatcher.next(1) is late and world.dispatcher.next(1) is None
+    world.dispatcher.finish_request(running[0], 1)
+    world.dispatcher.finish_request(running[0], 1)
+    assert world.dispatcher.dispatch_next(1) is late and world.dispatcher.dispatch_next(1) is None
 
 
 def test_a_level_without_queues_refuses():
@@ -133,7 +133,7 @@ def test_unused_seats_are_lent_after_a_while():
 def test_every_level_keeps_a_seat():
     world = World(seats=2)
     for at_s in (0, 2 * ADJUSTMENT_S, 4 * ADJUSTMENT_S):
-        world.dispatcher.leave(world.arrive("n", groups=["system:nodes"], is_free=True, at_s=at_s), at_s)
+        world.dispatcher.finish_request(world.arrive("n", groups=["system:nodes"], is_free=True, at_s=at_s), at_s)
     assert world.arrive("bob", is_free=True, at_s=4 * ADJUSTMENT_S).runs
 
 
@@ -142,8 +142,8 @@ def test_deleted_level_finishes_its_pending_requests():
     waiting = world.arrive("bob")
     world.configure({name: level for name, level in LEVELS.items() if name != "global-default"})
     assert world.arrive("bob", is_free=True).flow.schema.name == "catch-all"
-    assert world.dispatcher.next(0) is waiting
-    world.dispatcher.leave(waiting, 0)
+    assert world.dispatcher.dispatch_next(0) is waiting
+    world.dispatcher.finish_request(waiting, 0)
     world.configure({"catch-all": LEVELS["catch-all"], "exempt": LEVELS["exempt"]})
     assert set(world.dispatcher.levels) == {"catch-all", "exempt"}
 
@@ -152,7 +152,7 @@ def test_deleted_level_finishes_its_pending_requests():
 def test_cancelled_request_leaves_the_queue(runs):
     world = World()
     ticket = world.arrive("bob", is_free=runs)
-    world.dispatcher.leave(ticket, 2)
+    world.dispatcher.finish_request(ticket, 2)
     level = ticket.flow.level
-    assert (level.in_use, level.waiting, world.dispatcher.next(2)) == (0, 0, None)
+    assert (level.in_use, level.waiting, world.dispatcher.dispatch_next(2)) == (0, 0, None)
     assert ticket.flow.tally.rejected["time-out"] == (not runs)

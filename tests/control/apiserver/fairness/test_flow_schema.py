@@ -3,11 +3,11 @@
 import pytest
 
 from minik8s.control.apiserver.fairness.defaults import LEVELS, SCHEMAS
-from minik8s.control.apiserver.fairness.flow_schema import in_order, of_document
+from minik8s.control.apiserver.fairness.flow_schema import matcher_from_document, sort_by_precedence
 from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.request.users import ADMIN, ANONYMOUS, User
 
-ORDER = in_order(map(of_document, SCHEMAS.values()))
+ORDER = sort_by_precedence(map(matcher_from_document, SCHEMAS.values()))
 
 
 def user(name, *groups):
@@ -42,7 +42,7 @@ PODS = {"resource": "pods", "namespace": "web"}
 )
 def test_the_first_schema_that_matches_counts(intent, schema, flow):
     found = next(each for each in ORDER if each.matches(intent))
-    assert (found.name, found.flow_of(intent)) == (schema, flow)
+    assert (found.name, found.flow_distinguisher(intent)) == (schema, flow)
 
 
 def test_cluster_scoped_requests_match_only_with_cluster_scope():

@@ -42,7 +42,7 @@ class World:
 async def test_default_objects_are_created_and_recreated():
     async with local_api() as api:
         world = World(api)
-        await world.keeper.look()
+        await world.keeper.reconcile_all()
         schemas = (await world.call("list", "flowschemas"))["items"]
         levels = (await world.call("list", "prioritylevelconfigurations"))["items"]
         assert ({each["metadata"]["name"] for each in schemas}, len(levels)) == (set(SCHEMAS), len(LEVELS))
@@ -51,10 +51,10 @@ async def test_default_objects_are_created_and_recreated():
             ("Dangling", "False", "Found")
         }
         await world.call("delete", "flowschemas", "probes")
-        await world.keeper.look()
+        await world.keeper.reconcile_all()
         assert await world.call("get", "flowschemas", "probes")
         before = await world.call("list", "flowschemas")
-        await world.keeper.look()
+        await world.keeper.reconcile_all()
         assert (await world.call("list", "flowschemas"))["metadata"] == before["metadata"], "nothing was written"
 
 
@@ -62,7 +62,7 @@ async def test_default_objects_are_created_and_recreated():
 async def test_user_changes_are_kept_except_on_mandatory_objects():
     async with local_api() as api:
         world = World(api)
-        await world.keeper.look()
+        await world.keeper.reconcile_all()
         own = {"metadata": {"annotations": {AUTOUPDATE: "false"}}}
         await world.call("patch", "prioritylevelconfigurations", "workload-low", own)
         for name in ("workload-low", "system", "catch-all"):
@@ -70,7 +70,7 @@ async def test_user_changes_are_kept_except_on_mandatory_objects():
         assert (await world.limited("node-high", borrowingLimitPercent=0))["borrowingLimitPercent"] == 0
         exempt = {"nominalConcurrencyShares": 9, "lendablePercent": 50}
         await world.call("patch", "prioritylevelconfigurations", "exempt", {"spec": {"exempt": exempt}})
-        await world.keeper.look()
+        await world.keeper.reconcile_all()
         assert [await world.shares(name) for name in ("workload-low", "system", "catch-all")] == [7, 30, 5]
         assert "borrowingLimitPercent" not in await world.limited("node-high")
         assert (await world.call("get", "prioritylevelconfigurations", "exempt"))["spec"]["exempt"] == exempt
@@ -85,7 +85,7 @@ async def test_dangling_schema_is_marked_and_obsolete_defaults_are_deleted():
         await world.call("create", "flowschemas", "", lost)
         old = lost | {"metadata": {"name": "old", "annotations": {AUTOUPDATE: "true"}}}
         await world.call("create", "flowschemas", "", old)
-        await world.keeper.look()
+        await world.keeper.reconcile_all()
         [says] = (await world.call("get", "flowschemas", "lost"))["status"]["conditions"]
         assert (says["status"], says["reason"]) == ("True", "NotFound") and '"nowhere"' in says["message"]
         with pytest.raises(StatusError, match="not found"):

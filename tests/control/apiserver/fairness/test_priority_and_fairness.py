@@ -8,17 +8,17 @@ from prometheus_client import CollectorRegistry, generate_latest
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
-from minik8s.control.apiserver.audit.event import Origin
+from minik8s.control.apiserver.audit.event import RequestOrigin
 from minik8s.control.apiserver.fairness import defaults
-from minik8s.control.apiserver.fairness.flow_schema import of_document
-from minik8s.control.apiserver.fairness.loop_load import LoopLoad
+from minik8s.control.apiserver.fairness.event_loop_load import EventLoopLoadMeter
+from minik8s.control.apiserver.fairness.flow_schema import matcher_from_document
 from minik8s.control.apiserver.fairness.metrics import FairnessMetrics
 from minik8s.control.apiserver.fairness.priority_and_fairness import FairQueueing
 from minik8s.control.apiserver.metrics import Metrics
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
-from minik8s.control.apiserver.request.authorization import of_request
+from minik8s.control.apiserver.request.authorization import attributes_from_request
 from minik8s.control.apiserver.request.users import ADMIN, User
-from minik8s.control.apiserver.request_lifecycle import CallsConfig, RequestLifecycle
+from minik8s.control.apiserver.request_lifecycle import RequestLifecycle, RequestLimitsConfig
 from minik8s.control.apiserver.resource_registry import ServedResources
 from minik8s.control.apiserver.resources import ALL, STORED
 from minik8s.kit.time.clock import SystemClock
@@ -36,24 +36,26 @@ class World:
         clock = clock or SystemClock()
         cache = WatchCache(None, STORED, rng=None)
         self.gate = FairQueueing(cache, ServedResources(ALL), seats=seats, timeout_s=timeout_s, clock=clock, pace=pace)
-        self.gate.flow_of(of_request(BOB, Request("get", "", "v1", "pods")))  # Read what the API has.
+        self.gate.flow_for_request(
+            attributes_from_request(BOB, Request("get", "", "v1", "pods"))
+        )  # Read what the API has.
         self.registry.register(FairnessMetrics(self.gate.dispatcher))
         metrics = Metrics(self.registry, lambda request: True)
         self.calls = RequestLifecycle(
-            CallsConfig(request_timeout_s=timeout_s), metrics, clock=clock, fairness=self.gate
+            RequestLimitsConfig(request_timeout_s=timeout_s), metrics, clock=clock, fairness=self.gate
         )
 
     def bare(self):
         """Have all but administrators share the level `catch-all`, as where somebody has just deleted the others."""
-        schemas = map(of_document, defaults.MANDATORY_SCHEMAS.values())
+        schemas = map(matcher_from_document, defaults.MANDATORY_SCHEMAS.values())
         self.gate.dispatcher.configure(schemas, defaults.MANDATORY_LEVELS, 0)
         return self
 
     def serving(self, verb="get", user=BOB, *, ticket=None, **query):
         request = Request(verb, "", "v1", "pods", "default", "a", query=query)
-        intent = of_request(user, request)
-        flow = self.calls.flow_of(intent, request)
-        return self.calls.serving(intent, request, Origin("/"), "id", flow=flow, ticket=ticket)
+        intent = attributes_from_request(user, request)
+        flow = self.calls.flow_for_request(intent, request)
+        return self.calls.serving(intent, request, RequestOrigin("/"), "id", flow=flow, ticket=ticket)
 
 
 @scenario
@@ -68,7 +70,7 @@ async def test_other_users_are_served_between_the_requests_of_a_greedy_user():
     greedy = [ask(BOB) for _ in range(100)]
     await asyncio.gather(*greedy, ask(NODE), ask(User("ann", ("system:authenticated",))))
     assert len(order) == 102 and max(map(order.index, (NODE.name, "ann"))) < 50
-    assert world.calls.under_way == 0
+    assert world.calls.active_request_count == 0
     async with world.serving():
         pass
 
@@ -76,7 +78,7 @@ async def test_other_users_are_served_between_the_requests_of_a_greedy_user():
 @scenario
 async def test_greedy_user_rarely_interleaves_with_another_request():
     thread_cpu_s = [0.0]
-    world = World(pace=LoopLoad(lambda: thread_cpu_s[0]), clock=HandClock())
+    world = World(pace=EventLoopLoadMeter(lambda: thread_cpu_s[0]), clock=HandClock())
     between = []
 
     async def ask(user, steps=5):
@@ -174,10 +176,10 @@ async def test_queued_request_times_out_or_is_dropped_on_disconnect():
         assert caught.value.code == 429
         leaving = asyncio.ensure_future(stack.enter_async_context(world.serving()))
         await asyncio.sleep(0)
-        assert world.calls.under_way == 1
+        assert world.calls.active_request_count == 1
         leaving.cancel()
         await asyncio.wait([leaving])
-        assert world.calls.under_way == 0
+        assert world.calls.active_request_count == 0
 
 
 @scenario
@@ -203,6 +205,6 @@ async def test_a_watch_takes_a_seat_until_it_has_begun():
         with pytest.raises(StatusError):
             async with world.serving():
                 pass
-        exchange.started(200)
+        exchange.record_response_start(200)
         async with world.serving():
             pass

@@ -3,14 +3,20 @@
 import pytest
 
 from minik8s.control.apiserver.fairness.defaults import LEVELS
-from minik8s.control.apiserver.fairness.demand import Demand
-from minik8s.control.apiserver.fairness.seat_shares import SeatBounds, SeatDemand, bounds_of, current, divide
+from minik8s.control.apiserver.fairness.seat_demand import SeatDemandTracker
+from minik8s.control.apiserver.fairness.seat_shares import (
+    SeatBounds,
+    SeatDemand,
+    allocate_seats,
+    divide_seats,
+    seat_bounds_by_level,
+)
 
 SPECS = {name: level["spec"] for name, level in LEVELS.items()}
 
 
 def test_default_levels_have_the_same_seats_as_in_kube_apiserver():
-    found = bounds_of(SPECS, 600)
+    found = seat_bounds_by_level(SPECS, 600)
     assert {name: each[:2] for name, each in found.items()} == {
         "exempt": (0, 0),
         "catch-all": (13, 13),
@@ -26,7 +32,7 @@ def test_default_levels_have_the_same_seats_as_in_kube_apiserver():
 
 def test_a_level_borrows_as_far_as_it_may():
     spec = {"type": "Limited", "limited": {"nominalConcurrencyShares": 1, "borrowingLimitPercent": 50}}
-    assert bounds_of({"a": spec, "b": spec}, 20)["a"] == SeatBounds(10, 10, 15)
+    assert seat_bounds_by_level({"a": spec, "b": spec}, 20)["a"] == SeatBounds(10, 10, 15)
 
 
 @pytest.mark.parametrize(
@@ -40,31 +46,31 @@ def test_a_level_borrows_as_far_as_it_may():
     ],
 )
 def test_seats_are_divided_by_demand_within_bounds(wishes, given):
-    assert divide(40, wishes) == pytest.approx(given)
+    assert divide_seats(40, wishes) == pytest.approx(given)
 
 
 def test_unused_seats_are_lent_to_busy_levels():
-    bounds = bounds_of(SPECS, 600)
-    demands = {name: Demand() for name in bounds}
+    bounds = seat_bounds_by_level(SPECS, 600)
+    demands = {name: SeatDemandTracker() for name in bounds}
     demands["global-default"].add(400, 0)
     for demand in demands.values():
         demand.close_period(10)
-    limits = current(bounds, demands, "exempt")
+    limits = allocate_seats(bounds, demands, "exempt")
     assert limits["global-default"] > 300
     assert all(limits[name] >= bounds[name].least for name in bounds)
 
 
 def test_exempt_requests_reduce_the_lendable_seats():
-    bounds = bounds_of(SPECS, 600)
-    demands = {name: Demand() for name in bounds}
+    bounds = seat_bounds_by_level(SPECS, 600)
+    demands = {name: SeatDemandTracker() for name in bounds}
     demands["exempt"].add(590, 0)
     demands["exempt"].close_period(10)
-    limits = current(bounds, demands, "exempt")
+    limits = allocate_seats(bounds, demands, "exempt")
     assert limits == {name: each.least for name, each in bounds.items()} | {"exempt": 590}
 
 
 def test_demand_is_weighed_over_time():
-    demand = Demand()
+    demand = SeatDemandTracker()
     demand.add(4, 0)
     demand.add(-4, 5)
     demand.close_period(10)

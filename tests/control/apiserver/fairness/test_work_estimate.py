@@ -3,8 +3,8 @@
 import pytest
 
 from minik8s.api.request import Request
-from minik8s.control.apiserver.fairness.priority_and_fairness import RetryAfter
-from minik8s.control.apiserver.fairness.work_estimate import is_wide, seats_of
+from minik8s.control.apiserver.fairness.priority_and_fairness import AdaptiveRetryAfter
+from minik8s.control.apiserver.fairness.work_estimate import estimate_seats, needs_seat_estimate
 
 
 def asked(verb="list", name="", **query):
@@ -28,15 +28,15 @@ def asked(verb="list", name="", **query):
     ],
 )
 def test_large_lists_take_more_seats(request_, seats):
-    assert is_wide(request_) == (seats is not None)
+    assert needs_seat_estimate(request_) == (seats is not None)
     if seats:
-        assert seats_of(request_, objects=3000, object_bytes=2000, most=0) == seats
-        assert seats_of(request_, objects=3000, object_bytes=2000, most=8) == min(seats, 8)
-        assert seats_of(request_, objects=0, object_bytes=0, most=8) == 1
+        assert estimate_seats(request_, objects=3000, object_bytes=2000, most=0) == seats
+        assert estimate_seats(request_, objects=3000, object_bytes=2000, most=8) == min(seats, 8)
+        assert estimate_seats(request_, objects=0, object_bytes=0, most=8) == 1
 
 
 def test_retry_after_grows_with_repeated_rejections():
-    patience = RetryAfter()
-    delays_s = [patience.refuse(second) for second in range(12) for _ in range(40)]
+    patience = AdaptiveRetryAfter()
+    delays_s = [patience.record_rejection(second) for second in range(12) for _ in range(40)]
     assert sorted(set(delays_s)) == [1, 2, 4, 8]
-    assert [patience.refuse(100 + 40 * number) for number in range(9)] == [7, 6, 5, 4, 3, 2, 1, 1, 1]
+    assert [patience.record_rejection(100 + 40 * number) for number in range(9)] == [7, 6, 5, 4, 3, 2, 1, 1, 1]

@@ -11,11 +11,11 @@ import pytest
 from msgspec.structs import replace
 
 from minik8s.api.errors import StatusError
-from minik8s.api.fault_injection.fault_files import FaultDirectory, active_fault
+from minik8s.api.fault_injection.fault_files import ActiveFaultsDirectory, active_fault
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter
 from minik8s.api.request import Request
-from minik8s.control.apiserver.faults.handler import ConnectionCut, FaultyHandler
+from minik8s.control.apiserver.faults.handler import DropConnection, FaultInjectingHandler
 from minik8s.control.apiserver.request.users import ADMIN, User
 from tests.control.apiserver.harness import local_api, scenario
 from tests.control.apiserver.serving import MAPS, World
@@ -25,7 +25,7 @@ from tests.waiting import until
 class Hurt:
     """ConfigMaps behind faults."""
 
-    def __init__(self, handler: FaultyHandler, folder: Path) -> None:
+    def __init__(self, handler: FaultInjectingHandler, folder: Path) -> None:
         self.handler = handler
         self._folder = folder
 
@@ -44,7 +44,7 @@ class Hurt:
 @asynccontextmanager
 async def hurt(folder: Path) -> AsyncIterator[Hurt]:
     async with local_api() as api:
-        yield Hurt(FaultyHandler(api.as_user(ADMIN), FaultDirectory(folder), ADMIN), folder)
+        yield Hurt(FaultInjectingHandler(api.as_user(ADMIN), ActiveFaultsDirectory(folder), ADMIN), folder)
 
 
 @pytest.mark.parametrize(
@@ -78,7 +78,7 @@ async def test_injected_error_describes_the_failure(
 async def test_a_connection_ends_before_or_after_the_write(tmp_path: Path) -> None:
     async with hurt(tmp_path) as maps:
         for kind, there in (("cut", 0), ("cut-answer", 1)):
-            with maps.fault(kind), pytest.raises(ConnectionCut):
+            with maps.fault(kind), pytest.raises(DropConnection):
                 await maps.call("create")
             assert len((await maps.call("list"))["items"]) == there
 
@@ -185,7 +185,9 @@ def test_clients_meet_faults_over_http(tmp_path: Path) -> None:
                 with pytest.raises(aiohttp.ServerDisconnectedError):
                     await session.post(MAPS, json={"metadata": {"name": "a"}}, headers={"User-Agent": "kopf"})
                 assert (await session.post(MAPS, json={"metadata": {"name": "a"}})).status == 409
-                assert [str(hit) for hit in entry.look()] == ["create configmaps default/a by kubernetes-admin (kopf)"]
+                assert [str(hit) for hit in entry.read_hit_requests()] == [
+                    "create configmaps default/a by kubernetes-admin (kopf)"
+                ]
             log = MAPS.replace("configmaps", "pods/web/log")
             with active_fault(Fault("unavailable", RequestFilter(resources=("pods/log",))), tmp_path / "faults", "b"):
                 assert (await session.get(log)).status == 503
@@ -197,6 +199,6 @@ def test_clients_meet_faults_over_http(tmp_path: Path) -> None:
 @pytest.mark.parametrize(("user", "is_hit"), [(ADMIN.name, True), ("robot", True), ("other", False)])
 @scenario
 async def test_an_impersonated_request_is_hit_by_the_faults_of_both_users(tmp_path, user, is_hit):
-    faults = FaultyHandler(None, FaultDirectory(tmp_path), User("robot", impersonator=ADMIN))
+    faults = FaultInjectingHandler(None, ActiveFaultsDirectory(tmp_path), User("robot", impersonator=ADMIN))
     with active_fault(Fault("slow", RequestFilter(user=user), delay_s=0), tmp_path, "slow"):
-        assert bool(await faults.begin(Request("list", "", "v1", "configmaps"))) is is_hit
+        assert bool(await faults.inject_request_faults(Request("list", "", "v1", "configmaps"))) is is_hit

@@ -3,13 +3,18 @@
 from hypothesis import strategies as st
 from lightkube.models.core_v1 import Pod
 
-from minik8s.control.apiserver.fields import apply, typed
-from minik8s.control.apiserver.fields.managed_fields import APPLY, FieldContext, FieldManager, after_update
-from minik8s.control.apiserver.fields.topology_builtin import topology_of, zero_value_of
-from minik8s.kit.data.tree import copied
+from minik8s.control.apiserver.fields import apply, typed_values
+from minik8s.control.apiserver.fields.managed_fields import (
+    APPLY,
+    FieldManager,
+    FieldTrackingRules,
+    entries_after_update,
+)
+from minik8s.control.apiserver.fields.topology_builtin import kind_topology, zero_value_of
+from minik8s.kit.data.json_tree import deep_copy
 
-POD = topology_of(Pod)
-TERMS = FieldContext(POD, zero_value_of("Pod", Pod))
+POD = kind_topology(Pod)
+TERMS = FieldTrackingRules(POD, zero_value_of("Pod", Pod))
 NOW = "2026-01-01T00:00:00Z"
 NAMES = st.sampled_from(["a", "b", "c"])
 TEXTS = st.sampled_from(["1", "2", ""])
@@ -58,12 +63,12 @@ MANAGERS = st.sampled_from(["x", "y", "z"])
 def applied(state, config, manager, *, force=True):
     live, entries = state
     writer = FieldManager(manager, APPLY, "v1")
-    return apply.apply(entries, live, copied(config), writer, TERMS, force=force, now=NOW)
+    return apply.apply(entries, live, deep_copy(config), writer, TERMS, force=force, now=NOW)
 
 
 def updated(state, new, manager):
     live, entries = state
-    return new, after_update(entries, live, new, FieldManager(manager, "Update", "v1"), TERMS, NOW)
+    return new, entries_after_update(entries, live, new, FieldManager(manager, "Update", "v1"), TERMS, NOW)
 
 
 def sequence(steps):
@@ -81,4 +86,4 @@ STEPS = st.lists(st.tuples(st.booleans(), PODS, MANAGERS), min_size=1, max_size=
 
 
 def fields_of(document):
-    return typed.field_set(POD, document)
+    return typed_values.to_field_set(POD, document)

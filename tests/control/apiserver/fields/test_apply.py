@@ -220,16 +220,16 @@ def test_without_force_no_manager_loses_an_existing_field(steps, config, manager
         assert error.causes
         return
     writer = FieldManager(manager, APPLY, "v1")
-    there = POD.everything(live)
+    there = POD.all_fields(live)
     for before in state[1]:
-        if writer.owns(before):
+        if writer.owns_entry(before):
             continue
         after = next(
             (
                 each
                 for each in entries
                 if each["manager"] == before["manager"]
-                and not writer.owns(each)
+                and not writer.owns_entry(each)
                 and each["operation"] == before["operation"]
             ),
             {"fieldsV1": {}},
@@ -244,8 +244,8 @@ def test_empty_apply_keeps_the_fields_of_other_managers(steps, config, manager):
     state = sequence(steps)
     nothing = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}}
     live, entries = applied(applied(state, config, manager), nothing, manager)
-    assert not any(FieldManager(manager, APPLY, "v1").owns(entry) for entry in entries)
+    assert not any(FieldManager(manager, APPLY, "v1").owns_entry(entry) for entry in entries)
     owned = {}
     for entry in entries:
         owned = union(owned, entry["fieldsV1"])
-    assert not difference(owned, union(POD.everything(live), fields_of(live))), "what is owned is there"
+    assert not difference(owned, union(POD.all_fields(live), fields_of(live))), "what is owned is there"

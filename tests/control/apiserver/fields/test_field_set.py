@@ -7,7 +7,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from minik8s.control.apiserver.fields import field_set
-from minik8s.control.apiserver.fields.field_set import difference, intersection, ordered, union, without
+from minik8s.control.apiserver.fields.field_set import (
+    difference,
+    intersection,
+    recursive_difference,
+    sort_fields,
+    union,
+)
 
 ELEMENTS = ["f:a", "f:b", 'k:{"name":"x"}', 'v:"y"']
 PATHS = st.frozensets(st.lists(st.sampled_from(ELEMENTS), min_size=1, max_size=3).map(tuple), max_size=8)
@@ -52,13 +58,13 @@ def test_operations_are_those_of_sets_of_paths(left, right):
     assert difference(ours, theirs) == tree(left - right)
     assert intersection(ours, theirs) == tree(left & right)
     below = {path for path in left for cut in range(1, len(path) + 1) if path[:cut] in right}
-    assert without(ours, theirs) == tree(left - below)
+    assert recursive_difference(ours, theirs) == tree(left - below)
 
 
 @given(PATHS, PATHS)
 def test_operations_leave_their_arguments_alone(left, right):
     ours, theirs = tree(left), tree(right)
-    for operation in (union, difference, intersection, without):
+    for operation in (union, difference, intersection, recursive_difference):
         operation(ours, theirs)
     assert (ours, theirs) == (tree(left), tree(right))
 
@@ -66,13 +72,13 @@ def test_operations_leave_their_arguments_alone(left, right):
 def test_elements_are_ordered_by_name_key_and_value_with_numeric_comparison():
     fields = {'v:"b"': {}, 'k:{"port":443}': {}, 'k:{"port":80}': {}, "f:b": {"f:c": {}, ".": {}}, "f:a": {}}
     expected = '{"f:a":{},"f:b":{".":{},"f:c":{}},"k:{\\"port\\":80}":{},"k:{\\"port\\":443}":{},"v:\\"b\\"":{}}'
-    assert json.dumps(ordered(fields), separators=(",", ":")) == expected
+    assert json.dumps(sort_fields(fields), separators=(",", ":")) == expected
 
 
 def test_paths_read_as_upstream_writes_them():
     fields = {"f:spec": {"f:ports": {'k:{"containerPort":80,"protocol":"TCP"}': {".": {}, "f:name": {}}}, "f:x": {}}}
     fields["f:metadata"] = {"f:finalizers": {'v:"a/b"': {}}, "f:labels": {"f:a.b/c": {}}}
-    assert list(field_set.paths(fields)) == [
+    assert list(field_set.member_paths(fields)) == [
         '.spec.ports[containerPort=80,protocol="TCP"]',
         '.spec.ports[containerPort=80,protocol="TCP"].name',
         ".spec.x",
@@ -86,11 +92,11 @@ def test_paths_read_as_upstream_writes_them():
     [None, [], "x", {"x": {}}, {"f:a": 1}, {"f:a": {"k:": {}}}, {"k:{}": {}}, {"k:[]": {}}, {"v:{}": {}}, {"i:x": {}}],
 )
 def test_invalid_field_set_is_reported(given):
-    assert not field_set.is_sound(given)
+    assert not field_set.is_valid_field_set(given)
 
 
 @pytest.mark.parametrize(
     "given", [{}, {".": {}}, {"f:": {}}, {"f:a": {".": {}, 'k:{"a":1}': {}, "i:3": {}, "v:null": {}}}]
 )
 def test_valid_field_set_is_recognized(given):
-    assert field_set.is_sound(given)
+    assert field_set.is_valid_field_set(given)

@@ -36,8 +36,8 @@ def seed_of(kind):
 @pytest.mark.parametrize("kind", sorted(KINDS))
 def test_mutilated_configurations_are_refused_or_applied(kind):
     resource, rng = KINDS[kind], random.Random(7)
-    live, _ = decoding.check(seed_of(kind), resource)
-    entries = ownership.after_write(resource, resource, request({}), None, [], live, None, NOW)
+    live, _ = decoding.check_document(seed_of(kind), resource)
+    entries = ownership.entries_after_write(resource, resource, request({}), None, [], live, None, NOW)
     assert not entries or entries[0]["fieldsV1"]
     done = 0
     for _ in range(60):
@@ -45,10 +45,10 @@ def test_mutilated_configurations_are_refused_or_applied(kind):
         mutilate(config, rng)
         asked = request(config)
         try:
-            given, _ = patch.parse_config(asked, resource, "Warn")
-            applied, owned = ownership.after_apply(resource, resource, asked, live, entries, given, NOW)
-            decoding.check(copy.deepcopy(applied), resource)
-            again = ownership.after_apply(resource, resource, asked, applied, owned, given, NOW)
+            given, _ = patch.parse_apply_configuration(asked, resource, "Warn")
+            applied, owned = ownership.run_server_side_apply(resource, resource, asked, live, entries, given, NOW)
+            decoding.check_document(copy.deepcopy(applied), resource)
+            again = ownership.run_server_side_apply(resource, resource, asked, applied, owned, given, NOW)
             assert again == (applied, owned)
             done += 1
         except StatusError as error:

@@ -6,7 +6,7 @@ from hypothesis import given, settings
 
 from minik8s.api.request import JSON_PATCH, Request
 from minik8s.control.apiserver.fields import managed_fields
-from minik8s.kit.data.tree import copied
+from minik8s.kit.data.json_tree import deep_copy
 from tests.control.apiserver.fields.applying import cluster, configmap, deployment, owners
 from tests.control.apiserver.fields.steps import MANAGERS, STEPS, sequence, updated
 
@@ -85,12 +85,12 @@ async def test_server_created_objects_are_owned_by_kube_apiserver(api):
 @settings(max_examples=60, deadline=None)
 def test_entries_are_in_order_and_read_back_as_they_are(steps):
     _, entries = sequence(steps)
-    assert managed_fields.ordered(entries) == entries
-    assert managed_fields.read(json.loads(json.dumps(entries))) == (entries or None)
+    assert managed_fields.sort_entries(entries) == entries
+    assert managed_fields.parse_entries(json.loads(json.dumps(entries))) == (entries or None)
 
 
 @given(STEPS, MANAGERS)
 @settings(max_examples=30, deadline=None)
 def test_unchanged_write_changes_no_entry(steps, manager):
     live, entries = sequence(steps)
-    assert updated((live, entries), copied(live), manager) == (live, entries)
+    assert updated((live, entries), deep_copy(live), manager) == (live, entries)

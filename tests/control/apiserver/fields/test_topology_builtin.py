@@ -1,6 +1,6 @@
 """Lists, sets and objects of built-in kinds are owned part by part."""
 
-from minik8s.control.apiserver.fields.topology import ANYTHING, Comparison, Leaf, ListFields, ObjectFields
+from minik8s.control.apiserver.fields.topology import ANYTHING, AtomicTopology, FieldDiff, ListTopology, ObjectTopology
 from tests.control.apiserver.fields.applying import cluster, configmap, deployment, owners
 
 
@@ -42,10 +42,12 @@ async def test_first_writer_of_a_required_struct_owns_only_its_fields(api):
 
 
 def test_a_null_is_compared_with_a_list_or_map_as_an_empty_one():
-    conditions = ListFields(ObjectFields(lambda: {"type": Leaf("string"), "status": Leaf("string")}), ("type",))
+    conditions = ListTopology(
+        ObjectTopology(lambda: {"type": AtomicTopology("string"), "status": AtomicTopology("string")}), ("type",)
+    )
     element = {'k:{"type":"A"}': {".": {}, "f:type": {}, "f:status": {}}}
     some = [{"type": "A", "status": "True"}]
-    assert conditions.compare(None, some) == Comparison(added=element)
-    assert conditions.compare(some, None) == Comparison(removed=element)
-    assert ANYTHING.compare(None, {"a": 1}) == Comparison(added={"f:a": {}})
+    assert conditions.compare(None, some) == FieldDiff(added=element)
+    assert conditions.compare(some, None) == FieldDiff(removed=element)
+    assert ANYTHING.compare(None, {"a": 1}) == FieldDiff(added={"f:a": {}})
     assert conditions.compare(None, []) is None  # One of them is owned as a whole.

@@ -22,8 +22,8 @@ def cached_pod(name, node, namespace="default"):
 def test_the_pods_of_a_node_and_a_pod_by_name_are_found_without_the_others():
     pods = KindCache(PODS, 10)
     for revision, (name, node) in enumerate([("b", ""), ("b", "n1"), ("a", "n1"), ("c", "n2"), ("d", "n1")], 1):
-        pods.apply(f"default/{name}", cached_pod(name, node), revision)
-    pods.apply("default/d", None, 6)
+        pods.apply_change(f"default/{name}", cached_pod(name, node), revision)
+    pods.apply_change("default/d", None, 6)
     pods.put("other/a", cached_pod("a", "n2", "other"))
     assert [pod.name for pod in pods.select("", ("spec.nodeName", "n1"))] == ["a", "b"]
     assert [pod.namespace for pod in pods.select("", ("spec.nodeName", "n2"))] == ["default", "other"]
@@ -34,10 +34,10 @@ def test_the_pods_of_a_node_and_a_pod_by_name_are_found_without_the_others():
 def test_a_large_kind_keeps_more_changes():
     pods = KindCache(PODS, 10)
     for revision in range(1, 101):
-        pods.apply(f"default/{revision}", cached_pod(str(revision), ""), revision)
-    assert (len(pods.since(75)), pods.oldest) == (25, 75)
+        pods.apply_change(f"default/{revision}", cached_pod(str(revision), ""), revision)
+    assert (len(pods.changes_since(75)), pods.oldest) == (25, 75)
     for revision in range(101, 201):
-        pods.apply(f"default/{revision - 100}", None, revision)
+        pods.apply_change(f"default/{revision - 100}", None, revision)
     assert len(pods.history) == 10
 
 

@@ -30,14 +30,14 @@ MATCH = "resourceVersionMatch: Forbidden: resourceVersionMatch is forbidden"
 )
 def test_invalid_list_options_return_422(query, why):
     with pytest.raises(StatusError) as caught:
-        list_options.parse_list(query)
+        list_options.parse_list_options(query)
     assert caught.value.code == 422
     assert why in caught.value.message
 
 
 def test_every_invalid_option_is_listed_as_a_cause():
     with pytest.raises(StatusError) as caught:
-        list_options.parse_list({"resourceVersionMatch": "x", "sendInitialEvents": "1"})
+        list_options.parse_list_options({"resourceVersionMatch": "x", "sendInitialEvents": "1"})
     assert [cause.reason for cause in caught.value.causes] == [
         "FieldValueForbidden",
         "FieldValueNotSupported",
@@ -62,7 +62,7 @@ def test_every_invalid_option_is_listed_as_a_cause():
 )
 def test_invalid_continue_token_returns_400(text):
     with pytest.raises(StatusError, match="continue key is not valid") as caught:
-        list_options.parse_list({"continue": text})
+        list_options.parse_list_options({"continue": text})
     assert caught.value.code == 400
 
 
@@ -71,7 +71,7 @@ def test_invalid_continue_token_returns_400(text):
 )
 def test_invalid_numbers_return_400(query):
     with pytest.raises(StatusError) as caught:
-        list_options.parse_list(query)
+        list_options.parse_list_options(query)
     assert (caught.value.code, caught.value.reason) == (400, "BadRequest")
 
 

@@ -75,7 +75,7 @@ async def test_clients_that_list_at_the_same_revision_share_one_response():
         first = await reader.list(resource, request)
         assert (await reader.list(resource, request)).body is first.body
         await Client(core.api).create("a")
-        await core.cache.reach(await core.registry.current_revision(), 5)
+        await core.cache.wait_for_revision(await core.registry.current_revision(), 5)
         assert (await reader.list(resource, request)).revision > first.revision
 
 
@@ -87,6 +87,6 @@ async def test_a_shared_list_is_freed_when_the_next_one_replaces_it():
         body = (await reader.list(resource, request)).body
         is_held = sys.getrefcount(body)
         await Client(core.api).create("a")
-        await core.cache.reach(await core.registry.current_revision(), 5)
+        await core.cache.wait_for_revision(await core.registry.current_revision(), 5)
         await reader.list(resource, request)
         assert sys.getrefcount(body) == is_held - 1

@@ -31,7 +31,7 @@ def test_object_survives_a_conversion_round_trip(resource):
     stored = resource.conversion.stored
     seed = copy.deepcopy(SEEDS[resource.kind])
     seed["metadata"] = {"name": "x", "labels": {"a": "b"}} | seed.get("metadata", {})
-    document, _ = decoding.check(seed, stored, "Strict")
+    document, _ = decoding.check_document(seed, stored, "Strict")
     stored.default(document)
     if resource.api_version == "autoscaling/v2beta1":
         for metric in document["spec"]["metrics"]:  # This version has no type of its own.
@@ -39,12 +39,12 @@ def test_object_survives_a_conversion_round_trip(resource):
     shown = resource.conversion.from_stored(copy.deepcopy(document))
     named = {key: value for key, value in shown.items() if value is not None}
     named |= {"kind": resource.kind, "apiVersion": resource.api_version}
-    sent, _ = decoding.check(named, resource, "Strict")  # As a client sends it back.
+    sent, _ = decoding.check_document(named, resource, "Strict")  # As a client sends it back.
     back = resource.conversion.to_stored(sent) | {"kind": stored.kind, "apiVersion": stored.api_version}
-    restored, _ = decoding.check(back, stored, "Strict")
+    restored, _ = decoding.check_document(back, stored, "Strict")
     stored.default(restored)
     assert {"status": {}} | restored == {"status": {}} | document | {"status": restored.get("status", {})}
-    assert resource.row(shown, 1e9) == stored.row(document, 1e9)
+    assert resource.table_row(shown, 1e9) == stored.table_row(document, 1e9)
 
 
 @pytest.mark.parametrize(
@@ -211,12 +211,12 @@ def test_go_clients_may_send_protobuf(resource):
     if resource.kind == "ControllerRevision":  # Has a document within the document, which the encoder does not make.
         return
     stored = resource.conversion.stored
-    document, _ = decoding.check({"metadata": {"name": "x"}} | SEEDS[resource.kind], stored, "Strict")
+    document, _ = decoding.check_document({"metadata": {"name": "x"}} | SEEDS[resource.kind], stored, "Strict")
     shown = resource.conversion.from_stored(document)
     named = {key: value for key, value in shown.items() if value is not None}
     named |= {"kind": resource.kind, "apiVersion": resource.api_version}
-    sent, _ = decoding.check(named, resource, "Strict")
-    received, warnings = decoding.check(json.loads(to_json(encode(sent))), resource, "Strict")
+    sent, _ = decoding.check_document(named, resource, "Strict")
+    received, warnings = decoding.check_document(json.loads(to_json(encode(sent))), resource, "Strict")
     restored, expected = (resource.conversion.to_stored(each) for each in (received, sent))
     for each in (restored, expected):
         stored.default(each)

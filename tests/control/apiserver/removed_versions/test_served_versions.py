@@ -11,7 +11,7 @@ from minik8s.control.apiserver import removed_versions
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.removed_versions.policy_v1beta1 import PODSECURITYPOLICIES
 from minik8s.control.apiserver.request.users import User
-from minik8s.control.apiserver.rest.documents import Documents
+from minik8s.control.apiserver.rest.discovery_documents import DiscoveryDocuments
 from tests.control.apiserver.admission.dynamic.hooks import install
 from tests.control.apiserver.admission.dynamic.webhook_server import saying, webhook_server
 from tests.control.apiserver.harness import ADMIN, local_api, local_core, local_store, scenario
@@ -81,7 +81,7 @@ def test_every_kind_can_be_written_in_the_versions_of_a_release(minor):
     @scenario
     async def run():
         async with local_api(config=CoreConfig(kubernetes_release=minor)) as api:
-            for index, resource in enumerate(removed_versions.served_by(minor)):
+            for index, resource in enumerate(removed_versions.resources_served_by(minor)):
                 if resource.kind in SEEDS:
                     await exercise(api.as_user(ADMIN), resource, f"x{index}")
 
@@ -254,7 +254,7 @@ async def test_a_kind_without_a_schema_keeps_all_fields():
 @scenario
 async def test_version_and_discovery_are_those_of_the_release():
     async with local_core(config=CoreConfig(kubernetes_release=20)) as core:
-        documents = Documents(core.served, release=20)
+        documents = DiscoveryDocuments(core.served, release=20)
 
         def read(path):
             found = documents.find(path, "")

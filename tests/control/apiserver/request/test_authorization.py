@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.api.request import Request
-from minik8s.control.apiserver.request.authorization import Attributes, of_request, refusal
+from minik8s.control.apiserver.request.authorization import Attributes, attributes_from_request, forbidden_error
 from minik8s.control.apiserver.request.users import User
 
 BOB = User("bob")
@@ -20,12 +20,14 @@ BOB = User("bob")
     ],
 )
 def test_list_with_a_name_selector_is_authorized_as_that_object(selector, value):
-    intent = of_request(BOB, Request("list", "", "v1", "pods", "default", query={"fieldSelector": selector}))
+    intent = attributes_from_request(
+        BOB, Request("list", "", "v1", "pods", "default", query={"fieldSelector": selector})
+    )
     assert intent.name == value
 
 
 def test_namespace_object_is_authorized_within_its_own_namespace():
-    intent = of_request(BOB, Request("get", "", "v1", "namespaces", name="team"))
+    intent = attributes_from_request(BOB, Request("get", "", "v1", "namespaces", name="team"))
     assert (intent.namespace, intent.name) == ("team", "team")
 
 
@@ -41,4 +43,4 @@ def test_namespace_object_is_authorized_within_its_own_namespace():
     ],
 )
 def test_denial_names_user_verb_resource_and_namespace(intent, message):
-    assert refusal(intent).message == message
+    assert forbidden_error(intent).message == message

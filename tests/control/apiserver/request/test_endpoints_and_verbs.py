@@ -4,14 +4,14 @@ import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.extensions.conversion import NoConversion
-from minik8s.control.apiserver.extensions.custom_kind import resources_of
+from minik8s.control.apiserver.extensions.custom_kind import build_resources
 from minik8s.control.apiserver.extensions.custom_object_decoding import ConversionCache
 from minik8s.control.apiserver.request import endpoints_and_verbs
 from minik8s.control.apiserver.resources import ALL
 from minik8s.control.apiserver.rest import routes
 from tests.control.apiserver.extensions.samples import definition, version
 
-GADGETS = resources_of(definition(version(subresources={"status": {}})), NoConversion(), ConversionCache())
+GADGETS = build_resources(definition(version(subresources={"status": {}})), NoConversion(), ConversionCache())
 FOUND = {(each.group, each.version, each.plural): each for each in (*ALL, *GADGETS)}
 OF_ONE = "/api/v1/namespaces/d/configmaps/a"
 OF_CUSTOM = "/apis/example.com/v1/namespaces/d/gadgets"
@@ -60,7 +60,7 @@ def answer(method: str, path: str) -> int:
     request = routes.parse(method, path, {})
     assert request is not None
     try:
-        endpoints_and_verbs.check(FOUND[request.group, request.version, request.resource], request)
+        endpoints_and_verbs.check_verb_supported(FOUND[request.group, request.version, request.resource], request)
     except StatusError as error:
         return error.code
     return 200

@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import APPLY_PATCH, MERGE_PATCH, Request
-from minik8s.control.apiserver.request.options import check
+from minik8s.control.apiserver.request.options import validate_write_options
 
 
 @pytest.mark.parametrize(
@@ -16,7 +16,7 @@ from minik8s.control.apiserver.request.options import check
     ],
 )
 def test_valid_options_are_accepted(verb, query, content_type):
-    check(Request(verb, "", "v1", "pods", query=query, content_type=content_type))
+    validate_write_options(Request(verb, "", "v1", "pods", query=query, content_type=content_type))
 
 
 @pytest.mark.parametrize(
@@ -32,6 +32,6 @@ def test_valid_options_are_accepted(verb, query, content_type):
 )
 def test_invalid_options_are_rejected(verb, query, content_type, text):
     with pytest.raises(StatusError) as refused:
-        check(Request(verb, "", "v1", "pods", query=query, content_type=content_type))
+        validate_write_options(Request(verb, "", "v1", "pods", query=query, content_type=content_type))
     assert refused.value.code == 422
     assert text in refused.value.message

@@ -81,7 +81,7 @@ def scaler(*metrics, target=None, **spec):
 def created(kind, document):
     """The document after decoding, preparation and defaulting."""
     resource = KINDS[kind]
-    document, _ = decoding.check(copy.deepcopy(document), resource, "Strict")
+    document, _ = decoding.check_document(copy.deepcopy(document), resource, "Strict")
     resource.prepare_create(document)
     resource.default(document)
     return document
@@ -90,7 +90,7 @@ def created(kind, document):
 def updated(kind, new, old):
     """The document after the steps of an update."""
     resource = KINDS[kind]
-    document, _ = decoding.check(copy.deepcopy(new), resource, "Strict")
+    document, _ = decoding.check_document(copy.deepcopy(new), resource, "Strict")
     resource.default(document)
     resource.prepare_update(document, old)
     return document

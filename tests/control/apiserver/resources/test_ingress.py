@@ -78,7 +78,7 @@ def test_load_balancer_status_is_validated():
 )
 def test_a_table_shows_the_hosts_that_are_named(hosts, cell):
     document = META | {"spec": {"rules": [{"host": host} for host in hosts]}}
-    assert KINDS["Ingress"].row(document, 0.0)[2] == cell
+    assert KINDS["Ingress"].table_row(document, 0.0)[2] == cell
 
 
 def test_questionable_fields_cause_warnings():

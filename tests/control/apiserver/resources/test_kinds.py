@@ -47,7 +47,7 @@ def test_every_kind_announces_the_fields_and_cells_it_has(resource):
     bare = {"metadata": {"name": "x"}}
     assert set(resource.fields(bare)) == set(resource.field_names)
     unannounced = resource.kind == "IPAddress"  # As upstream: its age.
-    assert len(resource.row(bare, 0.0)) == len(resource.columns) + unannounced
+    assert len(resource.table_row(bare, 0.0)) == len(resource.columns) + unannounced
     assert all(isinstance(value, str) for value in resource.fields(bare).values())
 
 
@@ -101,4 +101,4 @@ def test_the_seed_of_every_kind_is_valid(kind):
 def test_table_row_shows_the_main_fields(kind, cells):
     document = copy.deepcopy(SEEDS[kind]) | {"metadata": dict(NAMED)}
     KINDS[kind].default(document)
-    assert list(KINDS[kind].row(document, 0.0))[: len(cells)] == cells
+    assert list(KINDS[kind].table_row(document, 0.0))[: len(cells)] == cells

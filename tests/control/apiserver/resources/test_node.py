@@ -96,7 +96,7 @@ def test_a_node_keeps_its_range_and_has_each_address_once():
 
 def test_the_kernel_of_a_node_is_shown_with_its_architecture():
     document = node({"nodeInfo": {"kernelVersion": "6.1", "architecture": "arm64"}})
-    assert KINDS["Node"].row(document, 0.0)[8] == "6.1 (arm64)"
+    assert KINDS["Node"].table_row(document, 0.0)[8] == "6.1 (arm64)"
 
 
 def test_kubelet_config_fields_are_dropped():

@@ -49,7 +49,7 @@ def test_unsupported_media_type_is_not_acceptable(accept):
 
 def render(form, document):
     return json.loads(
-        content_negotiation.render(
+        content_negotiation.render_response(
             content_negotiation.ResponseFormat(form), CONFIGMAPS, REQUEST, json.dumps(document).encode(), 0.0
         )
     )
@@ -108,9 +108,9 @@ def test_a_failure_in_a_watch_stays_a_status():
 
 def test_table_is_rendered_once_for_all_watchers(monkeypatch):
     made = []
-    table = content_negotiation.printers.table
+    table = content_negotiation.printers.build_table
     monkeypatch.setattr(
-        content_negotiation.printers, "table", lambda *args, **more: made.append(1) or table(*args, **more)
+        content_negotiation.printers, "build_table", lambda *args, **more: made.append(1) or table(*args, **more)
     )
     lines = content_negotiation.WatchEventCache()
     watches = [

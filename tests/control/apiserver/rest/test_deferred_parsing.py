@@ -6,7 +6,7 @@ import contextlib
 import pytest
 
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver.rest.deferred_parsing import DeferredConnection
+from minik8s.control.apiserver.rest.deferred_parsing import DeferredParsingProtocol
 from tests.clocks import HandClock
 from tests.control.apiserver.fairness.test_priority_and_fairness import BOB, NODE, World
 from tests.control.apiserver.harness import scenario
@@ -46,11 +46,11 @@ class Connection:
 
     def __init__(self, world, *users):
         self.inside, self.line = Inside(), Line()
-        self.deferred = DeferredConnection(self.inside, world.gate)
+        self.deferred = DeferredParsingProtocol(self.inside, world.gate)
         self.deferred.connection_made(self.line)
         for user in users or [BOB]:
-            self.deferred.asked(user)
-            self.deferred.answered(is_read=True)
+            self.deferred.on_request_parsed(user)
+            self.deferred.on_response_sent(is_read=True)
 
     def ask(self, data=ASKED):
         self.inside.read = b""
@@ -72,20 +72,20 @@ async def test_request_is_parsed_at_its_turn_and_keeps_its_seat():
     world = World(seats=30)
     connection = Connection(world)
     assert connection.ask() == ASKED, "nobody else asks"
-    connection.deferred.answered(is_read=True)
+    connection.deferred.on_response_sent(is_read=True)
     async with busy(world) as others:
-        assert connection.ask() == b"" and world.calls.under_way == 1
+        assert connection.ask() == b"" and world.calls.active_request_count == 1
         connection.deferred.data_received(b"its body")
         await others.aclose()
         await until(lambda: connection.inside.read)
     assert connection.inside.read == ASKED + b"its body"
     connection.deferred.data_received(b", and more")
     assert connection.inside.read.endswith(b"more")
-    ticket = connection.deferred.asked(BOB)
+    ticket = connection.deferred.on_request_parsed(BOB)
     async with world.serving(ticket=ticket):
         assert world.gate.dispatcher.running == 1
-    connection.deferred.answered(is_read=True)
-    assert (world.gate.dispatcher.running, world.calls.under_way) == (0, 0)
+    connection.deferred.on_response_sent(is_read=True)
+    assert (world.gate.dispatcher.running, world.calls.active_request_count) == (0, 0)
 
 
 @pytest.mark.parametrize(
@@ -111,13 +111,13 @@ async def test_pipelined_request_does_not_take_the_turn_of_the_next():
     connection = Connection(world)
     async with busy(world) as others:
         connection.ask()
-        assert connection.deferred.asked(BOB) is None, "its bytes were read with those of its predecessor"
-        connection.deferred.answered(is_read=True)
-        assert connection.inside.read == b"" and world.calls.under_way == 1
+        assert connection.deferred.on_request_parsed(BOB) is None, "its bytes were read with those of its predecessor"
+        connection.deferred.on_response_sent(is_read=True)
+        assert connection.inside.read == b"" and world.calls.active_request_count == 1
         await others.aclose()
         await until(lambda: connection.inside.read)
-    assert connection.deferred.asked(BOB)
-    connection.deferred.answered(is_read=True)
+    assert connection.deferred.on_request_parsed(BOB)
+    connection.deferred.on_response_sent(is_read=True)
     assert world.gate.dispatcher.running == 0
 
 
@@ -127,10 +127,10 @@ async def test_disconnected_client_leaves_the_queue():
     connection = Connection(world)
     async with busy(world):
         connection.ask()
-        ending = asyncio.ensure_future(world.calls.wait_until(lambda: not world.calls.fairness.waiting, 60))
+        ending = asyncio.ensure_future(world.calls.wait_until(lambda: not world.calls.fairness.queued_count, 60))
         await asyncio.sleep(0)
         connection.deferred.connection_lost(None)
-        assert connection.inside.is_lost and world.calls.fairness.waiting == 0
+        assert connection.inside.is_lost and world.calls.fairness.queued_count == 0
         await asyncio.wait_for(ending, 120)  # A server that stops does not wait for him.
 
 
@@ -142,7 +142,7 @@ async def test_request_that_waits_too_long_is_parsed_and_rejected():
         connection.ask()
         await until(lambda: connection.inside.read)
         with pytest.raises(StatusError, match="Too many requests") as caught:
-            async with world.serving(ticket=connection.deferred.asked(BOB)):
+            async with world.serving(ticket=connection.deferred.on_request_parsed(BOB)):
                 pass
     assert (caught.value.code, caught.value.retry_after_s) == (429, 1)
 
@@ -157,7 +157,7 @@ async def test_requests_beyond_the_queue_limit_are_rejected_at_their_turn():
         await until(lambda: crowd[-1].inside.read)
         assert not any(each.inside.read for each in crowd[:-1])
         with pytest.raises(StatusError, match="Too many requests"):
-            async with world.serving(ticket=crowd[-1].deferred.asked(BOB)):
+            async with world.serving(ticket=crowd[-1].deferred.on_request_parsed(BOB)):
                 pass
         other = Connection(world, NODE)
         other.ask(b"GET /api/v1/nodes/n HTTP/1.1\r\n\r\n")

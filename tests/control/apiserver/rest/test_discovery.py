@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.control.apiserver.resources import ALL
-from minik8s.control.apiserver.rest.discovery import aggregated, documents
+from minik8s.control.apiserver.rest.discovery import aggregated_discovery, legacy_documents
 
 # Named groups in kube-apiserver's order.
 GROUPS = [
@@ -32,13 +32,13 @@ GROUPS = [
 
 @pytest.mark.parametrize("version", ["v2", "v2beta1"])
 def test_aggregated_discovery_has_the_version_asked_for(version):
-    made = aggregated(ALL, "/apis", version)
+    made = aggregated_discovery(ALL, "/apis", version)
     assert (made["kind"], made["apiVersion"]) == ("APIGroupDiscoveryList", f"apidiscovery.k8s.io/{version}")
     assert [group["metadata"]["name"] for group in made["items"]] == GROUPS
 
 
 def test_the_core_group_has_a_document_of_its_own():
-    (core,) = aggregated(ALL, "/api", "v2")["items"]
+    (core,) = aggregated_discovery(ALL, "/api", "v2")["items"]
     (version,) = core["versions"]
     assert (version["version"], version["freshness"]) == ("v1", "Current")
     assert [item["resource"] for item in version["resources"]] == [
@@ -66,7 +66,7 @@ ALL_VERBS = ["create", "delete", "deletecollection", "get", "list", "patch", "up
 
 
 def test_a_resource_is_described_as_a_real_server_does():
-    apps = aggregated(ALL, "/apis", "v2")["items"][GROUPS.index("apps")]["versions"][0]["resources"]
+    apps = aggregated_discovery(ALL, "/apis", "v2")["items"][GROUPS.index("apps")]["versions"][0]["resources"]
     assert apps[2] == {
         "resource": "deployments",
         "responseKind": {"group": "apps", "version": "v1", "kind": "Deployment"},
@@ -91,7 +91,7 @@ def test_a_resource_is_described_as_a_real_server_does():
 
 
 def test_legacy_discovery_documents_match_the_recording():
-    found = documents(ALL)
+    found = legacy_documents(ALL)
     assert found["/api"]["versions"] == ["v1"]
     assert [group["name"] for group in found["/apis"]["groups"]] == GROUPS
     assert found["/apis/apps"]["preferredVersion"] == {"groupVersion": "apps/v1", "version": "v1"}
@@ -135,13 +135,13 @@ def test_legacy_discovery_documents_match_the_recording():
 def test_legacy_and_aggregated_discovery_list_the_same_resources():
     old = {
         (path, entry["name"])
-        for path, document in documents(ALL).items()
+        for path, document in legacy_documents(ALL).items()
         if document["kind"] == "APIResourceList"
         for entry in document["resources"]
     }
     new = set()
     for root in ("/api", "/apis"):
-        for group in aggregated(ALL, root, "v2")["items"]:
+        for group in aggregated_discovery(ALL, root, "v2")["items"]:
             for version in group["versions"]:
                 path = "/".join(filter(None, [root, group["metadata"].get("name"), version["version"]]))
                 for item in version["resources"]:

@@ -5,26 +5,26 @@ import re
 import pytest
 
 from minik8s.control.apiserver.resources import ALL
-from minik8s.control.apiserver.rest.openapi import OpenApi
+from minik8s.control.apiserver.rest.openapi import OpenApiDocuments
 from tests.control.apiserver.rest.published import OPENAPI, PATHS, document
 
 
 def test_the_index_leads_to_documents_by_their_hash():
-    index = OPENAPI.paths()
+    index = OPENAPI.index_document()
     assert tuple(index) == PATHS
     for path in PATHS:
-        assert index[path]["serverRelativeURL"] == f"/openapi/v3/{path}?hash={OPENAPI.document(path)[1]}"
+        assert index[path]["serverRelativeURL"] == f"/openapi/v3/{path}?hash={OPENAPI.find_document(path)[1]}"
 
 
 def test_the_hash_is_that_of_the_content():
-    assert OpenApi(ALL).document("api/v1") == OPENAPI.document("api/v1")
-    assert OpenApi(ALL[:1]).document("api/v1")[1] != OPENAPI.document("api/v1")[1]
-    assert OPENAPI.document("apis/nothing/v1") is None
+    assert OpenApiDocuments(ALL).find_document("api/v1") == OPENAPI.find_document("api/v1")
+    assert OpenApiDocuments(ALL[:1]).find_document("api/v1")[1] != OPENAPI.find_document("api/v1")[1]
+    assert OPENAPI.find_document("apis/nothing/v1") is None
 
 
 @pytest.mark.parametrize("path", PATHS)
 def test_every_reference_leads_to_a_component(path):
-    body = OPENAPI.document(path)[0].decode()
+    body = OPENAPI.find_document(path)[0].decode()
     references = set(re.findall(r'"\$ref":"#/components/schemas/([^"]+)"', body))
     assert references <= set(document(path)["components"]["schemas"])
 

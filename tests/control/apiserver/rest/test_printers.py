@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.control.apiserver.resources import ALL
 from minik8s.control.apiserver.resources.scale import SCALES
-from minik8s.control.apiserver.rest.printers import partial_list, table
+from minik8s.control.apiserver.rest.printers import build_table, partial_metadata_list
 
 KINDS = {resource.kind: resource for resource in (*ALL, SCALES)}
 RECORDED = json.loads((Path(__file__).parents[1] / "golden/recorded.json").read_text())
@@ -19,7 +19,7 @@ SELECTOR = {"matchLabels": {"app": "web"}}
 
 
 def row(kind, **document):
-    return table(KINDS[kind], [{"metadata": META, **document}], now_s=NOW_S)["rows"][0]["cells"]
+    return build_table(KINDS[kind], [{"metadata": META, **document}], now_s=NOW_S)["rows"][0]["cells"]
 
 
 def test_rows_are_as_recorded():
@@ -150,7 +150,7 @@ def test_the_roles_of_a_node_come_from_its_labels():
         "node-role.kubernetes.io/control-plane": "",
         "kubernetes.io/role": "x",
     }
-    made = table(KINDS["Node"], [{"metadata": META | {"labels": labels}}], now_s=NOW_S)
+    made = build_table(KINDS["Node"], [{"metadata": META | {"labels": labels}}], now_s=NOW_S)
     assert made["rows"][0]["cells"][2] == "control-plane,worker,x"
 
 
@@ -159,7 +159,7 @@ def test_the_roles_of_a_node_come_from_its_labels():
 )
 def test_rows_carry_what_was_asked_for(include, kind):
     document = {"kind": "ConfigMap", "apiVersion": "v1", "metadata": META}
-    made = table(
+    made = build_table(
         KINDS["ConfigMap"], [document], now_s=NOW_S, include_object=include, list_meta={"resourceVersion": "7"}
     )
     assert (made["kind"], made["apiVersion"], made["metadata"]) == (
@@ -171,21 +171,21 @@ def test_rows_carry_what_was_asked_for(include, kind):
 
 
 def test_a_watch_leaves_the_columns_out_after_the_first_event():
-    assert table(KINDS["Pod"], [], now_s=NOW_S, columns=False)["columnDefinitions"] is None
-    first = table(KINDS["Pod"], [], now_s=NOW_S)["columnDefinitions"][0]
+    assert build_table(KINDS["Pod"], [], now_s=NOW_S, columns=False)["columnDefinitions"] is None
+    first = build_table(KINDS["Pod"], [], now_s=NOW_S)["columnDefinitions"][0]
     assert (first["name"], first["type"], first["format"], first["priority"]) == ("Name", "string", "name", 0)
 
 
 def test_a_list_of_metadata_has_no_specs():
     hidden = {"annotations": {"deprecated.daemonset.template.generation": "1"}}
-    assert partial_list(KINDS["DaemonSet"], [{"metadata": META | hidden}], {})["items"][0]["metadata"] == META
-    made = partial_list(KINDS["Pod"], [{"metadata": META, "spec": {}}], {"resourceVersion": "7"})
+    assert partial_metadata_list(KINDS["DaemonSet"], [{"metadata": META | hidden}], {})["items"][0]["metadata"] == META
+    made = partial_metadata_list(KINDS["Pod"], [{"metadata": META, "spec": {}}], {"resourceVersion": "7"})
     assert made["items"] == [{"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": META}]
 
 
 def test_row_of_a_terminated_pod_shows_its_final_status():
     pods = [{"metadata": META, "status": {"phase": phase}} for phase in ("Running", "Succeeded", "Failed")]
-    running, succeeded, failed = table(KINDS["Pod"], pods, now_s=NOW_S)["rows"]
+    running, succeeded, failed = build_table(KINDS["Pod"], pods, now_s=NOW_S)["rows"]
     assert "conditions" not in running
     ended = {"type": "Completed", "status": "True"}
     assert succeeded["conditions"] == [

@@ -25,7 +25,7 @@ LINKS = HtmlLinkRewriter(PREFIX, "10.0.0.1:80", "localhost:8001")
     ],
 )
 def test_a_link_to_the_same_program_leads_through_the_proxy(link, expected):
-    assert LINKS.through(link) == expected
+    assert LINKS.rewrite_link(link) == expected
 
 
 @pytest.mark.parametrize(
@@ -42,4 +42,4 @@ def test_a_link_to_the_same_program_leads_through_the_proxy(link, expected):
     ],
 )
 def test_content_without_links_is_unchanged(page, expected):
-    assert LINKS.page(page) == expected
+    assert LINKS.rewrite_page(page) == expected

@@ -7,7 +7,7 @@ from aiohttp import web
 from yarl import URL
 
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver.rest.proxy_backends import Backend, Proxies, parse_target
+from minik8s.control.apiserver.rest.proxy_backends import Backend, ProxyBackends, parse_target
 from tests.control.apiserver.harness import scenario
 
 
@@ -38,10 +38,10 @@ def test_invalid_proxy_target_name_returns_400(text):
     "address", ["", "localhost", "127.0.0.1", "::1", "169.254.169.254", "fe80::1", "224.0.0.1", "0.0.0.0"]
 )
 def test_status_addresses_cannot_direct_the_proxy_to_this_machine(address):
-    proxies = Proxies(None, allows_loopback=False, rng=None)
+    proxies = ProxyBackends(None, allows_loopback=False, rng=None)
     with pytest.raises(StatusError, match="address not allowed"):
-        proxies._allowed(address)
-    assert proxies._allowed("10.1.2.3") == "10.1.2.3"
+        proxies._require_allowed_address(address)
+    assert proxies._require_allowed_address("10.1.2.3") == "10.1.2.3"
 
 
 @scenario
@@ -52,12 +52,13 @@ async def test_many_long_responses_do_not_block_the_next_request():
         await asyncio.sleep(60)
         return answer
 
-    proxies = Proxies(None, allows_loopback=True, rng=None)
+    proxies = ProxyBackends(None, allows_loopback=True, rng=None)
     server = web.Server(begin)
     listener = await asyncio.get_running_loop().create_server(server, "127.0.0.1", 0)
     url = URL.build(scheme="http", host="127.0.0.1", port=listener.sockets[0].getsockname()[1])
     answers = [
-        await proxies.ask(Backend(url, None), method="GET", headers=(), body=None, client="") for _ in range(101)
+        await proxies.send_request(Backend(url, None), method="GET", headers=(), body=None, client="")
+        for _ in range(101)
     ]
     for answer in answers:
         answer.close()
@@ -71,10 +72,10 @@ async def test_a_pod_may_answer_with_any_headers():
     async def answer(request: web.Request) -> web.Response:
         return web.Response(headers={"Content-Security-Policy": "a" * 100_000})
 
-    proxies = Proxies(None, allows_loopback=True, rng=None)
+    proxies = ProxyBackends(None, allows_loopback=True, rng=None)
     listener = await asyncio.get_running_loop().create_server(web.Server(answer), "127.0.0.1", 0)
     url = URL.build(scheme="http", host="127.0.0.1", port=listener.sockets[0].getsockname()[1])
-    found = await proxies.ask(Backend(url, None), method="GET", headers=(), body=None, client="")
+    found = await proxies.send_request(Backend(url, None), method="GET", headers=(), body=None, client="")
     assert len(found.headers["Content-Security-Policy"]) == 100_000
     found.close()
     await proxies.close()

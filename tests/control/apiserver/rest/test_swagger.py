@@ -3,12 +3,12 @@
 import json
 import re
 
-from minik8s.control.apiserver.rest.swagger import swagger
+from minik8s.control.apiserver.rest.swagger import to_openapi_v2
 from tests.control.apiserver.rest.published import GVK, OPEN, PATHS, document, published
 
 
 def test_openapi_v2_has_the_same_content_in_one_document():
-    made = swagger((document(path) for path in PATHS), "v1")
+    made = to_openapi_v2((document(path) for path in PATHS), "v1")
     text = json.dumps(made)
     assert set(re.findall(r'"\$ref": "#/definitions/([^"]+)"', text)) <= set(made["definitions"])
     assert "#/components/" not in text
@@ -23,7 +23,7 @@ def test_openapi_v2_has_the_same_content_in_one_document():
 
 def test_non_object_schemas_have_no_type():
     """Of a List, kubectl checks the items itself, by this document."""
-    made = swagger([document("apis/apiextensions.k8s.io/v1")], "v1")["definitions"]
+    made = to_openapi_v2([document("apis/apiextensions.k8s.io/v1")], "v1")["definitions"]
     package = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1"
     fields = made[f"{package}.JSONSchemaProps"]["properties"]
     for field, name in (
@@ -45,7 +45,7 @@ def test_kind_that_preserves_unknown_fields_has_no_v2_properties():
 
 
 def test_definitions_have_upstream_names():
-    made = swagger((document(path) for path in PATHS), "v1")
+    made = to_openapi_v2((document(path) for path in PATHS), "v1")
     kinds = {
         name: [gvk["kind"] for gvk in definition.get("x-kubernetes-group-version-kind", ())]
         for name, definition in made["definitions"].items()

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.control.apiserver.rules.clusterips import settle_families, validate_cluster_ips_update
+from minik8s.control.apiserver.rules.clusterips import default_ip_families, validate_cluster_ips_update
 
 
 def service(**spec):
@@ -22,7 +22,7 @@ def service(**spec):
 )
 def test_ip_families_are_defaulted_from_the_spec(spec, policy, families):
     made = service(**spec)
-    assert settle_families(made, None, ("IPv4",)) == []
+    assert default_ip_families(made, None, ("IPv4",)) == []
     assert (made["spec"]["ipFamilyPolicy"], made["spec"]["ipFamilies"]) == (policy, families)
 
 
@@ -37,7 +37,7 @@ def test_ip_families_are_defaulted_from_the_spec(spec, policy, families):
     ],
 )
 def test_ip_family_that_the_cluster_lacks_is_rejected(spec, field):
-    assert field in [cause.field for cause in settle_families(service(**spec), None, ("IPv4",))]
+    assert field in [cause.field for cause in default_ip_families(service(**spec), None, ("IPv4",))]
 
 
 def test_primary_cluster_ip_is_immutable():

@@ -1,6 +1,6 @@
 """Conditions: one of each type, with a status, a time and a reason."""
 
-from minik8s.control.apiserver.rules.conditions import validate_conditions, validate_types
+from minik8s.control.apiserver.rules.conditions import validate_condition_types, validate_conditions
 
 GOOD = {"type": "Ready", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z", "reason": "AsExpected"}
 
@@ -21,5 +21,5 @@ def test_conditions_are_validated():
 
 
 def test_some_conditions_only_need_a_type():
-    found = validate_types([{"type": "a"}, {"type": "a"}, {}], "c")
+    found = validate_condition_types([{"type": "a"}, {"type": "a"}, {}], "c")
     assert [cause.field for cause in found] == ["c[1].type", "c[2].type"]

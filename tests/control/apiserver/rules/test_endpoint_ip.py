@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.control.apiserver.rules.endpoint_ip import endpoint_ip_faults, is_loopback, special_ip_faults
+from minik8s.control.apiserver.rules.endpoint_ip import endpoint_ip_errors, is_loopback, special_ip_errors
 
 
 @pytest.mark.parametrize(
@@ -21,7 +21,7 @@ from minik8s.control.apiserver.rules.endpoint_ip import endpoint_ip_faults, is_l
     ],
 )
 def test_special_addresses_are_refused(address, why):
-    errors = special_ip_faults(address)
+    errors = special_ip_errors(address)
     assert bool(errors) == bool(why)
     assert all(why in error for error in errors)
 
@@ -31,4 +31,4 @@ def test_loopback_addresses_are_rejected_as_endpoints():
         *(True, True, True),
         *(False, False),
     ]
-    assert endpoint_ip_faults("127.0.0.1") == ["may not be in the loopback range (127.0.0.0/8, ::1/128)"]
+    assert endpoint_ip_errors("127.0.0.1") == ["may not be in the loopback range (127.0.0.0/8, ::1/128)"]

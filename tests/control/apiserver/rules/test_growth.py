@@ -17,14 +17,14 @@ from minik8s.api.errors import StatusError
 from minik8s.api.patches import strategic_merge
 from minik8s.api.validation_causes import stop_when_full
 from minik8s.control.apiserver.bodies import decoding
-from minik8s.control.apiserver.bodies.field_types import FieldType, fields_of
+from minik8s.control.apiserver.bodies.field_types import FieldType, fields_of_model
 from minik8s.control.apiserver.resources import STORED
-from minik8s.control.apiserver.rules.affinity import validate_spread
-from minik8s.control.apiserver.rules.devicenames import validate_binding
+from minik8s.control.apiserver.rules.affinity import validate_topology_spread
+from minik8s.control.apiserver.rules.devicenames import validate_binding_conditions
 from minik8s.control.apiserver.rules.objectmeta import validate_metadata
-from minik8s.control.apiserver.schemas.internal_version import shown_schema
+from minik8s.control.apiserver.schemas.internal_version import schema_for_message
 from minik8s.control.apiserver.writes.metadata import drop_repeated_owners
-from minik8s.kit.data import tree
+from minik8s.kit.data import json_tree
 from tests.control.apiserver.growth import filled, places
 from tests.control.apiserver.seeds import SEEDS
 
@@ -89,11 +89,11 @@ def _cost(resource, paths, count):
     for path in paths:
         document = filled(document, resource.model, path, count)
     try:
-        new, _ = decoding.check(document, resource)
+        new, _ = decoding.check_document(document, resource)
         resource.default(new)
     except StatusError:
         return 0
-    old = tree.copied(new)
+    old = json_tree.deep_copy(new)
     for part in ("spec", "status"):  # What differs is looked at more closely.
         if isinstance(old.get(part), dict):
             old[part]["x"] = 1
@@ -121,7 +121,7 @@ def _objects(resource, seen):
     for above, paths in found.items():
         shape = FieldType("object", resource.model)
         for step in above:
-            shape = fields_of(shape.model)[step].shape if shape.form == "object" else shape.item
+            shape = fields_of_model(shape.model)[step].shape if shape.form == "object" else shape.item
         key = shape.model or (resource.kind, above)
         if key not in seen:
             seen.add(key)
@@ -136,7 +136,7 @@ def _cases():
 
 def test_validation_time_is_linear_in_list_length(monkeypatch):
     monkeypatch.setattr(
-        tree, "msgspec", SimpleNamespace(to_builtins=lambda node: msgspec.to_builtins(node, enc_hook=str))
+        json_tree, "msgspec", SimpleNamespace(to_builtins=lambda node: msgspec.to_builtins(node, enc_hook=str))
     )
     # What is slow with few items alone has a limit to their number.
     slow = [
@@ -150,14 +150,14 @@ def test_validation_time_is_linear_in_list_length(monkeypatch):
 def test_spread_constraints_take_time_in_proportion_to_their_number():
     def cost_of(count):
         constraints = [{"topologyKey": Text(f"a{number}"), "maxSkew": 1} for number in range(count)]
-        return _lines(validate_spread, constraints, "spec")
+        return _lines(validate_topology_spread, constraints, "spec")
 
     cost_of(1)
     assert not _exceeds(10, cost_of)
 
 
 def test_errors_show_the_beginning_of_a_large_schema():
-    shown = shown_schema({"anyOf": [{"description": "a"}] * 5000})["AnyOf"]
+    shown = schema_for_message({"anyOf": [{"description": "a"}] * 5000})["AnyOf"]
     assert (len(shown), shown[0]["Description"], shown[-1]) == (5000, "a", None)
 
 
@@ -169,14 +169,14 @@ def test_validation_reports_the_causes_that_it_creates():
         for path in paths:
             document = filled(document, resource.model, path, COUNT)
         with contextlib.suppress(StatusError):
-            new, _ = decoding.check(document, resource)
+            new, _ = decoding.check_document(document, resource)
             resource.default(new)
             for validate in (
                 partial(validate_metadata, new["metadata"]),
                 partial(resource.validate, new),
                 partial(resource.validate_create, new),
-                partial(resource.validate_update, new, tree.copied(new)),
-                partial(resource.validate_status or resource.validate_update, new, tree.copied(new)),
+                partial(resource.validate_update, new, json_tree.deep_copy(new)),
+                partial(resource.validate_status or resource.validate_update, new, json_tree.deep_copy(new)),
             ):
                 reported = validate()
                 for chars_max in (0, 300, 3000):
@@ -224,6 +224,6 @@ def test_strategic_merges_take_time_in_proportion_to_lists(live, patch):
 def test_conditions_of_devices_take_time_in_proportion_to_lists():
     def cost_of(count):
         conditions, failures = ([Text(f"{name}{number}") for number in range(count)] for name in "ab")
-        return _lines(validate_binding, conditions, failures, "spec")
+        return _lines(validate_binding_conditions, conditions, failures, "spec")
 
     assert not _exceeds(10, cost_of)

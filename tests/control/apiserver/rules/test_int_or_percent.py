@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.control.apiserver.rules.int_or_percent import is_zero, validate_share
+from minik8s.control.apiserver.rules.int_or_percent import is_zero, validate_int_or_percent
 
 
 @pytest.mark.parametrize(
@@ -19,7 +19,7 @@ from minik8s.control.apiserver.rules.int_or_percent import is_zero, validate_sha
     ],
 )
 def test_int_or_percent_is_validated(share, is_good):
-    assert (validate_share(share, "p", limit=100) == []) is is_good
+    assert (validate_int_or_percent(share, "p", limit=100) == []) is is_good
 
 
 @pytest.mark.parametrize(("share", "expected"), [(0, True), (1, False), ("0%", True), ("00%", True), ("10%", False)])

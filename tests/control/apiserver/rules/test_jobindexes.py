@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.control.apiserver.rules.jobindexes import count_indexes, shared_index
+from minik8s.control.apiserver.rules.jobindexes import count_indexes, first_common_index
 
 
 def test_indexes_are_counted():
@@ -25,6 +25,6 @@ def test_invalid_index_list_is_reported(text, why):
 
 
 def test_lowest_common_index_of_two_lists_is_found():
-    assert shared_index("0,3-5", "1-4,9", 10) == 3
-    assert shared_index("0-2", "3-5", 10) is None
-    assert shared_index("x,7", "7", 10) == 7
+    assert first_common_index("0,3-5", "1-4,9", 10) == 3
+    assert first_common_index("0-2", "3-5", 10) is None
+    assert first_common_index("x,7", "7", 10) == 7

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.control.apiserver.rules.mountable_secrets import ANNOTATION, refusal
+from minik8s.control.apiserver.rules.mountable_secrets import ANNOTATION, unmountable_secret_error
 
 
 def account(value="true"):
@@ -24,16 +24,16 @@ def spec_with(secret):
 
 @pytest.mark.parametrize("use", spec_with(""))
 def test_a_pod_may_use_the_listed_secrets_alone(use):
-    assert refusal(spec_with("mine")[use], account()) == ""
-    assert refusal(spec_with("other")[use], account("false")) == ""
-    assert refusal(spec_with("other")[use], account()) == (
+    assert unmountable_secret_error(spec_with("mine")[use], account()) == ""
+    assert unmountable_secret_error(spec_with("other")[use], account("false")) == ""
+    assert unmountable_secret_error(spec_with("other")[use], account()) == (
         f'{use} secret.secretName="other" is not allowed because service account limited does not reference that secret'
     )
 
 
 def test_images_are_pulled_with_the_listed_secrets_alone():
-    assert refusal({"imagePullSecrets": [{"name": "login"}]}, account()) == ""
-    assert refusal({"imagePullSecrets": [{"name": "mine"}]}, account()) == (
+    assert unmountable_secret_error({"imagePullSecrets": [{"name": "login"}]}, account()) == ""
+    assert unmountable_secret_error({"imagePullSecrets": [{"name": "mine"}]}, account()) == (
         'imagePullSecrets[0].name="mine" is not allowed because service account limited does not reference that '
         "imagePullSecret"
     )
@@ -41,6 +41,6 @@ def test_images_are_pulled_with_the_listed_secrets_alone():
 
 def test_ephemeral_containers_are_checked_without_the_others():
     container = {"name": "c", "envFrom": [{"secretRef": {"name": "other"}}]}
-    assert refusal({"containers": [container]}, account(), only_ephemeral=True) == ""
-    why = refusal({"ephemeralContainers": [container]}, account(), only_ephemeral=True)
+    assert unmountable_secret_error({"containers": [container]}, account(), only_ephemeral=True) == ""
+    why = unmountable_secret_error({"ephemeralContainers": [container]}, account(), only_ephemeral=True)
     assert why.startswith('ephemeral container c with envFrom referencing secret.secretName="other" is not allowed')

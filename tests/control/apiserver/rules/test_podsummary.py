@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.control.apiserver.rules.podsummary import PodSummary, summarize
+from minik8s.control.apiserver.rules.podsummary import PodStatusColumns, summarize
 
 NOW_S = 1_000_000.0
 TWO_MINUTES_AGO = "1970-01-12T13:44:40Z"
@@ -105,4 +105,4 @@ DONE = {"terminated": {"exitCode": 0, "reason": "Completed"}}
     ids=lambda value: value if isinstance(value, str) else "",
 )
 def test_status_column_summarizes_the_pod(document, ready, word, restarts):
-    assert summarize(document, NOW_S) == PodSummary(ready, word, restarts)
+    assert summarize(document, NOW_S) == PodStatusColumns(ready, word, restarts)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.control.apiserver.rules.podwarnings import PortIndex
+from minik8s.control.apiserver.rules.podwarnings import PortOverlapIndex
 
 
 @pytest.mark.parametrize(
@@ -21,7 +21,7 @@ from minik8s.control.apiserver.rules.podwarnings import PortIndex
     ],
 )
 def test_overlap_of_two_ports_is_classified(first, second, expected):
-    index = PortIndex()
+    index = PortOverlapIndex()
     port = {"containerPort": 80, "protocol": "TCP"}
     assert list(index.add(0, port | first)) == []
     assert list(index.add(1, port | second)) == ([(0, expected)] if expected else [])

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.control.apiserver.rules.resourcenames import validate_amount, validate_container_name
+from minik8s.control.apiserver.rules.resourcenames import validate_container_name, validate_quantity
 
 
 @pytest.mark.parametrize(
@@ -16,7 +16,7 @@ from minik8s.control.apiserver.rules.resourcenames import validate_amount, valid
     ],
 )
 def test_countable_resources_must_be_integers(name, amount, why):
-    messages = [cause.message for cause in validate_amount(name, amount, "here")]
+    messages = [cause.message for cause in validate_quantity(name, amount, "here")]
     assert messages == ([f'Invalid value: "{amount}": {why}'] if why else [])
 
 

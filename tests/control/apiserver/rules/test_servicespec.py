@@ -2,12 +2,12 @@
 
 import pytest
 
-from minik8s.api.syntax.names import dns_subdomain_faults, label_key_faults
+from minik8s.api.syntax.names import dns_subdomain_errors, label_key_errors
 from tests.control.apiserver.resources.kinds import ADDRESS, service, validation_errors
 
 NETWORK = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
-SUBDOMAIN = dns_subdomain_faults("A.b")[0]
-QUALIFIED = label_key_faults("a b")[0].removeprefix("name part ")
+SUBDOMAIN = dns_subdomain_errors("A.b")[0]
+QUALIFIED = label_key_errors("a b")[0].removeprefix("name part ")
 RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"
 RANGE = "must be between 1 and 65535, inclusive"
 

@@ -13,4 +13,4 @@ def test_a_table_shows_the_class_that_an_annotation_names(kind):
     document = created(kind, seed(kind))
     document["metadata"] = {"name": "x", "annotations": {CLASS: "old"}}
     names = [column.name for column in KINDS[kind].columns]
-    assert KINDS[kind].row(document, 0.0)[names.index("StorageClass")] == "old"
+    assert KINDS[kind].table_row(document, 0.0)[names.index("StorageClass")] == "old"

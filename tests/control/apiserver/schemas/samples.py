@@ -15,7 +15,7 @@ def of(schema, **more):
 
 
 def tree(schema):
-    return structural.build(of(schema))
+    return structural.build_schema_tree(of(schema))
 
 
 def listed(items, **more):

@@ -1,7 +1,7 @@
 """Custom objects as rules see them."""
 
 from minik8s.control.apiserver.cel.values import Timestamp
-from minik8s.control.apiserver.schemas.cel_values import value_of
+from minik8s.control.apiserver.schemas.cel_values import to_cel_value
 from tests.control.apiserver.schemas.samples import INTEGER, NUMBER, TEXT, tree
 
 
@@ -10,7 +10,7 @@ def test_values_have_the_types_of_their_schema():
     node = tree({"type": "object", "properties": properties})
     given = {"at": "1970-01-01T00:00:01Z", "n": 1, "i": 2.0, "in": "x", "unknown": 1}
     metadata = {"name": "a", "labels": {"b": "c"}}
-    seen = value_of({"spec": given, "metadata": metadata, "kind": "Gadget"}, node, is_resource=True)
+    seen = to_cel_value({"spec": given, "metadata": metadata, "kind": "Gadget"}, node, is_resource=True)
     assert seen["spec"] == {"at": Timestamp(10**9), "n": 1.0, "i": 2, "__in__": "x"}
     assert (type(seen["spec"]["n"]), type(seen["spec"]["i"])) == (float, int)
     assert (seen["metadata"], seen["kind"]) == ({"name": "a"}, "Gadget")
@@ -18,4 +18,4 @@ def test_values_have_the_types_of_their_schema():
 
 def test_value_that_violates_its_format_stays_unconverted():
     node = tree(TEXT | {"format": "date-time"})
-    assert value_of({"spec": "soon"}, node) == {"spec": "soon"}
+    assert to_cel_value({"spec": "soon"}, node) == {"spec": "soon"}

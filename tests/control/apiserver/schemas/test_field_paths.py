@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.control.apiserver.schemas.field_paths import NoPath, find
+from minik8s.control.apiserver.schemas.field_paths import InvalidFieldPath, resolve_field_path
 from tests.control.apiserver.schemas.samples import TEXT
 
 SCHEMA = {
@@ -19,7 +19,7 @@ SCHEMA = {
     ],
 )
 def test_field_path_resolves_to_its_schema(path, shown):
-    assert find(SCHEMA, path) == (shown, TEXT)
+    assert resolve_field_path(SCHEMA, path) == (shown, TEXT)
 
 
 @pytest.mark.parametrize(
@@ -34,11 +34,11 @@ def test_field_path_resolves_to_its_schema(path, shown):
     ],
 )
 def test_invalid_field_path_reports_the_reason(path, why):
-    with pytest.raises(NoPath) as caught:
-        find(SCHEMA, path)
+    with pytest.raises(InvalidFieldPath) as caught:
+        resolve_field_path(SCHEMA, path)
     assert str(caught.value) == why
 
 
 def test_selectable_fields_are_named_without_brackets():
-    with pytest.raises(NoPath, match="array notation is not allowed"):
-        find(SCHEMA, ".spec['a.b']", allows_brackets=False)
+    with pytest.raises(InvalidFieldPath, match="array notation is not allowed"):
+        resolve_field_path(SCHEMA, ".spec['a.b']", allows_brackets=False)

@@ -93,9 +93,9 @@ def test_pruning_and_defaulting_are_idempotent(schema, value):
     errors = []
     assert pruning.prune(once, node, errors) == once
     assert errors == []
-    defaulting.default(once, node)
+    defaulting.apply_defaults(once, node)
     again = copy.deepcopy(once)
-    defaulting.default(again, node)
+    defaulting.apply_defaults(again, node)
     assert again == once
     assert pruning.prune(once, node, []) == once, "defaults bring nothing unknown"
     validation.validate(once, node)
@@ -122,7 +122,7 @@ KNOWN = {"type": "object", "properties": {"a": {"type": "string"}}}
     ],
 )
 def test_fields_unknown_to_the_schema_are_dropped(schema, value, kept):
-    node = structural.build({"type": "object", "properties": {"v": schema}})
+    node = structural.build_schema_tree({"type": "object", "properties": {"v": schema}})
     assert pruning.prune_value({"v": value}, node) == {"v": kept}
 
 
@@ -136,5 +136,5 @@ def test_fields_unknown_to_the_schema_are_dropped(schema, value, kept):
     ids=["known", "in an object that keeps", "in a list that keeps"],
 )
 def test_whole_floats_are_written_as_integers(schema, value, kept):
-    node = structural.build({"type": "object", "properties": {"v": schema}})
+    node = structural.build_schema_tree({"type": "object", "properties": {"v": schema}})
     assert repr(pruning.prune_value({"v": value}, node)["v"]) == kept

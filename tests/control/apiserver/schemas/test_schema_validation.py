@@ -10,7 +10,9 @@ from tests.control.apiserver.schemas.samples import of
 
 def test_a_schema_as_generators_write_it_is_structural():
     """A pod template inside, as controller-gen does: every type and keyword of the core group's own schema."""
-    components = openapi.render([each for each in ALL if each.api_version == "v1"])["components"]["schemas"]
+    components = openapi.render_group_version([each for each in ALL if each.api_version == "v1"])["components"][
+        "schemas"
+    ]
 
     def inlined(schema):
         if "$ref" in schema:
@@ -33,7 +35,7 @@ def test_a_schema_as_generators_write_it_is_structural():
     template = inlined({"$ref": "#/components/schemas/io.k8s.api.core.v1.PodTemplateSpec"})
     schema = of({"type": "object", "properties": {"template": template}})
     assert check_schema(schema, "schema", has_status=True) == []
-    node = structural.build(schema)
+    node = structural.build_schema_tree(schema)
     container = {"name": "a", "image": "i", "resources": {"limits": {"cpu": 1, "memory": "1Gi"}}, "what": 1}
     document = {"spec": {"template": {"spec": {"containers": [container]}}}}
     errors = []

@@ -12,7 +12,7 @@ def test_schema_node_gives_access_to_its_children():
     assert root.has_defaults_below
     assert not root.has_default
     assert not root.holds_resources
-    assert len(list(root.nodes())) == 5
+    assert len(list(root.walk_nodes())) == 5
 
 
 def test_additional_properties_may_have_a_schema():

@@ -95,6 +95,6 @@ def test_set_and_map_lists_reject_duplicates(schema, value, expected):
     ],
 )
 def test_value_is_formatted_in_error_messages(schema, value, expected):
-    causes = validation.validate(value, structural.build(schema), "spec")
+    causes = validation.validate(value, structural.build_schema_tree(schema), "spec")
     assert len(causes) == len(expected)
     assert all(words in cause.message for words, cause in zip(expected, causes, strict=True))

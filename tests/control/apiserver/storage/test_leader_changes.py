@@ -43,7 +43,7 @@ class MemberChannel:
 
 def store_of(members):
     class Store(EtcdStore):
-        def _channel(self, address):
+        def _make_channel(self, address):
             return MemberChannel(address, members[address])
 
     return Store(EtcdConfig(tuple(members)))

@@ -1,6 +1,6 @@
 """What an apiserver knows of objects without asking: the newer of what its cache has and what it wrote itself."""
 
-from minik8s.control.apiserver.storage.recent_objects import RecentObjects
+from minik8s.control.apiserver.storage.recent_objects import RecentObjectCache
 from minik8s.control.apiserver.storage.stored_object import StoredObject
 
 
@@ -10,23 +10,23 @@ def at(revision, key=b"a"):
 
 def test_newer_of_cached_and_own_written_object_is_used():
     cached = {}
-    recent = RecentObjects(cached.get)
+    recent = RecentObjectCache(cached.get)
     assert recent.find(b"a") is None
-    recent.written(at(5))
+    recent.record_write(at(5))
     assert recent.find(b"a") == at(5)
     cached[b"a"] = at(4)
     assert recent.find(b"a") == at(5)
     cached[b"a"] = at(6)
     assert recent.find(b"a") == at(6)
-    recent.deleted(b"a", 7)
+    recent.record_deletion(b"a", 7)
     assert recent.find(b"a") is None
     cached[b"a"] = at(8)
     assert recent.find(b"a") == at(8)
 
 
 def test_only_the_last_writes_are_kept():
-    recent = RecentObjects()
+    recent = RecentObjectCache()
     for number in range(300):
-        recent.written(at(number + 1, b"%d" % number))
+        recent.record_write(at(number + 1, b"%d" % number))
     assert recent.find(b"0") is None
     assert recent.find(b"299") == at(300, b"299")

@@ -7,14 +7,20 @@ import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.resources import CONFIGMAPS
-from minik8s.control.apiserver.storage.registry import GuardFailed, Registry, Rewrite, Superseded, UniqueValueTaken
-from minik8s.control.apiserver.storage.stored_object import key_of, prefix_of
+from minik8s.control.apiserver.storage.registry import (
+    ObjectChangedSinceRead,
+    Registry,
+    RelatedObjectChanged,
+    RelatedObjectWrite,
+    UniqueValueTaken,
+)
+from minik8s.control.apiserver.storage.stored_object import key_prefix, object_key
 from minik8s.wire.etcd.rpc_pb2 import CompactionRequest
 from tests.control.apiserver.faultystores import LOST_AFTER, LOST_BEFORE, FaultyStore
 from tests.control.apiserver.harness import local_store, scenario
 from tests.control.apiserver.storage.documents import document
 
-KEY = key_of(CONFIGMAPS, "default", "a")
+KEY = object_key(CONFIGMAPS, "default", "a")
 
 
 def made(store, **options):
@@ -40,17 +46,17 @@ async def test_write_based_on_an_outdated_revision_is_superseded():
     async with local_store() as store:
         objects = made(store)
         first = await objects.create(KEY, document(x="1"))
-        with pytest.raises(Superseded) as caught:
+        with pytest.raises(ObjectChangedSinceRead) as caught:
             await objects.create(KEY, document())
         assert caught.value.current == first
         second = await objects.update(first, document(x="2"))
-        with pytest.raises(Superseded) as caught:
+        with pytest.raises(ObjectChangedSinceRead) as caught:
             await objects.update(first, document(x="3"))
         assert caught.value.current == second
-        with pytest.raises(Superseded):
+        with pytest.raises(ObjectChangedSinceRead):
             await objects.delete(first)
         await objects.delete(second)
-        with pytest.raises(Superseded) as caught:
+        with pytest.raises(ObjectChangedSinceRead) as caught:
             await objects.update(second, document(x="4"))
         assert caught.value.current is None
 
@@ -59,19 +65,19 @@ async def test_write_based_on_an_outdated_revision_is_superseded():
 async def test_superseded_write_returns_the_current_object():
     async with local_store() as store:
         slow, fast = made(store), made(store)
-        other = key_of(CONFIGMAPS, "default", "b")
+        other = object_key(CONFIGMAPS, "default", "b")
         old = await slow.create(other, document(x="1"))
         newest = await fast.update(old, document(x="2"))
-        with pytest.raises(GuardFailed):
-            await slow.create(KEY, document(), also_write=[Rewrite(other, old.revision, document(x="3"))])
-        assert await slow.recent(other) == newest
+        with pytest.raises(RelatedObjectChanged):
+            await slow.create(KEY, document(), also_write=[RelatedObjectWrite(other, old.revision, document(x="3"))])
+        assert await slow.get_recent(other) == newest
 
 
 @scenario
 async def test_allocation_claim_belongs_to_one_object_and_is_deleted_with_it():
     async with local_store() as store:
         objects = made(store)
-        other = key_of(CONFIGMAPS, "default", "b")
+        other = object_key(CONFIGMAPS, "default", "b")
         held = await objects.create(KEY, document(), acquire=["ips/1", "ips/2"])
         with pytest.raises(UniqueValueTaken) as caught:
             await objects.create(other, document(), acquire=["ips/0", "ips/2"])
@@ -107,7 +113,7 @@ async def test_a_create_whose_object_is_already_deleted_is_found_in_the_history(
     async with local_store() as store:
         plain, created = made(store), []
         for number in range(others):
-            await plain.create(key_of(CONFIGMAPS, "other", str(number)), document())
+            await plain.create(object_key(CONFIGMAPS, "other", str(number)), document())
 
         async def deleted():
             created.append(await plain.get(KEY))
@@ -166,7 +172,7 @@ async def test_update_that_lost_a_race_is_superseded_even_if_its_response_was_lo
         plain = made(store)
         created = await plain.create(KEY, document(x="1"))
         winner = await plain.update(created, document(x="theirs"))
-        with pytest.raises(Superseded) as caught:
+        with pytest.raises(ObjectChangedSinceRead) as caught:
             await made(FaultyStore(store, {1: LOST_BEFORE})).update(created, document(x="ours"))
         assert caught.value.current == winner
 
@@ -189,28 +195,28 @@ async def test_pages_are_of_one_revision():
     async with local_store() as store:
         objects = made(store)
         for name in "abcde":
-            await objects.create(key_of(CONFIGMAPS, "default", name), document(name=name))
-        prefix = prefix_of(CONFIGMAPS)
-        first = await objects.page(prefix, limit=2)
-        await objects.create(key_of(CONFIGMAPS, "default", "c2"), document())
-        rest = await objects.page(prefix, start=first.items[-1].key + b"\0", revision=first.revision)
+            await objects.create(object_key(CONFIGMAPS, "default", name), document(name=name))
+        prefix = key_prefix(CONFIGMAPS)
+        first = await objects.list_page(prefix, limit=2)
+        await objects.create(object_key(CONFIGMAPS, "default", "c2"), document())
+        rest = await objects.list_page(prefix, start=first.items[-1].key + b"\0", revision=first.revision)
         names = [each.key.rpartition(b"/")[2] for each in first.items + rest.items]
         assert (names, first.remaining) == ([b"a", b"b", b"c", b"d", b"e"], 3)
 
 
 @scenario
 async def test_another_object_is_replaced_in_the_same_transaction_or_nothing_is():
-    beside_key = key_of(CONFIGMAPS, "default", "b")
+    beside_key = object_key(CONFIGMAPS, "default", "b")
     async with local_store() as store:
         objects = made(store)
         other = await objects.create(beside_key, document(used="0"))
-        change = Rewrite(beside_key, other.revision, document(used="1"))
+        change = RelatedObjectWrite(beside_key, other.revision, document(used="1"))
         created = await objects.create(KEY, document(x="1"), also_write=[change])
         after = await objects.get(beside_key)
         assert (after.document()["data"], after.revision) == ({"used": "1"}, created.revision)
-        with pytest.raises(GuardFailed):
+        with pytest.raises(RelatedObjectChanged):
             await objects.update(created, document(x="2"), also_write=[change])
-        with pytest.raises(Superseded):
+        with pytest.raises(ObjectChangedSinceRead):
             await objects.create(KEY, document(x="3"), also_write=[change])
         assert (await objects.get(KEY)) == created
         assert (await objects.get(beside_key)) == after
@@ -219,14 +225,14 @@ async def test_another_object_is_replaced_in_the_same_transaction_or_nothing_is(
 @pytest.mark.parametrize("fault", [LOST_BEFORE, LOST_AFTER])
 @scenario
 async def test_second_object_in_a_write_of_unknown_outcome_is_replaced_once(fault):
-    beside_key = key_of(CONFIGMAPS, "default", "b")
+    beside_key = object_key(CONFIGMAPS, "default", "b")
     async with local_store() as store:
         calm = made(store)
         other = await calm.create(beside_key, document(used="0"))
         first = await calm.create(KEY, document(x="1"))
         faulty = made(FaultyStore(store, {1: fault}))
         await faulty.update(
-            first, document(x="2"), also_write=[Rewrite(beside_key, other.revision, document(used="1"))]
+            first, document(x="2"), also_write=[RelatedObjectWrite(beside_key, other.revision, document(used="1"))]
         )
         after = await calm.get(beside_key)
         assert (after.document()["data"], after.version) == ({"used": "1"}, 2)

@@ -11,14 +11,14 @@ from pathlib import Path
 import pytest
 
 from minik8s.api.request import Request
-from minik8s.control.apiserver.core import Core, CoreConfig, is_progress_sound
+from minik8s.control.apiserver.core import ApiServerCore, CoreConfig, is_progress_sound
 from minik8s.control.apiserver.storage.registry import Registry
 from minik8s.control.apiserver.storage.store import (
     EtcdConfig,
     EtcdStore,
     StoreError,
-    endpoints_of,
     is_healthy,
+    member_endpoints,
     parse_endpoints,
 )
 from minik8s.kit.rpc.status import RpcError, StatusCode
@@ -116,11 +116,11 @@ def test_the_member_of_ones_own_machine_is_the_first_endpoint_once_it_is_no_lear
     named = ["own:2379", "first:2379"]
     members = [rpc.Member(clientURLs=[f"https://{name}:2379"]) for name in ("first", "third", "own")]
     members[2].isLearner = True
-    assert endpoints_of(members, named) == ["first:2379", "third:2379"]
+    assert member_endpoints(members, named) == ["first:2379", "third:2379"]
     members[2].isLearner = False
-    assert endpoints_of(members, named) == ["own:2379", "first:2379", "third:2379"]
+    assert member_endpoints(members, named) == ["own:2379", "first:2379", "third:2379"]
     members[2].clientURLs[0] = "https://own:20001"  # It was removed, and another made there.
-    assert endpoints_of(members, named) == ["own:20001", "first:2379", "third:2379"]
+    assert member_endpoints(members, named) == ["own:20001", "first:2379", "third:2379"]
 
 
 @scenario
@@ -246,7 +246,7 @@ def test_old_etcd_versions_have_unreliable_progress_notifications(version, expec
 @scenario
 async def test_progress_notifications_are_trusted_only_once_the_store_version_is_known():
     async with local_store() as store:
-        core = Core(CoreConfig(), store, clock=SystemClock(), rng=random.Random(1))
+        core = ApiServerCore(CoreConfig(), store, clock=SystemClock(), rng=random.Random(1))
         assert not core.cache.is_progress_sound
         async with running(core.run()):
             async with asyncio.timeout(120):

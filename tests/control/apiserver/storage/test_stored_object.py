@@ -5,7 +5,7 @@ import json
 import pytest
 
 from minik8s.control.apiserver.resources import CONFIGMAPS, NODES, SERVICES
-from minik8s.control.apiserver.storage.stored_object import encode, key_of, splice
+from minik8s.control.apiserver.storage.stored_object import encode, insert_resource_version, object_key
 from tests.control.apiserver.storage.documents import document
 
 
@@ -18,13 +18,13 @@ from tests.control.apiserver.storage.documents import document
     ],
 )
 def test_keys_are_upstreams(resource, namespace, key):
-    assert key_of(resource, namespace, "a") == key
+    assert object_key(resource, namespace, "a") == key
 
 
 def test_the_revision_is_spliced_into_its_slot_and_nowhere_else():
     tricky = document(**{"resourceVersion": "no", '"resourceVersion":"': '"resourceVersion":"x"'})
     tricky["metadata"]["annotations"] = {"resourceVersion": "neither"}
-    body = json.loads(splice(encode(tricky, "0" * 16), 12345))
+    body = json.loads(insert_resource_version(encode(tricky, "0" * 16), 12345))
     assert body["metadata"]["resourceVersion"] == "12345"
     del body["metadata"]["resourceVersion"]
     assert body == tricky

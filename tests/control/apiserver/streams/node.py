@@ -22,7 +22,7 @@ from aiohttp import web
 from minik8s.control.apiserver.server import ApiServer
 from minik8s.kit.crypto.tls import server_context
 from minik8s.kit.net import upgrade
-from minik8s.kit.spdy.connection import Connection
+from minik8s.kit.spdy.connection import SpdyConnection
 from minik8s.kit.spdy.stream import SpdyStream
 from tests.control.apiserver.serving import World
 
@@ -63,8 +63,8 @@ class Node:
             return web.Response(status=404, text='container not found ("missing")')
         if "away" in request.path:
             return web.Response(status=302, headers={"Location": "https://127.0.0.1:1/"})
-        link = await upgrade.accept(request, "SPDY/3.1", [(VERSION, versions[0])] if versions else [])
-        connection = Connection(link, is_client=False)
+        link = await upgrade.accept_upgrade(request, "SPDY/3.1", [(VERSION, versions[0])] if versions else [])
+        connection = SpdyConnection(link, is_client=False)
         self.open += 1
         try:
             async with asyncio.TaskGroup() as group:
@@ -79,17 +79,17 @@ class Node:
         return web.Response()
 
 
-async def _run(connection: Connection, request: web.Request) -> None:
+async def _run(connection: SpdyConnection, request: web.Request) -> None:
     query = request.query
     streams: dict[str, SpdyStream] = {}
     wanted = {"input", "output", "tty" if "tty" in query else "error"} & set(query)  # As kubelets: a terminal is one.
     for _ in range(1 + len(wanted)):
-        stream = await connection.accept()
+        stream = await connection.accept_stream()
         assert stream
         streams[stream.headers["streamtype"]] = stream
     status = await _program(streams, query.getall("command", ["echo"]))
     await streams["error"].write(json.dumps(status).encode())
-    await streams["error"].finish()
+    await streams["error"].half_close()
 
 
 async def _program(streams: Mapping[str, SpdyStream], command: list[str]) -> Mapping[str, object]:
@@ -112,14 +112,14 @@ async def _program(streams: Mapping[str, SpdyStream], command: list[str]) -> Map
         case _:
             await asyncio.Event().wait()
     for name in {"stdout", "stderr"} & set(streams):
-        await streams[name].finish()
+        await streams[name].half_close()
     return SUCCESS
 
 
-async def _forward(connection: Connection) -> None:
+async def _forward(connection: SpdyConnection) -> None:
     """Each pair of streams is a connection."""
     async with asyncio.TaskGroup() as group:
-        while (error := await connection.accept()) and (data := await connection.accept()):
+        while (error := await connection.accept_stream()) and (data := await connection.accept_stream()):
             assert (error.headers["streamtype"], data.headers["streamtype"]) == ("error", "data")
             group.create_task(_connect(error, data))
 
@@ -135,8 +135,8 @@ async def _connect(error: SpdyStream, data: SpdyStream) -> None:
                 await data.write(received)
                 if received.endswith(b"bye"):
                     break
-    await error.finish()
-    await data.finish()
+    await error.half_close()
+    await data.half_close()
 
 
 @contextlib.asynccontextmanager

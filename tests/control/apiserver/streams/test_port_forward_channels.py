@@ -5,7 +5,7 @@ import asyncio
 import aiohttp
 import pytest
 
-from minik8s.kit.spdy.connection import Connection
+from minik8s.kit.spdy.connection import SpdyConnection
 from tests.control.apiserver.harness import scenario
 from tests.control.apiserver.streams.node import PODS, V4, stage
 
@@ -53,13 +53,13 @@ async def test_spdy_passes_within_messages(world):
     async with stage(world) as n1:
         socket = await n1.session.ws_connect(PATH, protocols=["SPDY/3.1+portforward.k8s.io", V4])
         assert socket.protocol == "SPDY/3.1+portforward.k8s.io"
-        connection = Connection(Tunnel(socket), is_client=True)
+        connection = SpdyConnection(Tunnel(socket), is_client=True)
         async with asyncio.TaskGroup() as group:
             group.create_task(connection.run())
             for number in ("1", "2"):
                 headers = {"port": "80", "requestid": number}
-                await (await connection.open({"streamtype": "error", **headers})).finish()
-                data = await connection.open({"streamtype": "data", **headers})
+                await (await connection.open_stream({"streamtype": "error", **headers})).half_close()
+                data = await connection.open_stream({"streamtype": "data", **headers})
                 await data.write(b"x" * 100_000 + b"bye")
                 received = b""
                 while chunk := await data.read():

@@ -39,8 +39,8 @@ from minik8s.control.apiserver.streams import stream_options
 )
 def test_stream_options_are_parsed_from_the_query(subresource, query, document, for_kubelet):
     wanted = stream_options.parse(subresource, MultiDict(query))
-    assert wanted.document() == {"apiVersion": "v1", **document}
-    assert wanted.for_kubelet() == for_kubelet
+    assert wanted.admission_document() == {"apiVersion": "v1", **document}
+    assert wanted.kubelet_query() == for_kubelet
 
 
 @pytest.mark.parametrize("port", [",".join(["80"] * 41), "0", "65536", "-1", "x", "1e3", "\u0661", "9" * 5000])

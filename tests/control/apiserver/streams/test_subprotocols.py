@@ -7,7 +7,13 @@ from multidict import CIMultiDict
 
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.streams import stream_options, subprotocols
-from minik8s.control.apiserver.streams.subprotocols import OF_PORTS, OF_TERMINALS, choose, offered, upgrade_of
+from minik8s.control.apiserver.streams.subprotocols import (
+    OF_PORTS,
+    OF_TERMINALS,
+    choose_subprotocol,
+    offered_subprotocols,
+    upgrade_protocol,
+)
 
 
 @pytest.mark.parametrize(
@@ -23,9 +29,9 @@ from minik8s.control.apiserver.streams.subprotocols import OF_PORTS, OF_TERMINAL
 def test_first_supported_subprotocol_is_chosen(offers, known, name):
     if name is None:
         with pytest.raises(StatusError, match="not supported"):
-            choose(offers, known)
+            choose_subprotocol(offers, known)
     else:
-        assert choose(offers, known).name == name
+        assert choose_subprotocol(offers, known).name == name
 
 
 @pytest.mark.parametrize(
@@ -39,12 +45,12 @@ def test_first_supported_subprotocol_is_chosen(offers, known, name):
     ],
 )
 def test_upgrade_request_needs_both_headers(headers, wish):
-    assert upgrade_of(CIMultiDict(headers)) == wish
+    assert upgrade_protocol(CIMultiDict(headers)) == wish
 
 
 def test_bearer_token_subprotocol_is_never_selected():
     given = CIMultiDict({"Sec-WebSocket-Protocol": "base64url.bearer.authorization.k8s.io.eA, v4.channel.k8s.io,"})
-    assert offered(given) == ["v4.channel.k8s.io"]
+    assert offered_subprotocols(given) == ["v4.channel.k8s.io"]
 
 
 @given(st.sampled_from(OF_TERMINALS), st.integers(0, 2 * stream_options.PORTS_MAX - 1), st.binary())

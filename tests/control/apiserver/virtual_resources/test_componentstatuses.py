@@ -6,7 +6,7 @@ import pytest
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver.resources.componentstatus import COMPONENTSTATUSES
-from minik8s.control.apiserver.virtual_resources.componentstatuses import fault_of_lease
+from minik8s.control.apiserver.virtual_resources.componentstatuses import lease_health_error
 from tests.control.apiserver.admission.world import cluster
 from tests.control.apiserver.harness import ADMIN, scenario
 
@@ -28,7 +28,7 @@ def lease(renewed="2026-12-17T12:00:00.000000Z", **spec):
     ],
 )
 def test_component_with_a_renewed_lease_is_healthy(found, error):
-    assert fault_of_lease("x", found, NOON_S) == error
+    assert lease_health_error("x", found, NOON_S) == error
 
 
 @scenario
@@ -42,9 +42,9 @@ async def test_components_are_listed_and_got_with_a_warning():
         bare = await made.core.api.as_user(ADMIN).call(request)
         assert [list(each) for each in msgspec.json.decode(bare.body)["items"]] == [["metadata", "conditions"]] * 3
         store = await made.get("componentstatuses", "etcd-0", namespace="")
-        assert COMPONENTSTATUSES.row(store, 0) == ["etcd-0", "Healthy", "ok", ""]
+        assert COMPONENTSTATUSES.table_row(store, 0) == ["etcd-0", "Healthy", "ok", ""]
         scheduler = await made.get("componentstatuses", "scheduler", namespace="")
         why = "no component holds the lease kube-system/kube-scheduler"
-        assert COMPONENTSTATUSES.row(scheduler, 0) == ["scheduler", "Unhealthy", "", why]
+        assert COMPONENTSTATUSES.table_row(scheduler, 0) == ["scheduler", "Unhealthy", "", why]
         with pytest.raises(StatusError, match="not found"):
             await made.get("componentstatuses", "dns", namespace="")

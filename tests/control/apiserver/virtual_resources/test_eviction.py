@@ -9,7 +9,7 @@ from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.request.users import User
-from minik8s.control.apiserver.virtual_resources.eviction import spend
+from minik8s.control.apiserver.virtual_resources.eviction import decrement_budget
 from minik8s.control.controllers.workloads.disruption import DisruptionController
 from tests.control.apiserver.admission.world import Cluster, cluster, pod
 from tests.control.apiserver.harness import local_core, local_store, scenario
@@ -144,7 +144,7 @@ def test_budget_with_an_outdated_status_allows_no_eviction(status, code, why):
         "status": {"observedGeneration": 1, "disruptionsAllowed": 1} | status,
     }
     with pytest.raises(StatusError) as caught:
-        spend(given, "p", NOW)
+        decrement_budget(given, "p", NOW)
     assert caught.value.code == code
     assert (caught.value.causes[0].message if caught.value.causes else caught.value.message) == why
 
@@ -218,7 +218,7 @@ async def test_two_apiservers_never_spend_one_allowance():
         for number in range(6):
             await run_pod(faces[0], f"p{number}")
         await budget(faces[0], 3)
-        await other.cache.reach(one.cache.revision, 5)
+        await other.cache.wait_for_revision(one.cache.revision, 5)
         answers = await asyncio.gather(
             *(evict(faces[number % 2], f"p{number}") for number in range(6)), return_exceptions=True
         )

@@ -9,7 +9,7 @@ import pytest
 from aiohttp import web
 
 from minik8s.api.request import Request
-from minik8s.control.apiserver.webhooks.webhook_client import WebhookClient, endpoint_of, url_of
+from minik8s.control.apiserver.webhooks.webhook_client import WebhookClient, resolve_service_endpoint, webhook_url
 from minik8s.control.apiserver.webhooks.webhook_credentials import Credential
 from minik8s.kit.crypto import tls
 from minik8s.kit.net.proxies import ProxySettings
@@ -53,7 +53,7 @@ async def test_unreachable_webhook_is_an_error(api, client, server):
 async def test_webhook_receives_the_client_credentials(tmp_path):
     async with webhook_server(tmp_path) as server:
         server.handlers["/x"] = saying()
-        admin = tls.Authority(tmp_path).issue("client", user="api-server")
+        admin = tls.CertificateAuthority(tmp_path).issue("client", user="api-server")
         pem = admin.cert_file.read_bytes() + admin.key_file.read_bytes()
         client = WebhookClient(None, rng=random.Random(1))
         for credentials in ({}, {"127.0.0.1:1": Credential("no"), "*": Credential("Bearer a", pem)}):
@@ -96,7 +96,7 @@ async def test_a_proxy_leads_to_a_webhook_outside(tmp_path):
     [("//validate", "/validate"), ("/a//b/", "/a/b"), ("", "/"), ("/a%2Fb", "/a%2Fb")],
 )
 def test_paths_are_joined_as_by_clients_of_go(given, asked):
-    assert str(url_of({"url": f"https://localhost:1{given}"})) == f"https://localhost:1{asked}"
+    assert str(webhook_url({"url": f"https://localhost:1{given}"})) == f"https://localhost:1{asked}"
 
 
 @scenario
@@ -125,7 +125,9 @@ async def test_a_service_is_reached_at_its_ready_endpoints_under_its_name(tmp_pa
         group = "discovery.k8s.io"
         body = json.dumps(piece).encode()
         await api.as_user(ADMIN).call(Request("create", group, "v1", "endpointslices", "default", body=body))
-        await api.reader.list(api.find(group, "v1", "endpointslices"), Request("list", group, "v1", "endpointslices"))
+        await api.reader.list(
+            api.find_resource(group, "v1", "endpointslices"), Request("list", group, "v1", "endpointslices")
+        )
         error = await refused(client.create("configmaps", CONFIG_MAP))
         assert error.message == 'admission webhook "h0.example.com" denied the request without explanation'
 
@@ -133,12 +135,12 @@ async def test_a_service_is_reached_at_its_ready_endpoints_under_its_name(tmp_pa
 def test_ca_bundle_is_validated(tmp_path):
     from minik8s.control.apiserver.webhooks import webhook_client
 
-    authority = tls.Authority(tmp_path)
+    authority = tls.CertificateAuthority(tmp_path)
     good = base64.b64encode(authority.cert_file.read_bytes()).decode()
-    assert webhook_client.trust(good).verify_mode
+    assert webhook_client.tls_context_for_bundle(good).verify_mode
     for bad in ("!", base64.b64encode(b"\xff").decode(), base64.b64encode(b"no certificate").decode()):
         with pytest.raises(webhook_client.WebhookFailed, match="unable to parse bytes as PEM block"):
-            webhook_client.trust(bad)
+            webhook_client.tls_context_for_bundle(bad)
 
 
 @scenario
@@ -157,5 +159,7 @@ async def test_a_dual_stack_service_is_reached_in_its_primary_family(families, e
 
     reader = SimpleNamespace(cached=cached, list=slices)
     offered = []
-    await endpoint_of(reader, {"namespace": "d", "name": "s"}, lambda found: offered.extend(found) or found[0])
+    await resolve_service_endpoint(
+        reader, {"namespace": "d", "name": "s"}, lambda found: offered.extend(found) or found[0]
+    )
     assert offered == [(expected, 443)]

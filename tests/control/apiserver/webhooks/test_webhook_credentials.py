@@ -9,11 +9,11 @@ def test_a_token_in_a_file_is_read_anew(tmp_path):
     file = tmp_path / "token"
     file.write_text("new\n")
     credential = Credential("Bearer old", token_file=str(file))
-    assert credential.header() == "Bearer new"
+    assert credential.authorization_header() == "Bearer new"
     file.write_text("")
-    assert credential.header() == "Bearer old"
+    assert credential.authorization_header() == "Bearer old"
     file.unlink()
-    assert credential.header() == "Bearer old"
+    assert credential.authorization_header() == "Bearer old"
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ def test_validation_of_these_kinds_depends_only_on_the_spec(kind):
     resource = KINDS[kind]
     seed = copy.deepcopy(SEEDS[kind])
     seed["metadata"] = {"name": "x"} | seed.get("metadata", {})
-    document, _ = decoding.check(seed, resource)
+    document, _ = decoding.check_document(seed, resource)
     resource.default(document)
     for broken in (False, True):
         if broken:
@@ -31,7 +31,7 @@ def test_validation_of_these_kinds_depends_only_on_the_spec(kind):
 
 def test_changed_spec_is_validated():
     pods, document = KINDS["Pod"], {"spec": {"nodeName": "a"}, "status": {}}
-    assert admission_pipeline.is_judged(pods, document, document | {"status": {"phase": "Running"}})
-    assert not admission_pipeline.is_judged(pods, document, {"spec": {}})
-    assert not admission_pipeline.is_judged(pods, document, None)
-    assert not admission_pipeline.is_judged(KINDS["Service"], document, document)
+    assert admission_pipeline.can_skip_validation(pods, document, document | {"status": {"phase": "Running"}})
+    assert not admission_pipeline.can_skip_validation(pods, document, {"spec": {}})
+    assert not admission_pipeline.can_skip_validation(pods, document, None)
+    assert not admission_pipeline.can_skip_validation(KINDS["Service"], document, document)

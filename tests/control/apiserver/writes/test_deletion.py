@@ -18,11 +18,11 @@ def document(**metadata):
 
 
 def test_object_without_finalizers_is_deleted_at_once():
-    assert deletion.delete(CONFIGMAPS, document(), DeleteOptions(), NOW_S).is_gone
+    assert deletion.decide_deletion(CONFIGMAPS, document(), DeleteOptions(), NOW_S).is_gone
 
 
 def test_finalizer_keeps_an_object_that_is_being_deleted():
-    verdict = deletion.delete(DEPLOYMENTS, document(finalizers=["x/y"], generation=1), DeleteOptions(), NOW_S)
+    verdict = deletion.decide_deletion(DEPLOYMENTS, document(finalizers=["x/y"], generation=1), DeleteOptions(), NOW_S)
     assert (verdict.is_gone, verdict.is_changed) == (False, True)
     metadata = verdict.document["metadata"]
     assert metadata["deletionTimestamp"] == "2027-01-15T08:00:00Z"
@@ -30,8 +30,8 @@ def test_finalizer_keeps_an_object_that_is_being_deleted():
 
 
 def test_second_delete_changes_nothing():
-    marked = deletion.delete(CONFIGMAPS, document(finalizers=["x/y"]), DeleteOptions(), NOW_S).document
-    again = deletion.delete(CONFIGMAPS, marked, DeleteOptions(), NOW_S + 60)
+    marked = deletion.decide_deletion(CONFIGMAPS, document(finalizers=["x/y"]), DeleteOptions(), NOW_S).document
+    again = deletion.decide_deletion(CONFIGMAPS, marked, DeleteOptions(), NOW_S + 60)
     assert (again.is_gone, again.is_changed) == (False, False)
 
 
@@ -55,28 +55,28 @@ def pod(*, node="n1", grace=30, phase="Running", **metadata):
     ids=["its own", "its own, short", "asked for", "negative", "none asked for", "unscheduled", "finished", "failed"],
 )
 def test_pod_gets_a_grace_period_only_if_it_may_be_running(given, asked, grace):
-    verdict = deletion.delete(PODS, given, DeleteOptions(gracePeriodSeconds=asked), NOW_S)
+    verdict = deletion.decide_deletion(PODS, given, DeleteOptions(gracePeriodSeconds=asked), NOW_S)
     assert verdict.is_gone == (grace is None)
     if grace is not None:
         assert verdict.document["metadata"]["deletionGracePeriodSeconds"] == grace
 
 
 def test_the_time_of_a_pods_deletion_is_the_end_of_its_grace():
-    verdict = deletion.delete(PODS, pod(), DeleteOptions(), NOW_S)
+    verdict = deletion.decide_deletion(PODS, pod(), DeleteOptions(), NOW_S)
     assert verdict.document["metadata"]["deletionTimestamp"] == "2027-01-15T08:00:30Z"
 
 
 def test_grace_period_can_only_be_shortened():
-    marked = deletion.delete(PODS, pod(), DeleteOptions(), NOW_S).document
-    assert not deletion.delete(PODS, marked, DeleteOptions(gracePeriodSeconds=60), NOW_S + 1).is_changed
-    shorter = deletion.delete(PODS, marked, DeleteOptions(gracePeriodSeconds=5), NOW_S + 1).document
+    marked = deletion.decide_deletion(PODS, pod(), DeleteOptions(), NOW_S).document
+    assert not deletion.decide_deletion(PODS, marked, DeleteOptions(gracePeriodSeconds=60), NOW_S + 1).is_changed
+    shorter = deletion.decide_deletion(PODS, marked, DeleteOptions(gracePeriodSeconds=5), NOW_S + 1).document
     assert shorter["metadata"]["deletionGracePeriodSeconds"] == 5
     assert shorter["metadata"]["deletionTimestamp"] == "2027-01-15T08:00:05Z"
-    assert deletion.delete(PODS, shorter, DeleteOptions(gracePeriodSeconds=0), NOW_S + 2).is_gone
+    assert deletion.decide_deletion(PODS, shorter, DeleteOptions(gracePeriodSeconds=0), NOW_S + 2).is_gone
 
 
 def test_a_pod_with_a_finalizer_waits_for_it_even_without_grace():
-    verdict = deletion.delete(PODS, pod(finalizers=["x/y"]), DeleteOptions(gracePeriodSeconds=0), NOW_S)
+    verdict = deletion.decide_deletion(PODS, pod(finalizers=["x/y"]), DeleteOptions(gracePeriodSeconds=0), NOW_S)
     assert not verdict.is_gone
     assert verdict.document["metadata"]["deletionGracePeriodSeconds"] == 0
 
@@ -94,22 +94,22 @@ def test_a_pod_with_a_finalizer_waits_for_it_even_without_grace():
     ],
 )
 def test_the_propagation_policy_is_a_finalizer(options, finalizers, result):
-    verdict = deletion.delete(DEPLOYMENTS, document(finalizers=finalizers), options, NOW_S)
+    verdict = deletion.decide_deletion(DEPLOYMENTS, document(finalizers=finalizers), options, NOW_S)
     assert verdict.document["metadata"]["finalizers"] == result
 
 
 def test_background_forgets_an_earlier_policy():
     held = document(finalizers=["foregroundDeletion"], deletionTimestamp="2027-01-15T08:00:00Z")
-    assert deletion.delete(DEPLOYMENTS, held, DeleteOptions(propagationPolicy="Background"), NOW_S).is_gone
+    assert deletion.decide_deletion(DEPLOYMENTS, held, DeleteOptions(propagationPolicy="Background"), NOW_S).is_gone
 
 
 def test_a_namespace_becomes_terminating_until_it_is_finalized():
     namespace = document() | {"spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"}}
-    marked = deletion.delete(NAMESPACES, namespace, DeleteOptions(), NOW_S).document
+    marked = deletion.decide_deletion(NAMESPACES, namespace, DeleteOptions(), NOW_S).document
     assert marked["status"]["phase"] == "Terminating"
-    assert not deletion.is_finished(NAMESPACES, marked)
+    assert not deletion.is_ready_for_removal(NAMESPACES, marked)
     marked["spec"]["finalizers"] = []
-    assert deletion.is_finished(NAMESPACES, marked)
+    assert deletion.is_ready_for_removal(NAMESPACES, marked)
 
 
 @pytest.mark.parametrize(
@@ -123,13 +123,13 @@ def test_a_namespace_becomes_terminating_until_it_is_finalized():
     ids=["not deleted", "nothing holds it", "a finalizer", "grace"],
 )
 def test_terminating_object_is_removed_with_its_last_finalizer(given, is_finished):
-    assert deletion.is_finished(PODS, given) is is_finished
+    assert deletion.is_ready_for_removal(PODS, given) is is_finished
 
 
 def test_deletion_decision_does_not_modify_the_object():
     given = pod(finalizers=["x/y"])
     before = copy.deepcopy(given)
-    deletion.delete(PODS, given, DeleteOptions(propagationPolicy="Foreground"), NOW_S)
+    deletion.decide_deletion(PODS, given, DeleteOptions(propagationPolicy="Foreground"), NOW_S)
     assert given == before
 
 
@@ -156,11 +156,11 @@ def test_preconditions_hold_or_are_a_conflict():
 def test_legacy_kinds_orphan_their_dependents_by_default(kind, given, finalizers):
     resource = next(each for each in resources.ALL if each.kind == kind)
     document = {"kind": kind, "metadata": {"name": "a", "uid": "u"}, "spec": {}}
-    verdict = deletion.delete(resource, document, DeleteOptions(**given), 0.0)
+    verdict = deletion.decide_deletion(resource, document, DeleteOptions(**given), 0.0)
     assert (verdict.document["metadata"].get("finalizers"), verdict.is_gone) == (finalizers, finalizers is None)
 
 
 def test_job_deletion_that_orphans_pods_gives_a_warning():
     jobs = next(each for each in resources.ALL if each.kind == "Job")
-    assert "child pods are preserved by default" in deletion.warnings_of(jobs, DeleteOptions())[0]
-    assert deletion.warnings_of(jobs, DeleteOptions(propagationPolicy="Orphan")) == []
+    assert "child pods are preserved by default" in deletion.delete_option_warnings(jobs, DeleteOptions())[0]
+    assert deletion.delete_option_warnings(jobs, DeleteOptions(propagationPolicy="Orphan")) == []

@@ -4,7 +4,7 @@ import json
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, MERGE_PATCH, Request
-from minik8s.control.apiserver.bodies.field_types import fields_of
+from minik8s.control.apiserver.bodies.field_types import fields_of_model
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.apiserver.resources.kinds import KINDS
 from tests.control.apiserver.seeds import SEEDS
@@ -32,7 +32,7 @@ async def test_statuses_are_written_or_refused():
             name = SEEDS[kind].get("metadata", {}).get("name", "x")
             metadata = {"name": name}
             assert await code_of(handler, "create", resource, "", **{**SEEDS[kind], "metadata": metadata}) == 201, kind
-            for field in fields_of(fields_of(resource.model)["status"].shape.model):
+            for field in fields_of_model(fields_of_model(resource.model)["status"].shape.model):
                 for value in VALUES:
                     status = {field: value}
                     patched = await code_of(handler, "patch", resource, name, "status", MERGE_PATCH, status=status)

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import APPLY_PATCH, JSON, MERGE_PATCH, Request
-from minik8s.control.apiserver.bodies.field_types import fields_of
+from minik8s.control.apiserver.bodies.field_types import fields_of_model
 from minik8s.control.apiserver.resources import ALL
 from tests.clocks import HandClock
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
@@ -79,7 +79,7 @@ class Writer:
 
 
 def _with_empty_collections(document, model):
-    for field in fields_of(model).values():
+    for field in fields_of_model(model).values():
         value, shape = document.get(field.name), field.shape
         if value is None and shape.form in EMPTY and field.name != "managedFields":
             document[field.name] = EMPTY[shape.form]

@@ -8,7 +8,7 @@ from tests.control.apiserver.harness import scenario
 
 
 async def _write(queue, key, name, log, until=None):
-    async with queue.of(key) as turn:
+    async with queue.writer_for_key(key) as turn:
         log.append(name)
         await (until.wait() if until else asyncio.sleep(0))
         log.append(f"{name} ends")
@@ -46,10 +46,10 @@ async def test_cancelled_writer_leaves_the_queue():
 async def test_a_slow_writer_does_not_hold_up_others_and_gets_a_longer_turn(monkeypatch):
     monkeypatch.setattr(write_queue, "_FIRST_S", 0.001)
     queue = WriteQueues()
-    async with queue.of(b"a") as slow:
-        async with queue.of(b"a"):
+    async with queue.writer_for_key(b"a") as slow:
+        async with queue.writer_for_key(b"a"):
             assert slow.is_over
-            again = asyncio.ensure_future(slow.begin())
+            again = asyncio.ensure_future(slow.wait_for_turn())
             await asyncio.sleep(0)
             assert not again.done()
         await again
@@ -59,6 +59,6 @@ async def test_a_slow_writer_does_not_hold_up_others_and_gets_a_longer_turn(monk
 @scenario
 async def test_queue_is_removed_when_an_object_has_no_writers():
     queue = WriteQueues()
-    async with queue.of(b"a"):
+    async with queue.writer_for_key(b"a"):
         assert queue._locks
     assert not queue._locks

@@ -25,7 +25,7 @@ async def test_token_secret_gets_a_valid_token_and_is_deleted_with_its_account(w
     data = {name: base64.b64decode(value) for name, value in (await until(filled)).data.items()}
     assert (data["namespace"], data["ca.crt"]) == (b"default", b"PEM")
     bearing = RequestCredentials(headers=[("authorization", f"Bearer {data['token'].decode()}")])
-    await world.core.cache.reach(await world.core.registry.current_revision(), 5)
+    await world.core.cache.wait_for_revision(await world.core.registry.current_revision(), 5)
     assert (await world.core.authenticator.authenticate(bearing)).name == "system:serviceaccount:default:robot"
 
     await remove(world.core.api, "serviceaccounts", "robot")

@@ -5,8 +5,8 @@ from minik8s.api.rbac_v1 import CLUSTERROLES, AggregationRule, ClusterRole, Poli
 from minik8s.client.client import Client
 from minik8s.control.controllers.access.clusterrole_aggregation import (
     ClusterRoleAggregationController,
-    aggregated,
-    outdated,
+    aggregated_rules,
+    outdated_roles,
 )
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.controllers.running import controllers
@@ -36,15 +36,15 @@ def test_rules_come_by_selector_and_by_name_each_once():
         role("x", rule("watch"), labels={"b": "2"}),
         role("w", rule("delete"), labels={"c": "2"}),
     ]
-    assert aggregated(whole, [whole, *parts]) == [rule("get"), rule("list"), rule("watch")]
+    assert aggregated_rules(whole, [whole, *parts]) == [rule("get"), rule("list"), rule("watch")]
 
 
 def test_up_to_date_role_is_not_written():
     part = role("part", rule("get"), labels={"a": "1"})
     selectors = [LabelSelector(matchLabels={"a": "1"})]
-    assert outdated([part, role("whole", rule("get"), selectors=selectors)]) == []
-    assert [rules for _, rules in outdated([part, role("whole", selectors=selectors)])] == [[rule("get")]]
-    assert [rules for _, rules in outdated([role("whole", rule("get"), selectors=selectors)])] == [[]]
+    assert outdated_roles([part, role("whole", rule("get"), selectors=selectors)]) == []
+    assert [rules for _, rules in outdated_roles([part, role("whole", selectors=selectors)])] == [[rule("get")]]
+    assert [rules for _, rules in outdated_roles([role("whole", rule("get"), selectors=selectors)])] == [[]]
 
 
 @scenario

@@ -13,17 +13,17 @@ from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS
 from minik8s.api.core_v1 import Node
 from minik8s.api.kind import Kind
 from minik8s.api.rbac_v1 import ClusterRoleBinding
-from minik8s.client.certificates import RefusedError, of_kubelet, request_certificate
+from minik8s.client.certificates import RefusedError, kubelet_certificate_spec, request_certificate
 from minik8s.client.client import Client
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.request.users import User
-from minik8s.control.controllers.access.csr_approving import CertificateApprover, may_serve
+from minik8s.control.controllers.access.csr_approving import CertificateApprover, has_only_own_names
 from minik8s.control.controllers.access.csr_signing import CertificateSigner
 from minik8s.control.controllers.shared.context import Config
 from minik8s.kit.crypto.csr_signing import Signer, read_request
-from minik8s.kit.crypto.tls import Authority, new_request
+from minik8s.kit.crypto.tls import CertificateAuthority, new_key_and_csr
 from minik8s.kit.time.clock import SystemClock
-from minik8s.node.kubelet.node.certificates import Rotation
+from minik8s.node.kubelet.node.certificates import CertificateRotation
 from tests.control.apiserver.harness import ADMIN, local_api, running, scenario
 from tests.control.controllers.running import manager_of
 from tests.waiting import until
@@ -63,14 +63,14 @@ def node(name: str, address: str) -> Node:
     ],
 )
 def test_serving_certificate_is_approved_only_for_the_names_of_the_node(name, hosts, reserved, is_fine):
-    asked = read_request(new_request(user=f"system:node:{name}", hosts=hosts)[1])
-    assert may_serve(asked, reserved, [node("n", "10.0.0.1"), node("m", "10.0.0.2")]) == is_fine
+    asked = read_request(new_key_and_csr(user=f"system:node:{name}", hosts=hosts)[1])
+    assert has_only_own_names(asked, reserved, [node("n", "10.0.0.1"), node("m", "10.0.0.2")]) == is_fine
 
 
 @contextlib.asynccontextmanager
 async def cluster(directory, lifetime_s: float = 3600) -> AsyncIterator:
     """An API whose controllers approve and sign. Newcomers may ask for certificates and get them, and nodes may."""
-    authority = Authority(directory)
+    authority = CertificateAuthority(directory)
     signer = Signer(authority.cert_file.read_bytes(), authority.key_file.read_bytes())
     config = Config(leader_elect=False, signer=signer, signing_lifetime_s=lifetime_s, reserved_names=RESERVED)
     async with local_api(config=CoreConfig(authorization_modes=("Node", "RBAC"))) as api:
@@ -92,10 +92,10 @@ async def cluster(directory, lifetime_s: float = 3600) -> AsyncIterator:
 async def test_bootstrappers_get_node_certificates_and_nodes_only_their_own(tmp_path):
     async with cluster(tmp_path) as api:
         newcomer, own = (Client(api.as_user(user), field_manager="test") for user in (NEWCOMER, NODE))
-        made = x509.load_pem_x509_certificate(await request_certificate(newcomer, of_kubelet("n")))
+        made = x509.load_pem_x509_certificate(await request_certificate(newcomer, kubelet_certificate_spec("n")))
         assert made.subject.rfc4514_string() == "O=system:nodes,CN=system:node:n"
-        await request_certificate(own, of_kubelet("n"))
-        asking = asyncio.create_task(request_certificate(own, of_kubelet("m")))
+        await request_certificate(own, kubelet_certificate_spec("n"))
+        asking = asyncio.create_task(request_certificate(own, kubelet_certificate_spec("m")))
 
         async def pending():
             found = (await newcomer.list(CERTIFICATESIGNINGREQUESTS)).items
@@ -116,11 +116,11 @@ async def test_a_kubelet_renews_its_certificate_before_it_ends(tmp_path):
     async with cluster(tmp_path, lifetime_s=10) as api:
         file = tmp_path / "server.pem"
         own = Client(api.as_user(NODE), field_manager="test")
-        wish = of_kubelet("n", ["n", "10.0.0.1"])
-        rotation = Rotation(file, wish, own, clock=SystemClock(), rng=random.Random(1))
-        await rotation.ensure()
+        wish = kubelet_certificate_spec("n", ["n", "10.0.0.1"])
+        rotation = CertificateRotation(file, wish, own, clock=SystemClock(), rng=random.Random(1))
+        await rotation.ensure_certificate()
         first = file.read_bytes()
-        await rotation.ensure()
+        await rotation.ensure_certificate()
         assert file.read_bytes() == first
         async with running(rotation.run()):
             await until(lambda: file.read_bytes() != first)

@@ -9,7 +9,7 @@ import pytest
 from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS, CertificateSigningRequest
 from minik8s.client.client import Client
 from minik8s.control.controllers.access.csr_cleaning import CertificateCleaner, ends_at_s
-from minik8s.kit.crypto.tls import new_request
+from minik8s.kit.crypto.tls import new_key_and_csr
 from minik8s.kit.time.clock import SystemClock
 from tests.clocks import HandClock
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
@@ -50,7 +50,7 @@ async def test_an_old_request_is_deleted():
     async with local_api() as api:
         client = Client(api.as_user(ADMIN), field_manager="test")
         spec = {
-            "request": base64.b64encode(new_request(user="bob")[1]).decode(),
+            "request": base64.b64encode(new_key_and_csr(user="bob")[1]).decode(),
             "signerName": "example.com/own",
             "usages": ["client auth"],
         }

@@ -8,10 +8,10 @@ from cryptography.hazmat.primitives import hashes, serialization
 
 from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS
 from minik8s.client.client import Client
-from minik8s.control.controllers.access.csr_signing import CertificateSigner, fault
+from minik8s.control.controllers.access.csr_signing import CertificateSigner, refusal_reason
 from minik8s.control.controllers.shared.context import Config
-from minik8s.kit.crypto.csr_signing import BadRequest, Signer
-from minik8s.kit.crypto.tls import Authority
+from minik8s.kit.crypto.csr_signing import InvalidCsr, Signer
+from minik8s.kit.crypto.tls import CertificateAuthority
 from tests.control.apiserver.harness import ADMIN, local_api, running, scenario
 from tests.control.controllers.running import manager_of
 from tests.kit.signing_requests import KEY, asked
@@ -42,19 +42,19 @@ NODE = {"user": "system:node:a", "group": "system:nodes"}
     ],
 )
 def test_each_signer_has_its_rules(signer, request_, usages, why):
-    assert fault(signer, request_, usages).partition(",")[0] == why
+    assert refusal_reason(signer, request_, usages).partition(",")[0] == why
 
 
 def test_unparsable_subject_alternative_names_are_rejected():
     party = x509.UnrecognizedExtension(x509.SubjectAlternativeName.oid, bytes.fromhex("3007a505a1030c0161"))
     builder = x509.CertificateSigningRequestBuilder().subject_name(x509.Name([])).add_extension(party, critical=False)
-    with pytest.raises(BadRequest):
-        fault(ANY, builder.sign(KEY, hashes.SHA256()), [])
+    with pytest.raises(InvalidCsr):
+        refusal_reason(ANY, builder.sign(KEY, hashes.SHA256()), [])
 
 
 @scenario
 async def test_approved_csr_is_issued_or_marked_failed(tmp_path):
-    authority = Authority(tmp_path)
+    authority = CertificateAuthority(tmp_path)
     signer = Signer(authority.cert_file.read_bytes(), authority.key_file.read_bytes())
     async with local_api() as api:
         client = Client(api.as_user(ADMIN), field_manager="test")

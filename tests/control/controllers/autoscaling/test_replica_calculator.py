@@ -7,11 +7,11 @@ from minik8s.control.controllers.autoscaling.replica_calculator import (
     MetricUnavailable,
     PodMetric,
     ReplicaCalculatorSettings,
-    by_average,
-    by_share,
-    by_utilization,
-    by_value,
-    requested,
+    pod_resource_request,
+    replicas_for_average,
+    replicas_for_utilization,
+    replicas_for_value,
+    replicas_for_value_per_pod,
 )
 from tests.control.controllers.factories import NOW_S, at, pod
 
@@ -56,14 +56,14 @@ BUSY = measured(a=100, b=100, c=100)
 )
 def test_replicas_are_calculated_for_half_utilization(pods, metrics, replicas):
     rules = {"target": 50, "current": 3, "rules": ReplicaCalculatorSettings(), "now_s": NOW_S}
-    assert by_utilization(pods, metrics, resource="cpu", container="", **rules).replicas == replicas
+    assert replicas_for_utilization(pods, metrics, resource="cpu", container="", **rules).replicas == replicas
     # Half of 100m is 50m, so this must come to the same.
     if len(metrics) == 3 or replicas != 3:
-        assert by_average(pods, metrics, resource="cpu", **rules).replicas == replicas
+        assert replicas_for_average(pods, metrics, resource="cpu", **rules).replicas == replicas
 
 
 def test_current_usage_is_reported():
-    found = by_utilization(
+    found = replicas_for_utilization(
         THREE,
         measured(a=20, b=30, c=41),
         resource="cpu",
@@ -86,7 +86,7 @@ def test_current_usage_is_reported():
 )
 def test_calculation_errors_match_upstream(pods, metrics, text):
     with pytest.raises(MetricUnavailable, match=text):
-        by_utilization(
+        replicas_for_utilization(
             pods,
             metrics,
             resource="cpu",
@@ -102,9 +102,9 @@ def test_metric_can_target_a_single_container():
     made = msgspec.to_builtins(worker("a"))
     made["spec"]["containers"].append({"name": "side", "resources": {"requests": {"cpu": "1"}}})
     two = msgspec.convert(made, type(pod()))
-    assert [requested(two, "cpu", name) for name in ("", "c", "side")] == [1100, 100, 1000]
+    assert [pod_resource_request(two, "cpu", name) for name in ("", "c", "side")] == [1100, 100, 1000]
     with pytest.raises(MetricUnavailable, match="container other not found in Pod a"):
-        requested(two, "cpu", "other")
+        pod_resource_request(two, "cpu", "other")
 
 
 @pytest.mark.parametrize(
@@ -113,5 +113,11 @@ def test_metric_can_target_a_single_container():
 )
 def test_replicas_are_calculated_from_a_single_total_value(usage, current, value, share):
     """As a value of 1000 that they bring about together, or 100 for each."""
-    assert by_value(THREE, usage, target=1000, current=current, rules=ReplicaCalculatorSettings()).replicas == value
-    assert by_share(usage, target=100, current=current, rules=ReplicaCalculatorSettings()).replicas == share
+    assert (
+        replicas_for_value(THREE, usage, target=1000, current=current, rules=ReplicaCalculatorSettings()).replicas
+        == value
+    )
+    assert (
+        replicas_for_value_per_pod(usage, target=100, current=current, rules=ReplicaCalculatorSettings()).replicas
+        == share
+    )

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from minik8s.control.controllers.autoscaling.scaling_limits import ScalingBounds, ScalingHistory, limit
+from minik8s.control.controllers.autoscaling.scaling_limits import ScalingBounds, ScalingHistory, limit_replicas
 
 
 def rules(*policies, select="Max", window=None):
@@ -24,7 +24,7 @@ def behavior(up=DEFAULT_UP, down=DEFAULT_DOWN):
 
 def decide(wanted, current, history=None, *, now_s=1000.0, least=1, most=100, rules=None, window_s=300.0):
     """(replicas, reason why it is able, reason of its limit)."""
-    found, (able, limited) = limit(
+    found, (able, limited) = limit_replicas(
         wanted, current, ScalingBounds(least, most, rules, window_s), history or ScalingHistory(), now_s
     )
     return found, able.reason, limited.reason

@@ -5,8 +5,8 @@ import contextlib
 from minik8s.api.core_v1 import PODS
 from minik8s.api.resource_v1 import RESOURCECLAIMS
 from minik8s.client.client import Client
-from minik8s.control.controllers.devices.claim_release import ResourceClaimRelease
-from minik8s.control.controllers.devices.pod_claims import PodResourceClaims
+from minik8s.control.controllers.devices.claim_release import ClaimReleaseController
+from minik8s.control.controllers.devices.pod_claims import PodResourceClaimController
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.controllers.devices.claims import Claims
 from tests.control.controllers.running import controllers
@@ -17,7 +17,7 @@ SHARED = {"name": "gpu", "resourceClaimName": "shared"}
 
 @contextlib.asynccontextmanager
 async def cluster(*which):
-    async with local_api() as api, controllers(api, ResourceClaimRelease, *which):
+    async with local_api() as api, controllers(api, ClaimReleaseController, *which):
         yield Claims(Client(api.as_user(ADMIN), field_manager="test"))
 
 
@@ -60,7 +60,7 @@ async def test_a_deleted_claim_stays_while_a_pod_uses_it():
 
 @scenario
 async def test_a_claim_that_was_created_for_a_pod_goes_when_it_has_finished():
-    async with cluster(PodResourceClaims) as made:
+    async with cluster(PodResourceClaimController) as made:
         await made.template("one-gpu")
         pod = await made.pod("p", {"name": "gpu", "resourceClaimTemplateName": "one-gpu"}, nodeName="n1")
         [claim] = await until(made.all)

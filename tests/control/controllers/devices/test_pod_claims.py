@@ -7,7 +7,7 @@ import pytest
 from minik8s.api.core_v1 import EVENTS, PODS
 from minik8s.api.resource_v1 import RESOURCECLAIMS
 from minik8s.client.client import Client
-from minik8s.control.controllers.devices.pod_claims import PodResourceClaims, name_start
+from minik8s.control.controllers.devices.pod_claims import PodResourceClaimController, claim_name_prefix
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.controllers.devices.claims import Claims
 from tests.control.controllers.running import controllers
@@ -18,7 +18,7 @@ FROM_TEMPLATE = {"name": "gpu", "resourceClaimTemplateName": "one-gpu"}
 
 @contextlib.asynccontextmanager
 async def cluster():
-    async with local_api() as api, controllers(api, PodResourceClaims):
+    async with local_api() as api, controllers(api, PodResourceClaimController):
         yield Claims(Client(api.as_user(ADMIN), field_manager="test"))
 
 
@@ -93,4 +93,4 @@ async def test_an_allocated_claim_is_reserved_for_a_pod_that_has_a_node():
     [("web", "gpu", "web-gpu-"), ("p" * 60, "c" * 30, "p" * 37 + "-" + "c" * 18)],
 )
 def test_a_long_name_keeps_parts_of_pod_and_claim(pod, claim, expected):
-    assert name_start(pod, claim) == expected
+    assert claim_name_prefix(pod, claim) == expected

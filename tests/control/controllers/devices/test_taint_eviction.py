@@ -11,7 +11,7 @@ from minik8s.api.resource_v1 import RESOURCECLAIMS, RESOURCESLICES, DeviceTaint,
 from minik8s.client.client import Client
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.informer import Store
-from minik8s.control.controllers.devices.taint_eviction import DeviceTaintEviction, eviction_s
+from minik8s.control.controllers.devices.taint_eviction import DeviceTaintEviction, eviction_time_s
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.controllers.devices.claims import ALLOCATION, Claims
 from tests.control.controllers.running import controllers
@@ -39,7 +39,7 @@ def test_tolerations_delay_an_eviction(tolerations, expected):
     allocation = {"devices": {"results": [result | {"tolerations": tolerations}]}}
     document = {"metadata": {"name": "c"}, "spec": {}, "status": {"allocation": allocation}}
     taint = msgspec.convert(TAINT, DeviceTaint)
-    assert eviction_s(msgspec.convert(document, ResourceClaim), lambda _: [(taint, 100.0)]) == expected
+    assert eviction_time_s(msgspec.convert(document, ResourceClaim), lambda _: [(taint, 100.0)]) == expected
 
 
 class Objects(Store):

@@ -19,7 +19,7 @@ from minik8s.control.controllers.garbage_collection.garbage_collector import (
     WAITING,
     GarbageCollector,
     dependent_action,
-    is_blocked,
+    is_deletion_blocked,
 )
 from tests.clocks import HandClock
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
@@ -49,10 +49,10 @@ def test_dependent_is_deleted_with_its_last_owner(owners, finalizers, has_depend
 
 def test_only_dependents_with_block_owner_deletion_block_their_owner():
     child = pod("a", owner="web")
-    assert not is_blocked("web", [child])
+    assert not is_deletion_blocked("web", [child])
     child.metadata.ownerReferences[0].blockOwnerDeletion = True
-    assert is_blocked("web", [child])
-    assert not is_blocked("other", [child])
+    assert is_deletion_blocked("web", [child])
+    assert not is_deletion_blocked("other", [child])
 
 
 def reference(owner, **other):

@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.api.core_v1 import CONFIGMAPS, PODS, Namespace
-from minik8s.control.controllers.namespaces.namespace_content import NamespaceContent, grace_s
+from minik8s.control.controllers.namespaces.namespace_content import RemainingNamespaceContent, longest_grace_period_s
 from tests.control.controllers.factories import pod
 
 NOW = "2026-01-01T00:00:00Z"
@@ -44,24 +44,24 @@ def held(name, *finalizers):
     ids=["nothing", "in time", "finalizers", "unexplained"],
 )
 def test_conditions_list_the_remaining_content(found, may_take_time, troubles):
-    remains = NamespaceContent()
-    remains.add(PODS, "d", found, may_take_time=may_take_time)
-    conditions = remains.conditions(Namespace(), NOW)
+    remains = RemainingNamespaceContent()
+    remains.record_remaining(PODS, "d", found, may_take_time=may_take_time)
+    conditions = remains.changed_conditions(Namespace(), NOW)
     assert len(conditions) == 5
     assert {one["type"]: one["message"] for one in conditions if one["status"] == "True"} == troubles
 
 
 def test_a_condition_keeps_its_time_until_its_status_changes():
-    remains = NamespaceContent()
-    remains.add(CONFIGMAPS, "d", [held("a", "x.io/y")])
-    said = {"phase": "Terminating", "conditions": remains.conditions(Namespace(), NOW)}
+    remains = RemainingNamespaceContent()
+    remains.record_remaining(CONFIGMAPS, "d", [held("a", "x.io/y")])
+    said = {"phase": "Terminating", "conditions": remains.changed_conditions(Namespace(), NOW)}
     namespace = Namespace.from_dict({"status": said})
-    assert remains.conditions(namespace, "later") == []
-    remains.add(CONFIGMAPS, "d", [held("a", "x.io/y"), held("b")])
-    assert ["lastTransitionTime" in one for one in remains.conditions(namespace, "later")] == [False, False]
+    assert remains.changed_conditions(namespace, "later") == []
+    remains.record_remaining(CONFIGMAPS, "d", [held("a", "x.io/y"), held("b")])
+    assert ["lastTransitionTime" in one for one in remains.changed_conditions(namespace, "later")] == [False, False]
 
 
 def test_terminated_pods_add_no_grace_period_estimate():
     quick, ended = pod(), pod(phase="Failed")
     quick.spec.terminationGracePeriodSeconds, ended.spec.terminationGracePeriodSeconds = 5, 60
-    assert grace_s([quick, ended]) == 5
+    assert longest_grace_period_s([quick, ended]) == 5

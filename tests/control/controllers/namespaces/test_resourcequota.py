@@ -11,7 +11,7 @@ from minik8s.api.resource_v1 import DEVICECLASSES, RESOURCECLAIMS
 from minik8s.client.client import Client
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.informer import Informer
-from minik8s.control.controllers.namespaces.resourcequota import ResourceQuotaController, count
+from minik8s.control.controllers.namespaces.resourcequota import ResourceQuotaController, calculate_usage
 from tests.control.apiserver.admission.world import asks, cluster, pod
 from tests.control.apiserver.harness import ADMIN, scenario
 from tests.control.apiserver.writes.client import refused
@@ -31,7 +31,7 @@ async def test_controller_counts_existing_objects_and_releases_deleted_ones():
             return status.get("used") == amounts and status["hard"] == quota["spec"]["hard"]
 
         await until(lambda: is_used({"pods": "1", "requests.cpu": "300m"}))
-        await made.core.cache.reach(await made.core.registry.current_revision(), 5)
+        await made.core.cache.wait_for_revision(await made.core.registry.current_revision(), 5)
         await made.create("pods", pod("a", asks({"cpu": "200m"})))
         assert await is_used({"pods": "2", "requests.cpu": "500m"})
         await made.call("delete", "pods", "before")
@@ -65,7 +65,7 @@ async def test_a_resize_frees_quota_when_the_node_has_done_it():
         await until(lambda: is_used("2"))
         await report("1")
         await until(lambda: is_used("1"))
-        await made.core.cache.reach(await made.core.registry.current_revision(), 5)
+        await made.core.cache.wait_for_revision(await made.core.registry.current_revision(), 5)
         await made.create("pods", pod("whole", **cpu("4")))
         await until(lambda: is_used("5"))
         await made.patch("pods", "whole", {"spec": cpu("3")}, subresource="resize")
@@ -99,7 +99,7 @@ async def test_custom_objects_are_counted_too():
             return status.get("used") == {"count/gadgets.a.b": count}
 
         await until(lambda: is_used("1"))
-        await made.core.cache.reach(await made.core.registry.current_revision(), 5)
+        await made.core.cache.wait_for_revision(await made.core.registry.current_revision(), 5)
         await made.create("gadgets", gadget | {"metadata": {"name": "second"}})
         found = await refused(made.create("gadgets", gadget | {"metadata": {"name": "third"}}))
         assert "exceeded quota: q, requested: count/gadgets.a.b=1, used: count/gadgets.a.b=2" in found.message
@@ -158,9 +158,9 @@ def test_equal_pods_are_counted_together_and_others_are_not():
     limits = {"pods": "10", "requests.cpu": "10"}
     pods = [pod("a"), pod("b"), pod("c", "1500m"), pod("d", phase="Failed"), pod("e", activeDeadlineSeconds=9)]
     quota = {"spec": {"hard": limits}}
-    assert count(quota, [(PODS, pods)], now_s=0.0) == {"pods": "4", "requests.cpu": "1800m"}
+    assert calculate_usage(quota, [(PODS, pods)], now_s=0.0) == {"pods": "4", "requests.cpu": "1800m"}
     quota["spec"]["scopes"] = ["NotTerminating"]
-    assert count(quota, [(PODS, pods)], now_s=0.0) == {"pods": "3", "requests.cpu": "1700m"}
+    assert calculate_usage(quota, [(PODS, pods)], now_s=0.0) == {"pods": "3", "requests.cpu": "1700m"}
 
 
 @scenario
@@ -173,7 +173,7 @@ async def test_a_device_counts_once_whether_a_pod_or_a_claim_requests_it():
         async def claim(name, count, **metadata):
             requests = [{"name": "r", "exactly": {"deviceClassName": "gpu", "count": count}}]
             document = {"metadata": {"name": name} | metadata, "spec": {"devices": {"requests": requests}}}
-            await made.core.cache.reach(await made.core.registry.current_revision(), 5)
+            await made.core.cache.wait_for_revision(await made.core.registry.current_revision(), 5)
             await client.create(RESOURCECLAIMS, document, namespace="default")
 
         async def is_used(quota, *amounts):

@@ -9,8 +9,12 @@ from minik8s.api.core_v1 import NODES, PODS, SERVICES
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
-from minik8s.control.controllers.network.endpoint_hints import SliceEndpoints, by_zone, processors
-from minik8s.control.controllers.network.endpointslice import EndpointSliceController, plan
+from minik8s.control.controllers.network.endpoint_hints import (
+    SliceEndpoints,
+    cpu_shares_by_zone,
+    set_proportional_hints,
+)
+from minik8s.control.controllers.network.endpointslice import EndpointSliceController, plan_slices
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.controllers.factories import as_slice, node, pod, service
 from tests.control.controllers.running import controllers
@@ -44,7 +48,7 @@ def given(slices):
 )
 def test_zone_hints_are_proportional_to_cpu(parts, there, shared):
     slices = [SliceEndpoints(endpoints(**there) + endpoints(ready=False, a=1))]
-    assert by_zone(slices, parts) == ""
+    assert set_proportional_hints(slices, parts) == ""
     assert given(slices) == shared
 
 
@@ -64,7 +68,7 @@ def test_zone_hints_are_proportional_to_cpu(parts, there, shared):
 )
 def test_no_hints_if_endpoints_cannot_be_distributed(parts, there, why):
     slices = [SliceEndpoints(endpoints(**there))]
-    assert (by_zone(slices, parts), given(slices)) == (why, {})
+    assert (set_proportional_hints(slices, parts), given(slices)) == (why, {})
 
 
 def machine(name, cpu="4", *, ready="True", **labels):
@@ -97,20 +101,20 @@ ZONE_A, ZONE_B = {"topology.kubernetes.io_zone": "a"}, {"topology.kubernetes.io_
     ids=["by cpu", "one zone", "a node without a zone", "but it is not ready", "but it is for control planes"],
 )
 def test_only_the_cpu_of_ready_nodes_counts(nodes, parts):
-    assert processors(nodes) == parts
+    assert cpu_shares_by_zone(nodes) == parts
 
 
 def test_hints_are_stable_until_endpoints_change():
     asked = service()
     asked.metadata.annotations = {"service.kubernetes.io/topology-mode": "Auto"}
     pods, zones = [pod(name, node=f"in-{name[0]}") for name in ("a1", "a2", "a3", "b1")], {"in-a": "a", "in-b": "b"}
-    first = plan(asked, pods, [], zones, HALF)
+    first = plan_slices(asked, pods, [], zones, HALF)
     assert first.unshared == {"IPv4": ""}
     assert [one["hints"]["forZones"][0]["name"] for one in first.create[0]["endpoints"]] == ["b", "a", "a", "b"]
     slices = [as_slice(document) for document in first.create]
-    again = plan(asked, pods, slices, zones, HALF)
+    again = plan_slices(asked, pods, slices, zones, HALF)
     assert (again.create, again.patch, again.delete) == ([], [], [])
-    [(_, patch)] = plan(asked, pods, slices, zones, {}).patch
+    [(_, patch)] = plan_slices(asked, pods, slices, zones, {}).patch
     assert "hints" not in msgspec.json.encode(patch).decode()
 
 

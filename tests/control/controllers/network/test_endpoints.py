@@ -7,7 +7,7 @@ import pytest
 from minik8s.api.core_v1 import ENDPOINTS, PODS, SERVICES, ContainerPort
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
-from minik8s.control.controllers.network.endpoints import EndpointsController, subsets_of, truncate
+from minik8s.control.controllers.network.endpoints import EndpointsController, subsets_of, truncate_addresses
 from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.controllers.factories import at, pod, service
@@ -36,7 +36,7 @@ def test_ready_and_not_ready_addresses_are_separated():
 def test_there_are_a_thousand_addresses_at_most_and_ready_ones_come_first(ready, others, expected):
     pods = [pod(f"p{n}", ip=f"10.0.{n // 200}.{n % 200}", ready=n < ready) for n in range(ready + others)]
     subsets = subsets_of(service(), pods)
-    is_cut = truncate(subsets)
+    is_cut = truncate_addresses(subsets)
     assert (len(ips(subsets)), len(ips(subsets, "notReadyAddresses")), is_cut) == expected
 
 

@@ -9,7 +9,7 @@ from minik8s.control.controllers.network.endpointslice import (
     ENDPOINTS_MAX,
     EndpointSliceController,
     endpoint_of,
-    plan,
+    plan_slices,
     ports_of,
 )
 from minik8s.control.controllers.network.endpointslice_mirroring import EndpointSliceMirroringController
@@ -51,7 +51,7 @@ def test_named_target_ports_are_looked_up_in_each_pod():
     other.spec.containers[0].ports = [_port("http", 9090)]
     asked = service(ports=[{"name": "web", "port": 80, "targetPort": "http"}])
     assert ports_of(asked, one) == [{"name": "web", "protocol": "TCP", "port": 8080}]
-    made = plan(asked, [one, other], []).create
+    made = plan_slices(asked, [one, other], []).create
     assert sorted(document["ports"][0]["port"] for document in made) == [8080, 9090]
     assert len({document["metadata"]["name"] for document in made}) == 2
 
@@ -81,22 +81,22 @@ def many(count, start=0):
 def test_slices_have_the_labels_of_their_service():
     asked = service()
     asked.metadata.labels = {"team": "a", "gone": "b"}
-    slices = [as_slice(document) for document in plan(asked, many(3), []).create]
+    slices = [as_slice(document) for document in plan_slices(asked, many(3), []).create]
     asked.metadata.labels = {"team": "b"}
-    [(_, patch)] = plan(asked, many(3), slices).patch
+    [(_, patch)] = plan_slices(asked, many(3), slices).patch
     changed = {name: value for name, value in patch["metadata"]["labels"].items() if "/" not in name}
     assert changed == {"team": "b", "gone": None}
 
 
 def test_a_service_without_pods_has_one_empty_slice():
-    made = plan(service(), [], []).create
+    made = plan_slices(service(), [], []).create
     assert len(made) == 1 and made[0]["endpoints"] == [] and made[0]["ports"] == []
-    again = plan(service(), [], [as_slice(made[0])])
+    again = plan_slices(service(), [], [as_slice(made[0])])
     assert (again.create, again.patch, again.delete) == ([], [], [])
 
 
 def test_a_slice_holds_a_hundred_and_the_rest_goes_to_another():
-    made = plan(service(), many(250), []).create
+    made = plan_slices(service(), many(250), []).create
     assert [len(document["endpoints"]) for document in made] == [100, 100, 50]
     labels = made[0]["metadata"]["labels"]
     assert labels["kubernetes.io/service-name"] == "web"
@@ -105,11 +105,11 @@ def test_a_slice_holds_a_hundred_and_the_rest_goes_to_another():
 
 def test_the_empty_slice_is_reused_for_the_first_pod_and_after_the_last():
     (empty,) = settled([])
-    first = plan(service(), many(1), [empty])
+    first = plan_slices(service(), many(1), [empty])
     ((patched, patch),) = first.patch
     assert (first.create, first.delete, patched) == ([], [], empty)
     assert len(patch["endpoints"]) == len(patch["ports"]) == 1
-    last = plan(service(), [], settled(many(1)))
+    last = plan_slices(service(), [], settled(many(1)))
     assert (last.create, last.delete) == ([], [])
     assert [(patch["endpoints"], patch["ports"]) for _, patch in last.patch] == [([], [])]
 
@@ -118,21 +118,21 @@ def test_a_new_slice_does_not_get_the_name_of_a_reused_one():
     one, other = pod("a"), pod("b")
     one.spec.containers[0].ports, other.spec.containers[0].ports = [_port("http", 8080)], [_port("http", 9090)]
     named = service(ports=[{"port": 80, "targetPort": "http"}])
-    (first,) = plan(named, [one], []).create
-    ((_, patch),) = plan(named, [other], [as_slice(first)]).patch
+    (first,) = plan_slices(named, [one], []).create
+    ((_, patch),) = plan_slices(named, [other], [as_slice(first)]).patch
     reused = as_slice(first | {"ports": patch["ports"], "endpoints": patch["endpoints"]})
-    (second,) = plan(named, [one, other], [reused]).create
+    (second,) = plan_slices(named, [one, other], [reused]).create
     assert second["metadata"]["name"] != first["metadata"]["name"]
 
 
 def settled(pods, **spec):
     """The slices that a first look makes."""
-    return [as_slice(document) for document in plan(service(**spec), pods, []).create]
+    return [as_slice(document) for document in plan_slices(service(**spec), pods, []).create]
 
 
 def test_second_reconcile_changes_nothing():
     pods = many(250)
-    again = plan(service(), pods, settled(pods))
+    again = plan_slices(service(), pods, settled(pods))
     assert (again.create, again.patch, again.delete) == ([], [], [])
 
 
@@ -140,23 +140,23 @@ def test_change_of_one_pod_patches_one_slice():
     pods = many(250)
     slices = settled(pods)
     pods[3] = pod("p0003", ready=False, ip="10.0.0.3")
-    decided = plan(service(), pods, slices)
+    decided = plan_slices(service(), pods, slices)
     assert (decided.create, decided.delete, len(decided.patch)) == ([], [], 1)
     pods = pods[:150] + pods[151:]
-    assert len(plan(service(), pods, slices).patch) == 2
+    assert len(plan_slices(service(), pods, slices).patch) == 2
 
 
 def test_freed_places_are_filled_before_slices_are_added():
     slices = settled(many(200))
     pods = many(199, start=1) + many(1, start=900)
-    decided = plan(service(), pods, slices)
+    decided = plan_slices(service(), pods, slices)
     assert (decided.create, decided.delete) == ([], [])
     assert [len(patch["endpoints"]) for _, patch in decided.patch] == [ENDPOINTS_MAX]
 
 
 def test_empty_slices_are_deleted():
     slices = settled(many(150))
-    decided = plan(service(), many(90), slices)
+    decided = plan_slices(service(), many(90), slices)
     assert len(decided.delete) == 1 and len(decided.patch) == 1
 
 
@@ -171,12 +171,12 @@ def test_empty_slices_are_deleted():
 )
 def test_endpoints_have_node_zone_and_hints(distribution, hints):
     near, pods = service(trafficDistribution=distribution), [pod("a", node="n1"), pod("b", node="n1", ready=False)]
-    made = plan(near, pods, [], {"n1": "z"}).create
+    made = plan_slices(near, pods, [], {"n1": "z"}).create
     assert [(endpoint["zone"], endpoint.get("hints")) for endpoint in made[0]["endpoints"]] == [
         ("z", hints),
         ("z", None),
     ]
-    again = plan(near, pods, [as_slice(document) for document in made], {"n1": "z"})
+    again = plan_slices(near, pods, [as_slice(document) for document in made], {"n1": "z"})
     assert (again.create, again.patch, again.delete) == ([], [], [])
 
 
@@ -188,15 +188,15 @@ def dual(name, **fields):
 
 def test_a_dual_stack_service_has_slices_of_both_families():
     both, pods = service(ipFamilies=["IPv4", "IPv6"]), [dual("a"), pod("b", ip="10.0.0.2")]
-    made = plan(both, pods, []).create
+    made = plan_slices(both, pods, []).create
     addresses = {each["addressType"]: [one["addresses"] for one in each["endpoints"]] for each in made}
     assert addresses == {"IPv4": [["10.0.0.1"], ["10.0.0.2"]], "IPv6": [["fd00::1"]]}
     assert len({each["metadata"]["name"] for each in made}) == 2
     slices = [as_slice(document) for document in made]
-    again = plan(both, pods, slices)
+    again = plan_slices(both, pods, slices)
     assert (again.create, again.patch, again.delete) == ([], [], [])
 
-    without = plan(service(ipFamilies=["IPv4"]), pods, slices)
+    without = plan_slices(service(ipFamilies=["IPv4"]), pods, slices)
     assert [each.addressType for each in without.delete] == ["IPv6"]
     assert (without.create, without.patch) == ([], [])
 

@@ -7,7 +7,7 @@ import pytest
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.api.networking_v1 import ServiceCIDR, ServiceCIDRSpec
-from minik8s.control.controllers.network.servicecidr import FINALIZER, ServiceCidrController, is_needed
+from minik8s.control.controllers.network.servicecidr import FINALIZER, ServiceCidrController, is_cidr_needed
 from tests.clocks import HandClock
 from tests.control.apiserver.admission.world import cluster
 from tests.control.apiserver.harness import scenario
@@ -31,7 +31,7 @@ def cidr(*ranges):
     ],
 )
 def test_a_range_is_needed_while_it_alone_holds_an_address(others, addresses, expected):
-    assert is_needed(cidr("10.0.0.0/24"), others, addresses) is expected
+    assert is_cidr_needed(cidr("10.0.0.0/24"), others, addresses) is expected
 
 
 @scenario

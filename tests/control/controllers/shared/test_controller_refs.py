@@ -10,7 +10,7 @@ def names(found):
 
 def test_candidates_are_sorted_into_owned_adopted_and_released():
     owner = replicaset("web")
-    found = controller_refs.claim(
+    found = controller_refs.claim_objects(
         owner,
         [
             pod("mine", owner="web"),

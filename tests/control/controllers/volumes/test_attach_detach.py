@@ -8,15 +8,15 @@ import pytest
 from minik8s.api.core_v1 import EVENTS, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, Node
 from minik8s.api.errors import StatusError
 from minik8s.api.storage_v1 import VOLUMEATTACHMENTS, VolumeAttachment
-from minik8s.api.volumes.attachments import attachment_name, volume_name
+from minik8s.api.volumes.attachments import attachment_name, unique_volume_name
 from minik8s.client.client import Client
 from minik8s.control.controllers.volumes.attach_detach import (
     ATTACH_TIMEOUT_S,
     LOST_S,
     AttachDetachController,
     AttachmentAction,
-    NeededVolume,
-    plan,
+    VolumeToAttach,
+    plan_attachments,
 )
 from tests.clocks import HandClock
 from tests.control.apiserver.harness import ADMIN, local_api
@@ -24,8 +24,8 @@ from tests.control.controllers.running import controllers
 from tests.waiting import until
 
 DRIVER = "disks.example.com"
-NAME = volume_name(DRIVER, "h")
-WANTED = NeededVolume("pv", DRIVER, "h", True)
+NAME = unique_volume_name(DRIVER, "h")
+WANTED = VolumeToAttach("pv", DRIVER, "h", True)
 
 
 def node(*, in_use=(), attached=()):
@@ -84,7 +84,7 @@ def attachment(*, attached=True, going=False):
     ],
 )
 def test_attach_and_detach_proceed_step_by_step(found, wanted, attachments, more, step):
-    assert plan("n1", found, wanted, attachments, **({"taken": {}} | more)) == step
+    assert plan_attachments("n1", found, wanted, attachments, **({"taken": {}} | more)) == step
 
 
 async def create_volume(client):

@@ -13,7 +13,7 @@ BOUND = {"phase": "Bound", "accessModes": ["ReadWriteOnce"], "capacity": {"stora
 
 
 def plan(asked, volumes, which):
-    return claim_binder.plan(asked, {one.metadata.name: one for one in volumes}, which)
+    return claim_binder.plan_claim(asked, {one.metadata.name: one for one in volumes}, which)
 
 
 def test_binding_takes_four_reconciles_and_then_no_writes():
@@ -94,7 +94,7 @@ def test_a_claim_and_a_volume_that_name_each_other_need_not_match():
 
 @pytest.mark.parametrize(("named", "change"), [(None, {"spec": {"storageClassName": "new"}}), ("", {})])
 def test_a_claim_that_names_no_class_gets_the_default_when_there_is_one(named, change):
-    assert claim_binder.plan(claim(storageClassName=named), {}, None, default="new").change == change
+    assert claim_binder.plan_claim(claim(storageClassName=named), {}, None, default="new").change == change
 
 
 def test_the_newest_default_class_counts():
@@ -104,5 +104,5 @@ def test_the_newest_default_class_counts():
         one.metadata.creationTimestamp = datetime(year, 1, 1, tzinfo=UTC)
         one.metadata.annotations = {"storageclass.kubernetes.io/is-default-class": str(name != "other").lower()}
         classes.append(one)
-    assert claim_binder.default_class(classes) == "a"
-    assert claim_binder.default_class(classes[3:]) == ""
+    assert claim_binder.default_storage_class(classes) == "a"
+    assert claim_binder.default_storage_class(classes[3:]) == ""

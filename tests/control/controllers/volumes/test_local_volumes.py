@@ -11,14 +11,14 @@ from minik8s.api.errors import StatusError, internal, not_found
 from minik8s.api.request import MERGE_PATCH as MERGE
 from minik8s.api.volumes import volume_matching
 from minik8s.control.controllers.shared.context import Config
-from minik8s.control.controllers.shared.volume_directories import LocalDirectories
+from minik8s.control.controllers.shared.volume_directories import LocalVolumeDirectories
 from minik8s.control.controllers.volumes.claim_binder import ClaimBinder
 from minik8s.control.controllers.volumes.local_volumes import (
     FINALIZER,
     PROVISIONER,
-    LocalVolumes,
+    LocalVolumeProvisioner,
     is_to_go,
-    refusal,
+    refusal_reason,
     wants_volume,
 )
 from minik8s.control.controllers.volumes.storage_protection import VolumeProtectionController
@@ -54,7 +54,7 @@ def test_read_only_directories_are_deleted_too(tmp_path):
     (tmp_path / "v/modules/deep").mkdir(parents=True)
     for place in ("v/modules/deep", "v/modules"):
         (tmp_path / place).chmod(0o555)
-    asyncio.run(LocalDirectories(tmp_path).remove("v"))
+    asyncio.run(LocalVolumeDirectories(tmp_path).remove("v"))
     assert list(tmp_path.iterdir()) == []
 
 
@@ -65,7 +65,7 @@ COPY = {"dataSource": {"kind": "PersistentVolumeClaim", "name": "d"}}
     "spec", [{"volumeMode": "Block"}, {"selector": {}}, COPY, {"volumeAttributesClassName": "gold"}]
 )
 def test_claim_that_a_directory_cannot_satisfy_is_rejected(spec):
-    assert refusal(claim(**spec))
+    assert refusal_reason(claim(**spec))
 
 
 @pytest.mark.parametrize(
@@ -96,9 +96,9 @@ def test_directory_is_deleted_if_its_claim_is_deleted_before_the_volume_exists(t
     async def main():
         asks = claim(notes={volume_matching.STORAGE_PROVISIONER: PROVISIONER})
         known = {"storageclasses": [storageclass(provisioner=PROVISIONER)], "nodes": [named_node("n1")]}
-        config = Config(local_volumes=LocalDirectories(tmp_path))
+        config = Config(local_volumes=LocalVolumeDirectories(tmp_path))
         made = context(config, Api(), persistentvolumeclaims=[asks], **known)
-        controller = LocalVolumes(made)
+        controller = LocalVolumeProvisioner(made)
         with pytest.raises(StatusError):
             await controller.reconcile("d/c", Writes(internal("no")))
         assert [path.name for path in tmp_path.iterdir()] == ["pvc-u-c"]
@@ -119,8 +119,8 @@ def test_a_volume_is_on_a_node_that_the_storageclass_allows(tmp_path: Path, allo
             "nodes": [named_node("n1"), named_node("n2")],
         }
         writes = Writes()
-        made = context(Config(local_volumes=LocalDirectories(tmp_path)), **objects)
-        await LocalVolumes(made).reconcile("d/c", writes)
+        made = context(Config(local_volumes=LocalVolumeDirectories(tmp_path)), **objects)
+        await LocalVolumeProvisioner(made).reconcile("d/c", writes)
         nodes = [each["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"] for _, each in writes.written]
         assert [terms[0]["matchExpressions"][0]["values"] for terms in nodes] == [[name] for name in chosen]
 
@@ -130,8 +130,8 @@ def test_a_volume_is_on_a_node_that_the_storageclass_allows(tmp_path: Path, allo
 @scenario
 async def test_a_directory_lives_as_long_as_its_claim(tmp_path):
     root = tmp_path / "volumes"
-    which = (ClaimBinder, VolumeBinder, LocalVolumes, VolumeProtectionController)
-    config = Config(leader_elect=False, local_volumes=LocalDirectories(root))
+    which = (ClaimBinder, VolumeBinder, LocalVolumeProvisioner, VolumeProtectionController)
+    config = Config(leader_elect=False, local_volumes=LocalVolumeDirectories(root))
     async with (
         cluster() as made,
         controllers(made.core.api, *which, config=config),

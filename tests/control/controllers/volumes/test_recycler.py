@@ -10,9 +10,9 @@ from minik8s.api.core_v1 import PERSISTENTVOLUMES, PODS, Pod
 from minik8s.client.client import Client
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.shared.context import Config, Context
-from minik8s.control.controllers.volumes.recycler import RecyclingAction, VolumeRecycler, plan
+from minik8s.control.controllers.volumes.recycler import RecyclingAction, VolumeRecycler, plan_recycling
 from minik8s.control.controllers.volumes.volume_binder import VolumeAction as BinderStep
-from minik8s.control.controllers.volumes.volume_binder import plan as binder_plan
+from minik8s.control.controllers.volumes.volume_binder import plan_volume as binder_plan
 from minik8s.kit.time.clock import SystemClock
 from tests.api.storage import held, on_node, volume
 from tests.control.apiserver.harness import ADMIN, local_api
@@ -28,7 +28,7 @@ def pod(phase, *, uid="u-c"):
 def test_recycler_pod_empties_the_volume_on_its_node():
     left = volume(phase="Released", **RECYCLED, nodeAffinity=on_node("n1"))
     assert binder_plan(left, None) == BinderStep()
-    made = plan(left, None).pod
+    made = plan_recycling(left, None).pod
     assert made["metadata"] == {"name": "recycler-for-v", "annotations": {"minik8s.io/recycled-claim": "u-c"}}
     assert made["spec"]["volumes"] == [{"name": "vol", "hostPath": {"path": "/v"}}]
     assert made["spec"]["affinity"]["nodeAffinity"]
@@ -53,7 +53,7 @@ def test_recycler_pod_empties_the_volume_on_its_node():
     ],
 )
 def test_a_volume_is_free_once_it_is_empty(phase, worker, step):
-    assert plan(volume(phase=phase, **RECYCLED), worker) == step
+    assert plan_recycling(volume(phase=phase, **RECYCLED), worker) == step
 
 
 def test_files_are_kept_if_the_reclaim_policy_has_changed_to_retain():

@@ -8,11 +8,11 @@ from minik8s.api.errors import StatusError
 from minik8s.control.controllers.volumes.storage_protection import (
     CLAIM_FINALIZER,
     CLASS_FINALIZER,
+    AttributesClassProtectionController,
     ClaimProtectionController,
-    ClassProtectionController,
     VolumeProtectionController,
-    change,
-    uses,
+    pod_uses_claim,
+    updated_finalizers,
 )
 from tests.control.apiserver.admission.world import cluster, pod
 from tests.control.apiserver.harness import scenario
@@ -34,7 +34,7 @@ from tests.waiting import until
 def test_the_finalizer_stays_while_a_claim_is_used(finalizers, is_going, is_used, wanted):
     meta = {"name": "c", "finalizers": finalizers} | ({"deletionTimestamp": at(0)} if is_going else {})
     claim = msgspec.convert({"metadata": meta}, PersistentVolumeClaim)
-    assert change(claim, CLAIM_FINALIZER, is_used=is_used) == wanted
+    assert updated_finalizers(claim, CLAIM_FINALIZER, is_used=is_used) == wanted
 
 
 @pytest.mark.parametrize(
@@ -50,7 +50,7 @@ def test_the_finalizer_stays_while_a_claim_is_used(finalizers, is_going, is_used
 def test_pods_that_use_a_claim_are_identified(spec, phase, is_used):
     document = {"metadata": {"name": "p"}, "spec": {"containers": []} | spec, "status": {"phase": phase}}
     claim = msgspec.convert({"metadata": {"name": "c"}}, PersistentVolumeClaim)
-    assert uses(msgspec.convert(document, Pod), claim) is is_used
+    assert pod_uses_claim(msgspec.convert(document, Pod), claim) is is_used
 
 
 @pytest.mark.parametrize(("owner", "grace_s", "is_used"), [("u", 30, True), ("u", 0, False), ("other", 30, False)])
@@ -59,7 +59,7 @@ def test_a_pod_uses_the_claim_of_its_ephemeral_volume_until_it_is_shut_down(owne
     spec = {"containers": [], "nodeName": "n", "volumes": [{"name": "v", "ephemeral": {}}]}
     reference = {"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": owner, "controller": True}
     claim = msgspec.convert({"metadata": {"name": "p-v", "ownerReferences": [reference]}}, PersistentVolumeClaim)
-    assert uses(msgspec.convert({"metadata": meta, "spec": spec}, Pod), claim) is is_used
+    assert pod_uses_claim(msgspec.convert({"metadata": meta, "spec": spec}, Pod), claim) is is_used
 
 
 @scenario
@@ -94,7 +94,7 @@ async def test_claim_is_deleted_only_after_its_pod():
 async def test_attributes_class_is_deleted_only_after_its_last_claim():
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     attributes = {"metadata": {"name": "gold"}, "driverName": "a.com", "parameters": {"iops": "9"}}
-    async with cluster() as made, controllers(made.core.api, ClassProtectionController):
+    async with cluster() as made, controllers(made.core.api, AttributesClassProtectionController):
         made_class = await made.create("volumeattributesclasses", attributes)
         assert made_class["metadata"]["finalizers"] == [CLASS_FINALIZER]
         claim = {"metadata": {"name": "c"}, "spec": spec | {"volumeAttributesClassName": "gold"}}

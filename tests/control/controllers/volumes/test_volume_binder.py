@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.api.volumes import volume_matching
-from minik8s.control.controllers.volumes.volume_binder import VolumeAction, plan
+from minik8s.control.controllers.volumes.volume_binder import VolumeAction, plan_volume
 from tests.api.storage import claim, held, volume
 
 OURS = {"annotations": {volume_matching.BOUND_BY_CONTROLLER: "yes"}}
@@ -28,13 +28,13 @@ DELETE = {"persistentVolumeReclaimPolicy": "Delete"}
     ],
 )
 def test_volume_phase_follows_its_claim(one, holder, phase):
-    step = plan(one, holder)
+    step = plan_volume(one, holder)
     assert (step.phase, step.change) == (phase, {})
     assert bool(step.reason) is (phase == "Failed")
 
 
 def test_volume_is_released_if_its_claim_is_bound_elsewhere():
-    chosen_by_us = plan(volume(claimRef=held(), meta=OURS), claim(volumeName="w"))
+    chosen_by_us = plan_volume(volume(claimRef=held(), meta=OURS), claim(volumeName="w"))
     assert chosen_by_us.change["spec"] == {"claimRef": None}
-    chosen_by_a_user = plan(volume(claimRef=held()), claim(volumeName="w"))
+    chosen_by_a_user = plan_volume(volume(claimRef=held()), claim(volumeName="w"))
     assert chosen_by_a_user == VolumeAction(change={"spec": {"claimRef": {"uid": None, "resourceVersion": None}}})

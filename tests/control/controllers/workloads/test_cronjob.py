@@ -5,7 +5,7 @@ import pytest
 
 from minik8s.api.batch_v1 import CRONJOBS, JOBS, Job
 from minik8s.api.core_v1 import EVENTS
-from minik8s.control.controllers.workloads.cronjob import SCHEDULED, CronJobController, plan
+from minik8s.control.controllers.workloads.cronjob import SCHEDULED, CronJobController, plan_cronjob
 from tests.control.apiserver.harness import local_api, scenario
 from tests.control.controllers.factories import NOW_S, at, cronjob, owned_by
 from tests.control.controllers.running import controllers
@@ -27,7 +27,7 @@ def a_job(name, outcome="", *, started_s=-100, scheduled=at(-24 * HOUR_S)):
 
 
 def decide(jobs=(), **fields):
-    return plan(cronjob(**fields), jobs, now_s=NOW_S)
+    return plan_cronjob(cronjob(**fields), jobs, now_s=NOW_S)
 
 
 def reasons(decided):
@@ -99,10 +99,10 @@ def test_manually_created_job_neither_blocks_the_schedule_nor_is_deleted(policy)
 
 def test_a_changed_schedule_has_no_earlier_times():
     last = {"lastScheduleTime": at(-3 * HOUR_S)}
-    decided = plan(cronjob(status=last, **LONG_AGO), [], now_s=NOW_S, changed_s=NOW_S - 1)
+    decided = plan_cronjob(cronjob(status=last, **LONG_AGO), [], now_s=NOW_S, changed_s=NOW_S - 1)
     assert decided.create is None
     assert decided.status["lastScheduleTime"] == last["lastScheduleTime"]
-    assert plan(cronjob(status=last, **LONG_AGO), [], now_s=NOW_S + HOUR_S, changed_s=NOW_S - 1).create
+    assert plan_cronjob(cronjob(status=last, **LONG_AGO), [], now_s=NOW_S + HOUR_S, changed_s=NOW_S - 1).create
 
 
 def test_oldest_jobs_beyond_the_history_limits_are_deleted():

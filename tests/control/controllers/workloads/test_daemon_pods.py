@@ -34,16 +34,16 @@ def test_a_pod_is_pinned_to_its_node_and_keeps_what_the_template_prefers():
     spec = template("v1")
     preferred = [{"weight": 1, "preference": {"matchExpressions": [{"key": "a", "operator": "Exists"}]}}]
     spec["spec"]["affinity"] = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}
-    made = daemon_pods.document(daemonset(template=spec), "n7", "abcde", revision="r1")
+    made = daemon_pods.daemon_pod_document(daemonset(template=spec), "n7", "abcde", revision="r1")
     assert made["metadata"]["name"] == "agent-abcde"
     assert made["metadata"]["labels"][HASH] == "r1"
     assert made["spec"]["affinity"]["nodeAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"]
     read = msgspec.convert(made, Pod)
     assert read.spec.nodeName is None
-    assert daemon_pods.node_of(read) == "n7"
+    assert daemon_pods.target_node_name(read) == "n7"
 
 
 def test_unscheduled_pods_of_deleted_nodes_are_deleted():
-    made = daemon_pods.document(daemonset(), "gone", "x", revision="new")
+    made = daemon_pods.daemon_pod_document(daemonset(), "gone", "x", revision="new")
     made["metadata"] |= {"uid": "x", "ownerReferences": [made["metadata"]["ownerReferences"][0] | {"uid": "ds"}]}
     assert names(decide([], [msgspec.convert(made, Pod)]).delete) == ["agent-x"]

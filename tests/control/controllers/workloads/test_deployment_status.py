@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.api.apps_v1 import ReplicaSetCondition
 from minik8s.control.controllers.workloads import deployment_revisions
-from minik8s.control.controllers.workloads.deployment_status import failure_of
+from minik8s.control.controllers.workloads.deployment_status import creation_failure_status
 from tests.control.controllers.deployments import condition, decide, numbered
 from tests.control.controllers.factories import NOW_S, at, deployment
 
@@ -71,13 +71,13 @@ def test_min_ready_seconds_is_propagated_without_a_rollout():
 
 
 def test_a_replicaset_that_cannot_be_made_ends_progress():
-    reported = failure_of(deployment(), "Failed to create", NOW_S)["conditions"][0]
+    reported = creation_failure_status(deployment(), "Failed to create", NOW_S)["conditions"][0]
     assert (reported["status"], reported["reason"], reported["message"]) == (
         "False",
         "ReplicaSetCreateError",
         "Failed to create",
     )
-    assert failure_of(deployment(progressDeadlineSeconds=None), "Failed to create", NOW_S) is None
+    assert creation_failure_status(deployment(progressDeadlineSeconds=None), "Failed to create", NOW_S) is None
 
 
 def test_a_deployment_that_keeps_no_pods_is_available_with_all_of_them():

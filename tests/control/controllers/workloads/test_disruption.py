@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from minik8s.api.policy_v1 import PodDisruptionBudget
-from minik8s.control.controllers.workloads.disruption import NoScale, measure
+from minik8s.control.controllers.workloads.disruption import WorkloadScaleUnknown, compute_budget_counts
 from tests.control.controllers.factories import NOW_S, at, pod
 
 
@@ -55,21 +55,26 @@ def test_budget_status_is_calculated(spec, found, sizes, expected, desired, heal
         msgspec.structs.replace(one, metadata=msgspec.structs.replace(one.metadata, name=f"p{number}"))
         for number, one in enumerate(found)
     ]
-    result = measure(budget(**spec), named, scale(sizes), now_s=NOW_S)
-    assert (result.expected, result.desired, result.healthy, result.allowed) == (expected, desired, healthy, allowed)
+    result = compute_budget_counts(budget(**spec), named, scale(sizes), now_s=NOW_S)
+    assert (result.expected, result.desired, result.healthy, result.disruptions_allowed) == (
+        expected,
+        desired,
+        healthy,
+        allowed,
+    )
 
 
 def test_percentage_without_a_known_scale_is_an_error():
-    with pytest.raises(NoScale, match='found no controllers for pod "r0"'):
-        measure(budget(maxUnavailable=1), pods(1), scale({}), now_s=NOW_S)
+    with pytest.raises(WorkloadScaleUnknown, match='found no controllers for pod "r0"'):
+        compute_budget_counts(budget(maxUnavailable=1), pods(1), scale({}), now_s=NOW_S)
 
 
 def test_disrupted_pod_is_unhealthy_until_its_eviction_times_out():
     given = budget({"r0": at(-60), "r1": at(-130), "gone": at(-1)}, minAvailable=1)
-    found = measure(given, pods(3), scale({}), now_s=NOW_S)
-    assert (found.healthy, found.allowed, set(found.disrupted), found.again_s) == (2, 1, {"r0"}, 60)
+    found = compute_budget_counts(given, pods(3), scale({}), now_s=NOW_S)
+    assert (found.healthy, found.disruptions_allowed, set(found.disrupted), found.again_s) == (2, 1, {"r0"}, 60)
 
 
 def test_terminating_pod_is_not_healthy():
     leaving = [*pods(2), pod("l", owner="web", deletionTimestamp=at(30))]
-    assert measure(budget(minAvailable=1), leaving, scale({}), now_s=NOW_S).healthy == 2
+    assert compute_budget_counts(budget(minAvailable=1), leaving, scale({}), now_s=NOW_S).healthy == 2

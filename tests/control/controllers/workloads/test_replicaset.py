@@ -3,12 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from minik8s.control.controllers.workloads.replicaset import can_change_replicas, plan
+from minik8s.control.controllers.workloads.replicaset import can_change_replicas, plan_replicaset
 from tests.control.controllers.factories import NOW_S, at, mine, pod, replicaset
 
 
 def decide(pods, replicas=3, **fields):
-    return plan(replicaset(replicas=replicas, **fields), pods, related=pods, now_s=NOW_S)
+    return plan_replicaset(replicaset(replicas=replicas, **fields), pods, related=pods, now_s=NOW_S)
 
 
 @pytest.mark.parametrize(
@@ -55,7 +55,7 @@ def test_status_counts_and_availability_waits_for_min_ready_seconds():
         pod("d", owner="web", deletionTimestamp=at(0)),
         pod("e", owner="web", deletionTimestamp=at(0), phase="Failed"),
     ]
-    decided = plan(asked, pods, related=pods, now_s=NOW_S)
+    decided = plan_replicaset(asked, pods, related=pods, now_s=NOW_S)
     assert decided.status == {
         "replicas": 3,
         "fullyLabeledReplicas": 3,
@@ -70,10 +70,10 @@ def test_status_counts_and_availability_waits_for_min_ready_seconds():
 def test_pod_with_an_unknown_deletion_outcome_is_deleted_first_if_needed():
     pods = [pod("young", owner="web", ready_s=-5), pod("doubtful", owner="web"), pod("c", owner="web")]
     asked = replicaset(replicas=2)
-    decided = plan(asked, pods, related=pods, pending_deletions={"doubtful"}, now_s=NOW_S)
+    decided = plan_replicaset(asked, pods, related=pods, pending_deletions={"doubtful"}, now_s=NOW_S)
     assert [one.metadata.name for one in decided.delete] == ["doubtful"]
     asked.spec.replicas = 3
-    assert not plan(asked, pods, related=pods, pending_deletions={"doubtful"}, now_s=NOW_S).delete
+    assert not plan_replicaset(asked, pods, related=pods, pending_deletions={"doubtful"}, now_s=NOW_S).delete
 
 
 def test_a_pod_that_gets_a_node_or_an_address_changes_no_counts():

@@ -3,7 +3,7 @@
 import msgspec
 
 from minik8s.api.core_v1 import ReplicationController
-from minik8s.control.controllers.workloads.replicaset import plan
+from minik8s.control.controllers.workloads.replicaset import plan_replicaset
 from tests.control.controllers.factories import NOW_S, mine, pod
 
 
@@ -12,5 +12,5 @@ def test_a_replication_controller_selects_by_labels_alone():
     spec = {"replicas": 2, "selector": {"app": "web"}}
     old = msgspec.convert({"metadata": meta, "spec": spec}, ReplicationController)
     pods = [*mine(1), pod("other", labels={"app": "api"})]
-    decided = plan(old, pods, related=pods, now_s=NOW_S)
+    decided = plan_replicaset(old, pods, related=pods, now_s=NOW_S)
     assert (decided.create, list(decided.adopt)) == (1, [])

@@ -2,14 +2,14 @@
 
 import msgspec
 
-from minik8s.control.controllers.workloads.revision_history import snapshot
+from minik8s.control.controllers.workloads.revision_history import template_restore_patch
 from tests.control.controllers.factories import daemonset
 
 
 def test_a_snapshot_has_its_keys_in_the_order_that_upstream_compares():
     spec = {"restartPolicy": "Always", "containers": [{"name": "c", "image": "i"}]}
     owner = daemonset(template={"spec": spec, "metadata": {"labels": {"b": "1", "a": "2"}}})
-    assert msgspec.json.encode(snapshot(owner)) == (
+    assert msgspec.json.encode(template_restore_patch(owner)) == (
         b'{"spec":{"template":{"$patch":"replace","metadata":{"labels":{"a":"2","b":"1"}},'
         b'"spec":{"containers":[{"image":"i","name":"c"}],"restartPolicy":"Always"}}}}'
     )

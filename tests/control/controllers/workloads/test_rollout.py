@@ -9,7 +9,7 @@ from tests.control.controllers.factories import deployment, replicaset, rolling
 
 
 def bounds(replicas, surge=1, unavailable=0):
-    return rollout.bounds_of(deployment(replicas, strategy=rolling(surge, unavailable)))
+    return rollout.rollout_bounds(deployment(replicas, strategy=rolling(surge, unavailable)))
 
 
 @pytest.mark.parametrize(
@@ -26,7 +26,7 @@ def bounds(replicas, surge=1, unavailable=0):
 )
 def test_percentages_round_surge_up_and_unavailable_down(replicas, surge, unavailable, maximum, minimum):
     found = bounds(replicas, surge, unavailable)
-    assert (found.maximum, found.minimum) == (maximum, minimum)
+    assert (found.max_pods, found.min_available) == (maximum, minimum)
 
 
 @pytest.mark.parametrize(
@@ -43,7 +43,7 @@ def test_percentages_round_surge_up_and_unavailable_down(replicas, surge, unavai
     ids=["begins", "full", "goes on", "old pod still there", "old not settled", "done", "too large"],
 )
 def test_new_replicaset_scales_up_to_the_surge_limit(new, old, expected):
-    assert rollout.scale_up(bounds(3), new, old) == expected
+    assert rollout.scale_up_new(bounds(3), new, old) == expected
 
 
 @pytest.mark.parametrize(
@@ -59,23 +59,23 @@ def test_new_replicaset_scales_up_to_the_surge_limit(new, old, expected):
     ids=["one spare", "new not ready", "nothing spare", "the last", "oldest first", "unhealthy first"],
 )
 def test_old_replicasets_scale_down_within_the_unavailable_limit(new, old, expected):
-    assert rollout.scale_down(bounds(3), new, old) == expected
+    assert rollout.scale_down_old(bounds(3), new, old) == expected
 
 
 def test_unhealthy_old_pods_are_deleted_although_the_new_ones_are_not_ready():
     new, old = replicaset("new", 2, available=0), replicaset("old", 8, available=4)
-    assert rollout.scale_down(bounds(8, surge=2, unavailable=2), new, [old]) == {"old": 6}
+    assert rollout.scale_down_old(bounds(8, surge=2, unavailable=2), new, [old]) == {"old": 6}
 
 
 def test_a_change_of_size_in_the_middle_of_a_rollout_is_shared_in_proportion():
     annotations = {"deployment.kubernetes.io/desired-replicas": "10", "deployment.kubernetes.io/max-replicas": "13"}
     new = replicaset("new", 5, available=0, annotations=annotations)
     old = replicaset("old", 8, annotations=annotations)
-    wanted = rollout.bounds_of(deployment(20, strategy=rolling(3, 2)))
-    assert rollout.is_resized(wanted, [new, old])
-    sizes = rollout.resize(wanted, new, [old], rolling=True)
+    wanted = rollout.rollout_bounds(deployment(20, strategy=rolling(3, 2)))
+    assert rollout.is_scaling_event(wanted, [new, old])
+    sizes = rollout.scale_proportionally(wanted, new, [old], rolling=True)
     assert sizes == {"new": 9, "old": 14}
-    assert sum(sizes.values()) == wanted.maximum
+    assert sum(sizes.values()) == wanted.max_pods
 
 
 @pytest.mark.slow
@@ -105,10 +105,10 @@ def test_rollout_never_violates_its_bounds_and_always_completes(seed):
             replicaset(one, true[one][0], existing=said[one][1], available=said[one][2], settled=said[one][3])
             for one in ("new", "old")
         )
-        steps = rollout.scale_up(found, new, [old]) or rollout.scale_down(found, new, [old])
+        steps = rollout.scale_up_new(found, new, [old]) or rollout.scale_down_old(found, new, [old])
         for one, size in steps.items():
             true[one][0] = size
             said[one] = (size, said[one][1], said[one][2], False)
-        assert sum(state[1] for state in true.values()) <= found.maximum
-        assert sum(min(state[2], state[1]) for state in true.values()) >= found.minimum
+        assert sum(state[1] for state in true.values()) <= found.max_pods
+        assert sum(min(state[2], state[1]) for state in true.values()) >= found.min_available
     assert true == {"old": [0, 0, 0], "new": [replicas] * 3}

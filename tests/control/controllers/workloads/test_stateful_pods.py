@@ -9,7 +9,7 @@ CLAIM = {"metadata": {"name": "data"}, "spec": {"accessModes": ["ReadWriteOnce"]
 
 def test_pod_gets_its_name_hostname_and_labels_from_its_ordinal():
     asked = statefulset(volumeClaimTemplates=[CLAIM])
-    made = stateful_pods.document(asked, 4, template=template("v1"), revision="web-abc")
+    made = stateful_pods.stateful_pod_document(asked, 4, template=template("v1"), revision="web-abc")
     assert made["metadata"]["name"] == made["spec"]["hostname"] == "web-4"
     assert made["spec"]["subdomain"] == "nginx"
     assert made["metadata"]["labels"] == {

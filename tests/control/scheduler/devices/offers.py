@@ -5,10 +5,10 @@ import msgspec
 from minik8s.api.core_v1 import Node
 from minik8s.api.resource_v1 import DeviceClass, DeviceRequestAllocationResult, ResourceClaim, ResourceSlice
 from minik8s.control.apiserver.cel.device_selectors import compile_selector
-from minik8s.control.scheduler.devices.allocated import AllocatedDevices
+from minik8s.control.scheduler.devices.allocated_devices import AllocatedDevices
+from minik8s.control.scheduler.devices.allocation_results import allocation_document
 from minik8s.control.scheduler.devices.allocator import Allocator
 from minik8s.control.scheduler.devices.inventory import DeviceInventory
-from minik8s.control.scheduler.devices.results import allocation
 
 DRIVER = "gpu.example.com"
 HERE = msgspec.convert({"metadata": {"name": "n1", "labels": {"zone": "a"}}}, Node)
@@ -67,7 +67,7 @@ def used(*results):
     for number, result in enumerate(results):
         fields = result if isinstance(result, dict) else {"device": result}
         document = {"driver": DRIVER, "pool": "n1", "request": "r"} | fields
-        allocated.set(f"other-{number}", [msgspec.convert(document, DeviceRequestAllocationResult)])
+        allocated.set_claim(f"other-{number}", [msgspec.convert(document, DeviceRequestAllocationResult)])
     return allocated
 
 
@@ -84,7 +84,8 @@ def allocations(slices, claims, *, node=HERE, allocated=None, classes=None):
     if selected is None:
         return None
     return [
-        allocation(each, some, node.metadata.name, lambda: "share") for each, some in zip(claims, selected, strict=True)
+        allocation_document(each, some, node.metadata.name, lambda: "share")
+        for each, some in zip(claims, selected, strict=True)
     ]
 
 

@@ -6,9 +6,9 @@ import msgspec
 import pytest
 
 from minik8s.api.policy_v1 import PodDisruptionBudget
-from minik8s.control.scheduler.plugins.defaultpreemption import search
+from minik8s.control.scheduler.plugins.defaultpreemption import find_candidates
 from minik8s.control.scheduler.pod_info import pod_info
-from minik8s.control.scheduler.snapshot import snapshot_of
+from minik8s.control.scheduler.snapshot import build_snapshot
 from tests.control.scheduler.factories import decide, filters_for, high, node, pod
 
 WEB = {"app": "web"}
@@ -30,9 +30,9 @@ def low(name, cpu="2", on="a", priority=0, started="2026-01-01T00:00:00Z", **mor
 def outcome(asked, nodes, running, budgets=(), nominated="", leaving=()):
     decision = decide(asked, nodes, running)
     assert not decision.node
-    snapshot = snapshot_of(nodes, running)
+    snapshot = build_snapshot(nodes, running)
     before = [(one.name, dict(one.requested), set(one.pods)) for one in snapshot.nodes()]
-    found = search(
+    found = find_candidates(
         pod_info(asked),
         snapshot,
         decision.reasons,
@@ -41,7 +41,7 @@ def outcome(asked, nodes, running, budgets=(), nominated="", leaving=()):
         budgets=budgets,
         filters_for=filters_for,
         rng=random.Random(1),
-    ).best()
+    ).pick_best_candidate()
     assert before == [(one.name, dict(one.requested), set(one.pods)) for one in snapshot.nodes()], "only thought away"
     return found
 

@@ -6,7 +6,7 @@ from lightkube.models.core_v1 import ContainerImage
 
 from minik8s.control.scheduler.plugins import imagelocality
 from minik8s.control.scheduler.pod_info import pod_info
-from minik8s.control.scheduler.snapshot import snapshot_of
+from minik8s.control.scheduler.snapshot import build_snapshot
 from tests.control.scheduler.factories import node, pod
 
 MIB = 2**20
@@ -34,6 +34,6 @@ def having(name, **sizes):
     ids=["half the nodes have it", "all have it", "as much as counts", "too little", "another tag"],
 )
 def test_nodes_with_the_image_score_higher(nodes, images, scores):
-    snapshot = snapshot_of(nodes)
+    snapshot = build_snapshot(nodes)
     info = pod_info(pod(containers=[{"name": image[:3], "image": image} for image in images]))
-    assert imagelocality.rank(info, snapshot, snapshot.nodes()) == scores
+    assert imagelocality.score_nodes(info, snapshot, snapshot.nodes()) == scores

@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.control.scheduler.pod_info import pod_info
-from minik8s.control.scheduler.snapshot import snapshot_of
+from minik8s.control.scheduler.snapshot import build_snapshot
 from tests.control.scheduler.factories import decide, feasible, namespace, node, pod
 
 ZONE = "topology.kubernetes.io/zone"
@@ -91,7 +91,7 @@ def test_anti_affinity_of_a_running_pod_rejects_new_pods():
     ids=["nobody is there", "everybody is there", "both ways", "nodes lack the label"],
 )
 def test_messages_are_upstreams(asked, running, message):
-    assert decide(asked, NODES, running).message() == f"0/3 nodes are available: {message}."
+    assert decide(asked, NODES, running).failure_message() == f"0/3 nodes are available: {message}."
 
 
 @pytest.mark.parametrize(
@@ -147,15 +147,15 @@ def test_preferred_terms_rank_the_feasible_nodes(asked, running, expected):
 
 
 def test_counts_are_right_after_any_sequence_of_events():
-    snapshot = snapshot_of(NODES)
+    snapshot = build_snapshot(NODES)
     for number in range(6):
         snapshot.set_pod(pod(f"p{number}", on="abc"[number % 3], labels=WEB, affinity=apart(term())))
     snapshot.set_pod(pod("p0", on="a", labels=DB))
     snapshot.delete_pod("p1")
     snapshot.assume(pod_info(pod("new", labels=WEB)), "b")
     snapshot.set_pod(pod("p2", on="c", phase="Failed"))
-    found = {(group.labels["app"], *sorted(group.hosts.items())) for group in snapshot.census.groups()}
+    found = {(group.labels["app"], *sorted(group.hosts.items())) for group in snapshot.census.groups_in_namespaces()}
     assert found == {("web", ("a", 1), ("b", 2), ("c", 1)), ("db", ("a", 1))}
     for name in ("p0", "p3", "p4", "p5", "new"):
         snapshot.delete_pod(name)
-    assert not list(snapshot.census.groups()) and not snapshot.census.apart
+    assert not list(snapshot.census.groups_in_namespaces()) and not snapshot.census.apart

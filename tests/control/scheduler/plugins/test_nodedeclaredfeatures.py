@@ -36,5 +36,9 @@ def test_pod_runs_only_on_nodes_that_declare_its_features(spec, names):
 
 def test_missing_feature_is_reported_and_the_pod_is_retried_when_a_node_has_it():
     decision = decide(pod(hostNetwork=True, hostUsers=False), NODES[:1])
-    assert decision.message() == "0/1 nodes are available: 1 node(s) didn't match Pod's required features."
-    assert queueing_hints.of_node(node("a"), declaring("a", "x")) == {nodedeclaredfeatures.NAME} == decision.plugins
+    assert decision.failure_message() == "0/1 nodes are available: 1 node(s) didn't match Pod's required features."
+    assert (
+        queueing_hints.plugins_for_node_change(node("a"), declaring("a", "x"))
+        == {nodedeclaredfeatures.NAME}
+        == decision.plugins
+    )

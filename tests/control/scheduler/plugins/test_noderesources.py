@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.control.scheduler.plugins.noderesources import BALANCED, FIT
 from minik8s.control.scheduler.pod_info import pod_info
-from minik8s.control.scheduler.snapshot import snapshot_of
+from minik8s.control.scheduler.snapshot import build_snapshot
 from tests.control.scheduler.factories import DEFAULT, node, pod
 
 
@@ -20,7 +20,7 @@ from tests.control.scheduler.factories import DEFAULT, node, pod
 )
 def test_balanced_allocation_scores_the_improvement_in_balance(asked, used, score):
     used.spec.nodeName = "n1"
-    [there] = snapshot_of([node(cpu="4", memory="8Gi")], [used]).nodes()
+    [there] = build_snapshot([node(cpu="4", memory="8Gi")], [used]).nodes()
     assert DEFAULT.scores[BALANCED][0](pod_info(asked), there) == score
 
 
@@ -35,5 +35,5 @@ def test_balanced_allocation_scores_the_improvement_in_balance(asked, used, scor
     ids=["nothing", "containers", "not the pod as a whole", "init containers"],
 )
 def test_least_allocated_node_scores_highest(asked, score):
-    [there] = snapshot_of([node(cpu="4", memory="8Gi")]).nodes()
+    [there] = build_snapshot([node(cpu="4", memory="8Gi")]).nodes()
     assert DEFAULT.scores[FIT][0](pod_info(asked), there) == score

@@ -4,10 +4,10 @@ import msgspec
 import pytest
 
 from minik8s.api.storage_v1 import CSINode, VolumeAttachment
-from minik8s.control.scheduler.plugins.nodevolumelimits import Attached, prepare_filter
-from minik8s.control.scheduler.plugins.volumebinding import Storage
+from minik8s.control.scheduler.plugins.nodevolumelimits import AttachedVolumes, prepare_filter
+from minik8s.control.scheduler.plugins.volumebinding import StorageObjects
 from minik8s.control.scheduler.pod_info import pod_info
-from minik8s.control.scheduler.snapshot import snapshot_of
+from minik8s.control.scheduler.snapshot import build_snapshot
 from tests.api.storage import claim, storageclass, volume
 from tests.control.scheduler.factories import node, pod
 
@@ -38,7 +38,7 @@ def storage(kind="csi"):
             source = source | {"volumeHandle": name}
         volumes[f"v{name}"] = volume(f"v{name}", **{kind: source})
         claims[f"d/{name}"] = claim(name, volumeName=f"v{name}")
-    return Storage(claims, volumes, {"fast": storageclass(provisioner=DRIVER)})
+    return StorageObjects(claims, volumes, {"fast": storageclass(provisioner=DRIVER)})
 
 
 @pytest.mark.parametrize(
@@ -67,8 +67,8 @@ def storage(kind="csi"):
     ],
 )
 def test_node_accepts_volumes_up_to_the_driver_limit(count, asked, running, attached, fits):
-    snapshot = snapshot_of([node("n1"), node("n2")], [using("x", *running, on="n1")])
-    state = Attached({"n1": limits(count)}, {name: attachment(name) for name in attached})
+    snapshot = build_snapshot([node("n1"), node("n2")], [using("x", *running, on="n1")])
+    state = AttachedVolumes({"n1": limits(count)}, {name: attachment(name) for name in attached})
     info = pod_info(using("p", *asked))
     allows = prepare_filter(info, storage(), state)
     reasons = [tuple(allows(info, one)) if allows else () for one in snapshot.nodes()]
@@ -77,4 +77,4 @@ def test_node_accepts_volumes_up_to_the_driver_limit(count, asked, running, atta
 
 def test_other_volumes_do_not_count():
     info = pod_info(using("p", "a"))
-    assert prepare_filter(info, storage("hostPath"), Attached({"n1": limits(0)})) is None
+    assert prepare_filter(info, storage("hostPath"), AttachedVolumes({"n1": limits(0)})) is None

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from minik8s.api.core_v1 import Service
-from minik8s.control.scheduler.snapshot import snapshot_of
+from minik8s.control.scheduler.snapshot import build_snapshot
 from tests.control.scheduler.factories import decide, decide_on, feasible, node, pod
 
 ZONE = "topology.kubernetes.io/zone"
@@ -101,7 +101,7 @@ def test_tainted_nodes_count_unless_the_taints_policy_is_honor(more, expected):
 
 def test_messages_are_upstreams():
     asked = pod(labels=WEB, topologySpreadConstraints=[spread(HOST, minDomains=4)])
-    assert decide(asked, [*nodes(n1="A", n2="B"), node("n3")], web(n1=1, n2=1)).message() == (
+    assert decide(asked, [*nodes(n1="A", n2="B"), node("n3")], web(n1=1, n2=1)).failure_message() == (
         "0/3 nodes are available: 1 node(s) didn't match pod topology spread constraints (missing required label), "
         "2 node(s) didn't match pod topology spread constraints."
     )
@@ -139,5 +139,5 @@ def test_pods_of_a_service_are_spread_without_a_controller():
     running = [*web(n1=2), pod("x", cpu="500m", on="n3")]
     cluster = nodes(n1="A", n3="B")
     for services, expected in (([], "n1"), ([service], "n3")):
-        snapshot = snapshot_of(cluster, running, services=services)
+        snapshot = build_snapshot(cluster, running, services=services)
         assert {decide_on(snapshot, pod(labels=WEB), seed).node for seed in range(5)} == {expected}

@@ -2,19 +2,19 @@
 
 import pytest
 
-from minik8s.control.scheduler.cycle import fewest_first, most_first, stretch
+from minik8s.control.scheduler.scheduling_cycle import normalize_min_max, normalize_reversed, normalize_to_highest
 from tests.control.scheduler.factories import decide, node, pod
 
 
 @pytest.mark.parametrize(
     ("scale", "measured", "scores"),
     [
-        (most_first, [20, 0, 80], [25, 0, 100]),
-        (most_first, [0, 0], [0, 0]),
-        (fewest_first, [0, 1, 3], [100, 67, 0]),
-        (fewest_first, [0, 0], [100, 100]),
-        (stretch, [-100, -71, 0], [0, 28, 100]),
-        (stretch, [5, 5], [0, 0]),
+        (normalize_to_highest, [20, 0, 80], [25, 0, 100]),
+        (normalize_to_highest, [0, 0], [0, 0]),
+        (normalize_reversed, [0, 1, 3], [100, 67, 0]),
+        (normalize_reversed, [0, 0], [100, 100]),
+        (normalize_min_max, [-100, -71, 0], [0, 28, 100]),
+        (normalize_min_max, [5, 5], [0, 0]),
     ],
 )
 def test_scores_are_normalized_across_nodes(scale, measured, scores):

@@ -8,7 +8,7 @@ from minik8s.api.core_v1 import Pod, Volume
 from minik8s.api.meta_v1 import OwnerReference
 from minik8s.api.storage_v1 import CSIDriver, CSIStorageCapacity
 from minik8s.api.volumes import volume_matching
-from minik8s.control.scheduler.plugins.volumebinding import Storage, needs
+from minik8s.control.scheduler.plugins.volumebinding import StorageObjects, pod_volume_needs
 from minik8s.control.scheduler.pod_info import pod_info
 from minik8s.control.scheduler.snapshot import NodeInfo
 from tests.api.storage import claim, held, named_node, on_node, storageclass, volume
@@ -28,12 +28,12 @@ def pod(*names):
 
 def storage(asked=(), volumes=(), which=LATE):
     named = {f"d/{one.metadata.name}": one for one in asked}
-    return Storage(named, {one.metadata.name: one for one in volumes}, {"fast": which})
+    return StorageObjects(named, {one.metadata.name: one for one in volumes}, {"fast": which})
 
 
 def reasons(found, *names):
     """The reasons against each node."""
-    wanted = needs(pod(*(one.metadata.name for one in found.claims.values())), found)
+    wanted = pod_volume_needs(pod(*(one.metadata.name for one in found.claims.values())), found)
     assert not wanted.refusal
     info = pod_info(pod())
     return [" ".join(wanted.filter_node(info, NodeInfo(name, named_node(name)))) for name in names]
@@ -51,7 +51,7 @@ def reasons(found, *names):
     ],
 )
 def test_immediate_claims_must_be_bound_before_scheduling(asked, which, why):
-    refusal = needs(pod("c"), storage(asked, which=which)).refusal
+    refusal = pod_volume_needs(pod("c"), storage(asked, which=which)).refusal
     assert refusal.endswith(why)
     assert bool(refusal) is bool(why)
 
@@ -59,12 +59,14 @@ def test_immediate_claims_must_be_bound_before_scheduling(asked, which, why):
 def test_ephemeral_claim_must_be_owned_by_the_pod():
     one = pod()
     one.spec.volumes = [msgspec.convert({"name": "x", "ephemeral": {}}, Volume)]
-    assert needs(one, storage()).refusal.endswith('create the persistentvolumeclaim "p-x"')
+    assert pod_volume_needs(one, storage()).refusal.endswith('create the persistentvolumeclaim "p-x"')
     stranger = claim("p-x")
-    assert needs(one, storage([stranger])).refusal == "PVC d/p-x was not created for pod d/p (pod is not owner)"
+    assert (
+        pod_volume_needs(one, storage([stranger])).refusal == "PVC d/p-x was not created for pod d/p (pod is not owner)"
+    )
     owner = {"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": "p", "controller": True}
     stranger.metadata.ownerReferences = [msgspec.convert(owner, OwnerReference)]
-    assert needs(one, storage([stranger])).waiting == [stranger]
+    assert pod_volume_needs(one, storage([stranger])).waiting == [stranger]
 
 
 def test_a_pod_follows_its_volume():
@@ -80,7 +82,7 @@ def test_free_volume_is_matched_to_only_one_claim():
     volumes = [volume("a", nodeAffinity=on_node("n1")), volume("b"), volume("w", storageClassName="slow")]
     found = storage([claim("c"), claim("d")], volumes, STATIC)
     assert reasons(found, "n1", "n2") == ["", "node(s) didn't find available persistent volumes to bind"]
-    chosen = needs(pod("c", "d"), found).choose(named_node("n1"))
+    chosen = pod_volume_needs(pod("c", "d"), found).choose_volumes(named_node("n1"))
     assert [one.metadata.name for _, one in chosen] == ["a", "b"]
 
 

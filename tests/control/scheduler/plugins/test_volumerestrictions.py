@@ -5,9 +5,9 @@ import random
 import pytest
 
 from minik8s.control.scheduler.plugins import volumerestrictions
-from minik8s.control.scheduler.plugins.defaultpreemption import search
+from minik8s.control.scheduler.plugins.defaultpreemption import find_candidates
 from minik8s.control.scheduler.pod_info import pod_info
-from minik8s.control.scheduler.snapshot import snapshot_of
+from minik8s.control.scheduler.snapshot import build_snapshot
 from tests.api.storage import claim
 from tests.control.scheduler.factories import node, pod
 
@@ -23,7 +23,7 @@ def using(name, *, on="", priority=0, **source):
 
 def judged(asked, running, claims=None):
     """The reasons against a pod on n1, which has `running`, and on n2."""
-    snapshot, info = snapshot_of([node("n1"), node("n2")], running), pod_info(asked)
+    snapshot, info = build_snapshot([node("n1"), node("n2")], running), pod_info(asked)
     allows = volumerestrictions.prepare_filter(info, snapshot, claims or {})
     return [tuple(allows(info, one)) if allows else () for one in snapshot.nodes()]
 
@@ -42,14 +42,14 @@ def test_read_write_once_pod_claim_is_used_by_one_pod(mode, running, expected):
 
 def test_a_more_important_pod_takes_the_claim_of_another():
     claims, running = {"d/c": claim(accessModes=["ReadWriteOncePod"])}, [using("x", on="n1")]
-    snapshot, info = snapshot_of([node("n1"), node("n2")], running), pod_info(using("p", priority=5))
+    snapshot, info = build_snapshot([node("n1"), node("n2")], running), pod_info(using("p", priority=5))
 
     def filters_for(info, snapshot):
         allows = volumerestrictions.prepare_filter(info, snapshot, claims)
         return {volumerestrictions.NAME: allows} if allows else {}
 
     allows = filters_for(info, snapshot)[volumerestrictions.NAME]
-    found = search(
+    found = find_candidates(
         info,
         snapshot,
         {one.name: allows(info, one) for one in snapshot.nodes()},
@@ -58,7 +58,7 @@ def test_a_more_important_pod_takes_the_claim_of_another():
         budgets=[],
         filters_for=filters_for,
         rng=random.Random(1),
-    ).best()
+    ).pick_best_candidate()
     assert (found.node, [victim.uid for victim in found.victims]) == ("n1", ["x"])
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.control.scheduler.plugins import volumezone
 from minik8s.control.scheduler.pod_info import pod_info
-from minik8s.control.scheduler.snapshot import snapshot_of
+from minik8s.control.scheduler.snapshot import build_snapshot
 from tests.api.storage import volume
 from tests.control.scheduler.factories import node, pod
 
@@ -25,6 +25,6 @@ def test_a_labelled_volume_is_used_where_it_is(labels, on_node, is_there):
     there = volume()
     there.metadata.labels = labels
     allows, info = volumezone.prepare_filter([there]), pod_info(pod())
-    [found] = snapshot_of([node(labels=on_node)]).nodes()
+    [found] = build_snapshot([node(labels=on_node)]).nodes()
     reasons = tuple(allows(info, found)) if allows else ()
     assert reasons == (() if is_there else ("node(s) had no available volume zone",))

@@ -13,13 +13,13 @@ import pytest
 from minik8s.api.core_v1 import Namespace, Node, Pod, Service
 from minik8s.control.scheduler.plugins import interpodaffinity, podtopologyspread
 from minik8s.control.scheduler.pod_info import pod_info
-from minik8s.control.scheduler.snapshot import snapshot_of
+from minik8s.control.scheduler.snapshot import build_snapshot
 from tests.control.scheduler.factories import decide_on, filters_for, profile
 from tests.control.scheduler.upstream.cases import CASES
 
 VERDICTS = json.loads(Path(__file__).with_name("verdicts.json").read_text())
 MEASURES = {
-    interpodaffinity.NAME: interpodaffinity.wishes_for,
+    interpodaffinity.NAME: interpodaffinity.preferred_term_weights,
     podtopologyspread.NAME: podtopologyspread.weighted_pod_counts,
 }
 
@@ -65,7 +65,7 @@ def test_scheduling_result_matches_upstream(case, verdict):
     others = {"Namespace": [], "Service": [], "ReplicaSet": []}
     for one in case.others:
         others[one["kind"]].append(one)
-    snapshot = snapshot_of(
+    snapshot = build_snapshot(
         msgspec.convert(case.nodes, list[Node]),
         msgspec.convert(case.running, list[Pod]),
         msgspec.convert(others["Namespace"], list[Namespace]),

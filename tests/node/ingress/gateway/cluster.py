@@ -18,7 +18,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
 from minik8s.client.client import Client
 from minik8s.client.unstructured import PartialObject
-from minik8s.cluster.addons.gateway_api.definitions import definitions
+from minik8s.cluster.addons.gateway_api.definitions import gateway_api_crds
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.request.users import User
 from minik8s.kit.time.clock import SystemClock
@@ -114,13 +114,13 @@ async def gateway_cluster(nginx: str = "") -> AsyncIterator[GatewayCluster]:
         client = Client(api.as_user(user), field_manager="ingress-controller")
         made = IngressController(ingress, client, clock=SystemClock(), rng=random.Random(1))
         async with running(made.run()):
-            for document in definitions():
+            for document in gateway_api_crds():
                 await admin.create(CUSTOMRESOURCEDEFINITIONS, document)
             await admin.create(NAMESPACES, {"metadata": {"name": "other", "labels": {"team": "b"}}})
             cluster = GatewayCluster(admin, stack)
 
             async def is_ready() -> bool:
-                for document in definitions():
+                for document in gateway_api_crds():
                     await admin.list(Kind(PartialObject, GROUP, "v1", document["spec"]["names"]["plural"]))
                 return bool((await admin.list(GATEWAYCLASSES)).items)
 

@@ -8,7 +8,7 @@ import pytest
 
 from minik8s.api.core_v1 import Service
 from minik8s.api.discovery_v1 import EndpointSlice
-from minik8s.node.ingress.http.verification import BackendIdentity, fault
+from minik8s.node.ingress.http.backend_tls_verification import ExpectedBackendIdentity, certificate_error
 from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
 from tests.node.ingress.factories import address_of, service_document, slice_document
 from tests.node.ingress.gateway.cases import Case, adding_to
@@ -813,9 +813,9 @@ def stream_route(name: str, to: Any, hosts: Iterable[str] = (), parent: Any = "f
 def relayed(world: World, host: str = "", port: int = 443) -> str:
     """The Service that gets a connection; "" if it is closed."""
     routes = world.table.get((world.addresses["default/front"][0], port))
-    listener_routes = routes and routes.listener(host)
-    entry = listener_routes and listener_routes.first(host)
-    backend = entry and entry.rule.choose(0.0)
+    listener_routes = routes and routes.listener_for_host(host)
+    entry = listener_routes and listener_routes.find_stream_entry(host)
+    backend = entry and entry.rule.choose_backend(0.0)
     return service_at(backend.target.endpoints) if backend and backend.target.endpoints else ""
 
 
@@ -976,7 +976,7 @@ def _() -> None:
 def _() -> None:
     world = World(PORTS, tcp_route("r", [{"name": "v1", "weight": 3}, {"name": "v2", "weight": 1}]))
     [entry] = world.table[world.addresses["default/front"][0], 9000].listeners[""].hosts[""]
-    chosen = [entry.rule.choose(share / 100) for share in range(100)]
+    chosen = [entry.rule.choose_backend(share / 100) for share in range(100)]
     assert [service_at(each.target.endpoints) for each in chosen if each].count("v1") == 75
 
 
@@ -1042,7 +1042,9 @@ def _() -> None:
 def _() -> None:
     certificate = {"subjectAltName": (("DNS", "*.example.com"), ("URI", "spiffe://abc.example.com/id"))}
     names = {"abc.example.com": True, "a.b.example.com": False, "spiffe://abc.example.com/id": True, "x.y": False}
-    assert {name: not fault(BackendIdentity("h", names=(name,)), certificate) for name in names} == names
+    assert {
+        name: not certificate_error(ExpectedBackendIdentity("h", names=(name,)), certificate) for name in names
+    } == names
 
 
 def test_a_filter_that_is_not_supported_refuses_its_rule_alone() -> None:

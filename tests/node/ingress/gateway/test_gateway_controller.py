@@ -14,7 +14,7 @@ import pytest
 
 from minik8s.api.apiextensions_v1 import CUSTOMRESOURCEDEFINITIONS
 from minik8s.api.core_v1 import CONFIGMAPS, SECRETS
-from minik8s.kit.crypto.tls import Authority, client_context, present, server_context
+from minik8s.kit.crypto.tls import CertificateAuthority, client_context, server_context, set_reloading_certificate
 from minik8s.node.ingress.gateway.kinds import (
     BACKENDTLSPOLICIES,
     GATEWAYCLASSES,
@@ -105,7 +105,7 @@ async def test_without_the_kinds_nothing_is_served():
 
 @scenario
 async def test_tls_is_passed_through_or_reencrypted_to_the_backend(tmp_path: Path):
-    authority = Authority(tmp_path, "ca")
+    authority = CertificateAuthority(tmp_path, "ca")
     served = server_context(authority.issue("web", user="web", hosts=["web.example"]))
     trusting = ssl.create_default_context(cafile=str(authority.cert_file))
     async with gateway_cluster() as cluster:
@@ -147,13 +147,13 @@ async def test_tls_is_passed_through_or_reencrypted_to_the_backend(tmp_path: Pat
 @scenario
 async def test_clients_and_gateways_authenticate_with_certificates(tmp_path: Path):
     """HTTPS with certificates on both sides: of clients for the Gateway, and of the Gateway for a backend."""
-    authority = Authority(tmp_path, "ca")
+    authority = CertificateAuthority(tmp_path, "ca")
     own = authority.issue("gateway", user="gateway", hosts=["web.example"])
     served = server_context(authority.issue("web", user="web", hosts=["web.example"]), require_client=True)
     anonymous = ssl.create_default_context(cafile=str(authority.cert_file))
     known = client_context(authority.issue("client", user="client"))
     stranger = ssl.create_default_context(cafile=str(authority.cert_file))
-    present(stranger, Authority(tmp_path / "other", "ca").issue("client", user="client"))
+    set_reloading_certificate(stranger, CertificateAuthority(tmp_path / "other", "ca").issue("client", user="client"))
     async with gateway_cluster() as cluster:
         await cluster.serve("web", tls=served)
         data = {"ca.crt": authority.cert_file.read_text()}

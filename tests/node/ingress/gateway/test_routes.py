@@ -4,7 +4,7 @@ import msgspec
 import pytest
 from multidict import CIMultiDict
 
-from minik8s.node.ingress.gateway.filters import modify, modify_request
+from minik8s.node.ingress.gateway.filters import modify_headers, modify_request_headers
 from minik8s.node.ingress.gateway.kinds import GRPCRoute, HeaderModifier
 from tests.node.ingress.gateway.world import Document, World, gateway, listener, made, match, route, rule
 
@@ -52,14 +52,14 @@ def test_names_of_parameters_are_compared_exactly():
 
 def test_an_added_cookie_is_a_header_of_its_own():
     headers = CIMultiDict([("Set-Cookie", "a=1"), ("Set-Cookie", "b=2")])
-    modify(headers, msgspec.convert({"add": [{"name": "set-cookie", "value": "c=3"}]}, HeaderModifier))
+    modify_headers(headers, msgspec.convert({"add": [{"name": "set-cookie", "value": "c=3"}]}, HeaderModifier))
     assert headers.getall("Set-Cookie") == ["a=1", "b=2", "c=3"]
 
 
 def test_a_client_cannot_get_around_a_filter_with_underscores():
     headers = CIMultiDict(X_User="admin", X_Role="admin", X_Other="1")
     modifier = {"set": [{"name": "X-User", "value": "guest"}], "remove": ["x-role"]}
-    modify_request(headers, msgspec.convert(modifier, HeaderModifier))
+    modify_request_headers(headers, msgspec.convert(modifier, HeaderModifier))
     assert dict(headers) == {"X_Other": "1", "X-User": "guest"}
 
 

@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 import uvloop
 
-from minik8s.kit.crypto.tls import Authority, server_context
+from minik8s.kit.crypto.tls import CertificateAuthority, server_context
 from minik8s.node.ingress.gateway.http_routes import HttpRule, WeightedBackend
 from minik8s.node.ingress.gateway.matching import HttpMatch
-from minik8s.node.ingress.gateway.streams import StreamProxy
-from minik8s.node.ingress.gateway.table import ListenerRoutes, PortRoutes, RouteEntry
+from minik8s.node.ingress.gateway.routing_table import ListenerRoutes, PortRoutes, RouteTableEntry
+from minik8s.node.ingress.gateway.streams import TcpTlsProxy
 from minik8s.node.ingress.reverse_proxy.backends import Endpoint
 from minik8s.node.ingress.reverse_proxy.paths import PathRule
-from minik8s.node.ingress.reverse_proxy.upstream import Target
+from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget
 
 
 async def locate(endpoint: Endpoint) -> Endpoint:
@@ -25,7 +25,7 @@ async def locate(endpoint: Endpoint) -> Endpoint:
 
 @pytest.mark.parametrize("loop_factory", [uvloop.new_event_loop, asyncio.new_event_loop])
 def test_a_terminated_connection_reaches_a_backend_that_speaks_first(loop_factory, tmp_path: Path):
-    authority = Authority(tmp_path, "ca")
+    authority = CertificateAuthority(tmp_path, "ca")
     served = server_context(authority.issue("front", user="front", hosts=["web.example"]))
     trusting = ssl.create_default_context(cafile=str(authority.cert_file))
 
@@ -36,14 +36,14 @@ def test_a_terminated_connection_reaches_a_backend_that_speaks_first(loop_factor
 
     async def scenario() -> None:
         backend = await asyncio.start_server(greet, "127.0.0.1", 0)
-        target = Target((Endpoint(*backend.sockets[0].getsockname()),))
-        entry = RouteEntry(HttpMatch(PathRule("/")), HttpRule(backends=(WeightedBackend(target),)), ("", "", 0))
+        target = BackendTarget((Endpoint(*backend.sockets[0].getsockname()),))
+        entry = RouteTableEntry(HttpMatch(PathRule("/")), HttpRule(backends=(WeightedBackend(target),)), ("", "", 0))
         listener = ListenerRoutes(mode="Terminate", hosts={"web.example": [entry]})
         routes = PortRoutes(has_tls=True, listeners={"web.example": listener})
-        proxy = StreamProxy(lambda: routes, served, asyncio.Protocol, served, locate)
+        proxy = TcpTlsProxy(lambda: routes, served, asyncio.Protocol, served, locate)
         accepted = socket.create_server(("127.0.0.1", 0))
         port = accepted.getsockname()[1]
-        async with asyncio.timeout(60), backend, proxy.accepting(accepted):
+        async with asyncio.timeout(60), backend, proxy.accept_connections(accepted):
             reader, writer = await asyncio.open_connection(
                 "127.0.0.1", port, ssl=trusting, server_hostname="web.example"
             )
@@ -76,13 +76,13 @@ def test_connections_are_accepted_again_after_a_failure(loop_factory):
 
     async def scenario() -> None:
         backend = await asyncio.start_server(greet, "127.0.0.1", 0)
-        target = Target((Endpoint(*backend.sockets[0].getsockname()),))
-        entry = RouteEntry(HttpMatch(PathRule("/")), HttpRule(backends=(WeightedBackend(target),)), ("", "", 0))
+        target = BackendTarget((Endpoint(*backend.sockets[0].getsockname()),))
+        entry = RouteTableEntry(HttpMatch(PathRule("/")), HttpRule(backends=(WeightedBackend(target),)), ("", "", 0))
         routes = PortRoutes(listeners={"": ListenerRoutes(mode="TCP", hosts={"": [entry]})})
         unused = ssl.create_default_context()
-        proxy = StreamProxy(lambda: routes, unused, asyncio.Protocol, unused, locate)
+        proxy = TcpTlsProxy(lambda: routes, unused, asyncio.Protocol, unused, locate)
         accepted = FailingOnce(fileno=socket.create_server(("127.0.0.1", 0)).detach())
-        async with asyncio.timeout(60), backend, proxy.accepting(accepted):
+        async with asyncio.timeout(60), backend, proxy.accept_connections(accepted):
             reader, writer = await asyncio.open_connection(*accepted.getsockname())
             assert await reader.readline() == b"welcome\n"
             writer.close()

@@ -12,8 +12,8 @@ import msgspec
 from multidict import CIMultiDict
 
 from minik8s.api.core_v1 import ConfigMap
-from minik8s.kit.crypto.tls import Authority
-from minik8s.node.ingress.gateway.addresses import assign
+from minik8s.kit.crypto.tls import CertificateAuthority
+from minik8s.node.ingress.gateway.addresses import assign_addresses
 from minik8s.node.ingress.gateway.backend_tls import TlsPolicies
 from minik8s.node.ingress.gateway.kinds import (
     GROUP,
@@ -29,13 +29,13 @@ from minik8s.node.ingress.gateway.kinds import (
     UDPRoute,
 )
 from minik8s.node.ingress.gateway.proxy import GatewayProxy
-from minik8s.node.ingress.gateway.references import CertificateObjects, Grants
-from minik8s.node.ingress.gateway.render import CONTROLLER, ClusterState, ours, render
-from minik8s.node.ingress.gateway.statuses import ROUTES, statuses
+from minik8s.node.ingress.gateway.references import CertificateSources, ReferenceGrantIndex
+from minik8s.node.ingress.gateway.render import CONTROLLER, ClusterState, managed_gateways, render
+from minik8s.node.ingress.gateway.status_documents import ROUTES, build_statuses
 from minik8s.node.ingress.http.backend_call import BackendRequest
 from minik8s.node.ingress.http.exchange import ClientConnection, ClientRequest, ProxyResponse
 from minik8s.node.ingress.reverse_proxy.backends import Endpoint, IngressBackends
-from minik8s.node.ingress.reverse_proxy.upstream import Target
+from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget
 from tests.node.ingress.factories import address_of, backends
 
 Document = dict[str, Any]
@@ -119,17 +119,19 @@ def listener_set(
 def authority() -> str:
     """A CA certificate."""
     with tempfile.TemporaryDirectory() as directory:
-        return Authority(Path(directory), "ca").cert_file.read_text()
+        return CertificateAuthority(Path(directory), "ca").cert_file.read_text()
 
 
 class Recorder:
     """Stands for the backends: answers each request with 200, and remembers it."""
 
     def __init__(self, headers: Mapping[str, str] = {}) -> None:
-        self.heard: list[tuple[Target, BackendRequest]] = []
+        self.heard: list[tuple[BackendTarget, BackendRequest]] = []
         self.headers = headers
 
-    async def ask(self, target: Target, request: BackendRequest, inform: object = None) -> ProxyResponse:
+    async def send_request(
+        self, target: BackendTarget, request: BackendRequest, inform: object = None
+    ) -> ProxyResponse:
         self.heard.append((target, request))
         return ProxyResponse(200, CIMultiDict(self.headers))
 
@@ -153,21 +155,21 @@ class World:
         config_maps = {"default/ca": config_map, "other/ca": config_map, "default/no-ca": damaged}
         policies = TlsPolicies(of_kind["BackendTLSPolicy"], config_maps)
         secrets = {name: name.encode() for name in certificates}
-        gateways = ours(of_kind["Gateway"], classes)
-        self.addresses = assign(gateways, IPv4Network("127.1.2.0/28"), {})
+        gateways = managed_gateways(of_kind["Gateway"], classes)
+        self.addresses = assign_addresses(gateways, IPv4Network("127.1.2.0/28"), {})
         self.table, reports = render(
             ClusterState(
                 gateways=gateways,
                 routes=routes,
                 listener_sets=of_kind["ListenerSet"],
-                objects=CertificateObjects(Grants(of_kind["ReferenceGrant"]), secrets, config_maps),
+                objects=CertificateSources(ReferenceGrantIndex(of_kind["ReferenceGrant"]), secrets, config_maps),
                 backends=services or _services(),
                 labels=NAMESPACES,
                 addresses=self.addresses,
                 policies=policies,
             )
         )
-        self.statuses = statuses(classes, routes, policies, reports)
+        self.statuses = build_statuses(classes, routes, policies, reports)
         self.recorder = Recorder(answers)
         self._proxy = GatewayProxy(lambda: self.table, self.recorder)  # type: ignore[arg-type]
 

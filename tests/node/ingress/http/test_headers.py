@@ -17,7 +17,7 @@ def test_forwarded_headers_of_clients_are_replaced():
         ("X-Secret", "1"),
         ("Proxy", "http://evil"),
     ]
-    sent = headers.to_backend(given, client="1.2.3.4", authority="a.b", scheme="https", port=443)
+    sent = headers.headers_for_backend(given, client="1.2.3.4", authority="a.b", scheme="https", port=443)
     assert sent.getall("Accept") == ["a", "b"]
     assert (sent["X-Forwarded-For"], sent["X-Original-Forwarded-For"]) == ("1.2.3.4", "6.6.6.6")
     assert (sent["X-Forwarded-Proto"], sent["X-Forwarded-Port"]) == ("https", "443")
@@ -31,9 +31,9 @@ def test_forwarded_headers_of_clients_are_replaced():
 def test_the_host_is_a_name_without_its_port(authority, host):
     if host is None:
         with pytest.raises(ValueError, match="is not a host"):
-            headers.host_of(authority)
+            headers.parse_host_header(authority)
     else:
-        assert headers.host_of(authority) == host
+        assert headers.parse_host_header(authority) == host
 
 
 @pytest.mark.parametrize(
@@ -41,4 +41,4 @@ def test_the_host_is_a_name_without_its_port(authority, host):
     [("Upgrade", "websocket", "websocket"), ("keep-alive", "websocket", ""), ("Upgrade", "h2c", "")],
 )
 def test_upgrade_headers_are_passed_on(connection, upgrade, expected):
-    assert headers.upgrade_of([("Connection", connection), ("Upgrade", upgrade)]) == expected
+    assert headers.upgrade_protocol([("Connection", connection), ("Upgrade", upgrade)]) == expected

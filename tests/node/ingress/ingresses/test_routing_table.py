@@ -20,7 +20,7 @@ def table(*ingresses: Ingress) -> RoutingTable:
 def answers(found: RoutingTable, url: str) -> str:
     """The name of the service that answers for HOST/PATH; empty: none."""
     host, slash, path = url.partition("/")
-    route = found.find(host, slash + path)
+    route = found.find_route(host, slash + path)
     return next(name for name in NAMES if (address_of(name),) == route.endpoints) if route else ""
 
 
@@ -83,7 +83,7 @@ def test_a_backend_is_found_by_the_name_or_number_of_its_port():
     rules = [("h", "/1", 80), ("h", "/2", "http"), ("h", "/3", 9090), ("h", "/4", "metrics")]
     paths = [{"path": path, "pathType": "Exact", "backend": backend("a", port)} for _, path, port in rules]
     made = render([ingress(rules=[{"host": "h", "http": {"paths": paths}}])], found)
-    assert [made.find("h", path).endpoints for _, path, _ in rules] == [(http,), (http,), (metrics,), (metrics,)]
+    assert [made.find_route("h", path).endpoints for _, path, _ in rules] == [(http,), (http,), (metrics,), (metrics,)]
 
 
 @pytest.mark.parametrize(
@@ -97,7 +97,7 @@ def test_a_backend_is_found_by_the_name_or_number_of_its_port():
 def test_ready_endpoints_are_used_or_else_serving_ones(conditions: dict[str, bool], is_asked: bool):
     slices = [msgspec.convert(slice_document("a", address_of("a"), **conditions), EndpointSlice)]
     services = [msgspec.convert(service_document("a"), Service)]
-    route = render([ingress(("h", "/", "a"))], IngressBackends(services, slices)).find("h", "/")
+    route = render([ingress(("h", "/", "a"))], IngressBackends(services, slices)).find_route("h", "/")
     assert route is not None
     assert route.endpoints == ((address_of("a"),) if is_asked else ())
 
@@ -105,7 +105,7 @@ def test_ready_endpoints_are_used_or_else_serving_ones(conditions: dict[str, boo
 def test_hosts_with_tls_have_a_certificate():
     tls = [{"hosts": ["a.x", "*.y"], "secretName": "s"}, {"secretName": "t"}, {"hosts": ["z"]}]
     made = render([ingress(("h", "/", "a"), tls=tls)], backends("a"), certificates=["default/s", "default/t"])
-    found = {host: made.secret(host) for host in ("a.x", "b.y", "h", "z", "else")}
+    found = {host: made.tls_secret_for(host) for host in ("a.x", "b.y", "h", "z", "else")}
     assert found == {"a.x": "default/s", "b.y": "default/s", "h": "default/t", "z": "", "else": None}
     assert made.errors == {}
 
@@ -134,4 +134,4 @@ def test_host_with_its_own_rules_does_not_inherit_tls():
     plain, secure = ingress(("plain.example", "/", "b")), ingress(("s.example", "/", "c"), tls=tls)
     found = table(ingress(("", "/", "a"), tls=tls), plain, secure)
     assert [found.has_tls(host) for host in ("other.example", "plain.example", "s.example")] == [True, False, True]
-    assert found.secret("plain.example") == "default/web", "better than a fake one, for who asks for it"
+    assert found.tls_secret_for("plain.example") == "default/web", "better than a fake one, for who asks for it"

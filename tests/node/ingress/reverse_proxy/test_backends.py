@@ -8,7 +8,7 @@ from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.api.networking_v1 import IngressBackend
 from minik8s.node.ingress.reverse_proxy.backends import Endpoint, IngressBackends
 from minik8s.node.ingress.reverse_proxy.external_names import ExternalNameResolver
-from minik8s.node.ingress.reverse_proxy.upstream import Upstream
+from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 from tests.clocks import HandClock
 from tests.control.apiserver.harness import scenario
 from tests.node.ingress.factories import backend, service_document, slice_document
@@ -32,7 +32,7 @@ def external(name, **spec):
 def found(service, port=80):
     other = msgspec.convert(service_document("other"), Service)
     slices = msgspec.convert(slice_document("other", Endpoint("10.0.0.9", 8080)), EndpointSlice)
-    return IngressBackends([service, other], [slices]).find(
+    return IngressBackends([service, other], [slices]).find_endpoints(
         "default", msgspec.convert(backend("web", port), IngressBackend)
     )
 
@@ -57,8 +57,8 @@ def test_pods_with_addresses_of_both_ip_families_are_reached_by_ipv4():
     endpoints = Endpoint("fd00::9", 8080), Endpoint("10.0.0.9", 8080)
     slices = [msgspec.convert(slice_document("web", each), EndpointSlice) for each in endpoints]
     wanted = msgspec.convert(backend("web", 80), IngressBackend)
-    assert IngressBackends([service], slices).find("default", wanted) == (endpoints[1],)
-    assert IngressBackends([service], slices[:1]).find("default", wanted) == (endpoints[0],)
+    assert IngressBackends([service], slices).find_endpoints("default", wanted) == (endpoints[1],)
+    assert IngressBackends([service], slices[:1]).find_endpoints("default", wanted) == (endpoints[0],)
 
 
 @pytest.mark.parametrize("name", ["localhost", "a.localhost.", "127.0.0.1", "0.0.0.0", "169.254.1.1"])
@@ -72,11 +72,11 @@ async def test_external_name_is_requested_at_its_resolved_address():
     async with program("a") as a:
 
         class Known(ExternalNameResolver):
-            async def address_of(self, name):
+            async def resolve(self, name):
                 assert name == "app.example"
                 return a.ip
 
-        upstream = Upstream(Known(HandClock(0.0)))
+        upstream = UpstreamClient(Known(HandClock(0.0)))
         service = external("app.example", ports=[{"port": 80, "targetPort": a.port}])
         async with proxying(EVERYTHING, upstream=upstream, external=[service]) as port:
             assert (await ask(port))["name"] == "a"
@@ -95,7 +95,7 @@ async def test_a_name_that_leads_to_the_machine_itself_has_no_address():
     names = ExternalNameResolver(clock, look_up)
     for at_s in (0, 9, 11):
         clock.at_s = at_s
-        assert await names.address_of("good") == "192.0.2.7"
+        assert await names.resolve("good") == "192.0.2.7"
     assert asked == ["good", "good"]
     with pytest.raises(OSError, match="outside"):
-        await names.address_of("bad")
+        await names.resolve("bad")

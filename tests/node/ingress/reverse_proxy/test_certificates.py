@@ -6,7 +6,7 @@ from pathlib import Path
 from cryptography.hazmat.primitives import serialization
 
 from minik8s.api.core_v1 import Secret
-from minik8s.kit.crypto.tls import Authority
+from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.node.ingress.reverse_proxy.certificates import HostCertificates
 
 
@@ -16,7 +16,7 @@ def secret(certificate: bytes, key: bytes) -> Secret:
 
 
 def test_encrypted_key_is_skipped_without_a_password_prompt(tmp_path: Path):
-    certificate, key, _ = Authority(tmp_path, "ca").issue("web", user="web", hosts=["web.example"]).read()
+    certificate, key, _ = CertificateAuthority(tmp_path, "ca").issue("web", user="web", hosts=["web.example"]).read()
     locked = serialization.load_pem_private_key(key, None).private_bytes(
         serialization.Encoding.PEM,
         serialization.PrivateFormat.PKCS8,

@@ -63,7 +63,7 @@ def test_regular_expressions_keep_to_their_type():
 
 def test_an_expression_that_re2_does_not_know_is_refused():
     with pytest.raises(ValueError, match="repetition"):
-        PathRule("/(*)", is_regex=True).check()
+        PathRule("/(*)", is_regex=True).check_regex()
 
 
 @pytest.mark.parametrize(

@@ -15,10 +15,10 @@ from minik8s.api.resource_v1 import RESOURCECLAIMS
 from minik8s.client.client import Client
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.disks.server import serving
-from minik8s.node.kubelet.devices.claim_preparation import ClaimPreparation
-from minik8s.node.kubelet.devices.device_health import DeviceHealth
-from minik8s.node.kubelet.devices.dra_drivers import TYPE, DraDriverError, DraDrivers
-from minik8s.node.kubelet.volumes.csi.registry import CsiDrivers
+from minik8s.node.kubelet.devices.claim_preparation import ResourceClaimPreparer
+from minik8s.node.kubelet.devices.device_health import DeviceHealthCache
+from minik8s.node.kubelet.devices.dra_drivers import TYPE, DraDriverError, DraDriverRegistry
+from minik8s.node.kubelet.volumes.csi.registry import CsiDriverRegistry
 from minik8s.wire.csi import registration_pb2 as registration
 from minik8s.wire.devices import dra_health_pb2 as health
 from minik8s.wire.devices import dra_pb2 as dra
@@ -72,16 +72,16 @@ async def node(folder, driver):
     """A registered driver, the claims of its node, and an administrator's client."""
     async with local_api() as api:
         client = Client(api.as_user(ADMIN), field_manager="test")
-        drivers, reports, rng = DraDrivers(), DeviceHealth(SystemClock()), random.Random(1)
-        registry = CsiDrivers(folder, None, SystemClock(), rng, others={TYPE: drivers})
-        claims = ClaimPreparation(client, drivers, folder / "state", reports)
+        drivers, reports, rng = DraDriverRegistry(), DeviceHealthCache(SystemClock()), random.Random(1)
+        registry = CsiDriverRegistry(folder, None, SystemClock(), rng, others={TYPE: drivers})
+        claims = ResourceClaimPreparer(client, drivers, folder / "state", reports)
         services = {"pluginregistration.Registration": driver, "k8s.io.kubelet.pkg.apis.dra.v1.DRAPlugin": driver}
         async with serving(folder / "gpu.sock", services):
-            await registry.look()
+            await registry.scan_plugin_sockets()
             yield SimpleNamespace(client=client, claims=claims, drivers=drivers, health=reports)
-        await registry.look()
+        await registry.scan_plugin_sockets()
         with pytest.raises(DraDriverError, match=f"DRA driver {NAME} is not registered"):
-            drivers.check(NAME)
+            drivers.check_registered(NAME)
 
 
 async def pods(client, *names, claim="gpus"):
@@ -112,7 +112,7 @@ async def test_a_claim_is_prepared_once_and_released_after_its_last_pod(tmp_path
         assert driver.log == ["prepare gpus"]
         assert [*made.claims.cdi_devices(first, first.spec.containers[0])] == ["example.com/gpu=large"]
         # The next kubelet goes on.
-        claims = ClaimPreparation(made.client, made.drivers, tmp_path / "state", made.health)
+        claims = ResourceClaimPreparer(made.client, made.drivers, tmp_path / "state", made.health)
         assert claims.load() == {first.metadata.uid, second.metadata.uid}
         assert [*claims.cdi_devices(second, second.spec.containers[0])] == ["example.com/gpu=large"]
         await claims.release(first.metadata.uid)
@@ -147,17 +147,17 @@ async def test_a_container_shows_the_health_of_its_devices(tmp_path):
         await made.claims.prepare(pod)
 
         def shown():
-            return made.claims.statuses(pod, pod.spec.containers[0])
+            return made.claims.device_statuses(pod, pod.spec.containers[0])
 
         resource = {"resourceID": "example.com/gpu=large", "health": "Unknown"}
         assert shown() == [{"name": "claim:g/large", "resources": [resource]}]
         hot = health.DeviceHealth(
             device={"pool_name": "n1", "device_name": "large-1"}, health="UNHEALTHY", message="hot"
         )
-        changed = made.health.report(NAME, [hot])
-        assert made.claims.users(changed) == {pod.metadata.uid}
+        changed = made.health.record_report(NAME, [hot])
+        assert made.claims.pods_using_devices(changed) == {pod.metadata.uid}
         assert shown()[0]["resources"] == [resource | {"health": "Unhealthy", "message": "hot"}]
-        assert made.claims.users({(NAME, "n1", "other")}) == set()
+        assert made.claims.pods_using_devices({(NAME, "n1", "other")}) == set()
 
 
 @scenario
@@ -195,8 +195,8 @@ async def test_a_driver_that_hangs_delays_only_pods_with_the_same_claim(tmp_path
 
         [waiting] = await pods(made.client, "waiting", claim="stuck")
         [other] = await pods(made.client, "other")
-        drivers = SimpleNamespace(check=made.drivers.check, call=call)
-        claims = ClaimPreparation(made.client, drivers, tmp_path / "state", made.health)
+        drivers = SimpleNamespace(check_registered=made.drivers.check_registered, call=call)
+        claims = ResourceClaimPreparer(made.client, drivers, tmp_path / "state", made.health)
         async with running(claims.prepare(waiting)):
             await hanging.wait()
             await claims.prepare(other)
@@ -216,14 +216,14 @@ async def test_documented_driver_provides_a_device(tmp_path):
     page = (Path(__file__).parents[4] / "docs/devices.md").read_text()
     (tmp_path / "lamps.py").write_text(page.partition("```python\n")[2].partition("```")[0])
     example = runpy.run_path(str(tmp_path / "lamps.py"))
-    sockets, drivers, rng = tmp_path / "plugins_registry", DraDrivers(), random.Random(1)
-    registry = CsiDrivers(sockets, None, SystemClock(), rng, others={TYPE: drivers})
+    sockets, drivers, rng = tmp_path / "plugins_registry", DraDriverRegistry(), random.Random(1)
+    registry = CsiDriverRegistry(sockets, None, SystemClock(), rng, others={TYPE: drivers})
     async with running(example["main"](tmp_path)):
 
         async def is_registered():
-            await registry.look()
+            await registry.scan_plugin_sockets()
             with contextlib.suppress(DraDriverError):
-                drivers.check("lamps.example.com")
+                drivers.check_registered("lamps.example.com")
                 return True
 
         await until(is_registered)
@@ -237,9 +237,9 @@ async def test_a_driver_is_reached_in_the_directory_of_its_node_however_long_its
     root = tmp_path / ("n" * 110)
     (root / "plugins").mkdir(parents=True)
     (tmp_path / "short").symlink_to(root / "plugins")
-    driver, drivers = Driver(), DraDrivers(root=root)
+    driver, drivers = Driver(), DraDriverRegistry(root=root)
     async with serving(tmp_path / "short/dra.sock", {"k8s.io.kubelet.pkg.apis.dra.v1.DRAPlugin": driver}):
-        await drivers.admit(NAME, "/var/lib/kubelet/plugins/dra.sock", ["v1.DRAPlugin"])
+        await drivers.register_plugin(NAME, "/var/lib/kubelet/plugins/dra.sock", ["v1.DRAPlugin"])
         await drivers.call(NAME, dra.NodePrepareResourcesRequest(claims=[dra.Claim(name="gpus")]))
-        await drivers.leave(NAME, "/var/lib/kubelet/plugins/dra.sock")
+        await drivers.deregister_plugin(NAME, "/var/lib/kubelet/plugins/dra.sock")
     assert driver.log == ["prepare gpus"]

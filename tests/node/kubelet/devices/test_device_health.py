@@ -3,10 +3,10 @@
 import asyncio
 
 from minik8s.kit.rpc.methods import StreamingMethod
-from minik8s.kit.rpc.protobuf import path_of, resolving
+from minik8s.kit.rpc.protobuf_calls import method_path, method_resolver
 from minik8s.kit.rpc.server import RpcServer
-from minik8s.node.kubelet.devices.device_health import DeviceHealth, Health, HealthMonitor
-from minik8s.node.kubelet.devices.dra_drivers import DraDrivers
+from minik8s.node.kubelet.devices.device_health import DeviceHealthCache, DeviceHealthStatus, HealthMonitor
+from minik8s.node.kubelet.devices.dra_drivers import DraDriverRegistry
 from minik8s.wire.devices import dra_health_pb2 as health
 from tests.clocks import HandClock
 from tests.control.apiserver.harness import running, scenario
@@ -22,16 +22,16 @@ def report(state, message="", timeout_s=0):
 
 def test_health_report_expires_after_its_timeout():
     clock = HandClock()
-    reports = DeviceHealth(clock)
-    assert reports.of(DEVICE) == Health("Unknown")
-    assert reports.report("d", [report("HEALTHY")]) == {DEVICE}
-    assert reports.report("d", [report("HEALTHY", timeout_s=60)]) == set()
+    reports = DeviceHealthCache(clock)
+    assert reports.health_of(DEVICE) == DeviceHealthStatus("Unknown")
+    assert reports.record_report("d", [report("HEALTHY")]) == {DEVICE}
+    assert reports.record_report("d", [report("HEALTHY", timeout_s=60)]) == set()
     clock.at_s += 60
-    assert reports.of(DEVICE) == Health("Healthy")
+    assert reports.health_of(DEVICE) == DeviceHealthStatus("Healthy")
     clock.at_s += 1
-    assert reports.of(DEVICE) == Health("Unknown")
-    reports.report("d", [report("UNHEALTHY", "x" * 2000)])
-    assert reports.of(DEVICE) == Health("Unhealthy", "x" * 1021 + "...")
+    assert reports.health_of(DEVICE) == DeviceHealthStatus("Unknown")
+    reports.record_report("d", [report("UNHEALTHY", "x" * 2000)])
+    assert reports.health_of(DEVICE) == DeviceHealthStatus("Unhealthy", "x" * 1021 + "...")
 
 
 @scenario
@@ -45,20 +45,20 @@ async def test_drivers_report_until_they_end(tmp_path):
 
     method = health.DESCRIPTOR.services_by_name["DRAResourceHealth"].methods_by_name["NodeWatchResources"]
     servers = {
-        "d": RpcServer(resolving({path_of(method): StreamingMethod(watch)})),
-        "silent": RpcServer(resolving({})),  # without this service, which is optional
+        "d": RpcServer(method_resolver({method_path(method): StreamingMethod(watch)})),
+        "silent": RpcServer(method_resolver({})),  # without this service, which is optional
     }
-    drivers, reports, changes = DraDrivers(), DeviceHealth(HandClock()), []
+    drivers, reports, changes = DraDriverRegistry(), DeviceHealthCache(HandClock()), []
     for name, server in servers.items():
-        await server.listen_at(tmp_path / name)
-        await drivers.admit(name, str(tmp_path / name), ["v1.DRAPlugin"])
+        await server.listen_unix(tmp_path / name)
+        await drivers.register_plugin(name, str(tmp_path / name), ["v1.DRAPlugin"])
     async with running(HealthMonitor(drivers, reports, changes.append).run()):
         for state in ("HEALTHY", "UNHEALTHY"):
             queue.put_nowait(report(state))
-            await until(lambda state=state: asyncio.sleep(0, reports.of(DEVICE).state.upper() == state))
+            await until(lambda state=state: asyncio.sleep(0, reports.health_of(DEVICE).state.upper() == state))
         assert {DEVICE} in changes
         await servers["d"].stop(0)
-        await until(lambda: asyncio.sleep(0, reports.of(DEVICE).state == "Unknown"))
-        await drivers.leave("d", str(tmp_path / "d"))
-        await drivers.leave("silent", str(tmp_path / "silent"))
+        await until(lambda: asyncio.sleep(0, reports.health_of(DEVICE).state == "Unknown"))
+        await drivers.deregister_plugin("d", str(tmp_path / "d"))
+        await drivers.deregister_plugin("silent", str(tmp_path / "silent"))
     await servers["silent"].stop(0)

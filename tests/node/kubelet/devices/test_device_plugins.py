@@ -10,10 +10,10 @@ from minik8s.api.core_v1 import Pod
 from minik8s.kit.process.format_versions import NewerFormat
 from minik8s.kit.rpc.channel import Channel
 from minik8s.kit.rpc.methods import StreamingMethod
-from minik8s.kit.rpc.protobuf import ProtobufMethods, path_of, resolving, unary
+from minik8s.kit.rpc.protobuf_calls import ProtobufServiceClient, method_path, method_resolver, unary_method
 from minik8s.kit.rpc.server import RpcServer
 from minik8s.kit.rpc.status import RpcError, StatusCode
-from minik8s.node.kubelet.devices.device_plugins import DevicePlugins, DevicesUnavailable
+from minik8s.node.kubelet.devices.device_plugins import DevicePluginManager, DevicesUnavailable
 from minik8s.wire.devices import deviceplugin_pb2 as plugins
 from tests.control.apiserver.harness import running, scenario
 from tests.waiting import until
@@ -74,10 +74,10 @@ class Plugin:
         methods = SERVICES["DevicePlugin"].methods_by_name
         answers = {"Allocate": self._allocate, "PreStartContainer": self._start, "GetPreferredAllocation": self._prefer}
         answers["GetDevicePluginOptions"] = options
-        served = {path_of(methods[name]): unary(methods[name], answer) for name, answer in answers.items()}
-        served[path_of(methods["ListAndWatch"])] = StreamingMethod(self._watch)
-        server = RpcServer(resolving(served))
-        await server.listen_at(self._folder / "gpu.sock")
+        served = {method_path(methods[name]): unary_method(methods[name], answer) for name, answer in answers.items()}
+        served[method_path(methods["ListAndWatch"])] = StreamingMethod(self._watch)
+        server = RpcServer(method_resolver(served))
+        await server.listen_unix(self._folder / "gpu.sock")
         try:
             yield
         finally:
@@ -89,7 +89,7 @@ class Plugin:
         request = plugins.RegisterRequest(version=version, endpoint="gpu.sock", resource_name=NAME)
         async with self.listening(**options):
             try:
-                await ProtobufMethods([SERVICES["Registration"]]).ask(channel, request, timeout_s=10)
+                await ProtobufServiceClient([SERVICES["Registration"]]).call_unary(channel, request, timeout_s=10)
             finally:
                 await channel.close()
             yield
@@ -111,7 +111,7 @@ async def counted(kubelet, capacity, allocatable):
 @scenario
 async def test_containers_get_healthy_devices_of_their_own(tmp_path):
     changed = []
-    kubelet = DevicePlugins(tmp_path, changed.append)
+    kubelet = DevicePluginManager(tmp_path, changed.append)
     async with running(kubelet.run()):
         await until(lambda: asyncio.sleep(0, (tmp_path / "kubelet.sock").exists()))
         plugin = Plugin(tmp_path)
@@ -135,14 +135,16 @@ async def test_containers_get_healthy_devices_of_their_own(tmp_path):
             status = {"extendedResourceClaimStatus": {"resourceClaimName": "claim", "requestMappings": [mapping]}}
             claiming = msgspec.convert(msgspec.to_builtins(third) | {"status": status}, Pod)
             assert not (await kubelet.allocate(claiming, claiming.spec.containers[0])).environment
-            assert DevicePlugins(tmp_path).load() == {"first", "second"}
-            assert kubelet.statuses("second", "c") == [
+            assert DevicePluginManager(tmp_path).load_checkpoint() == {"first", "second"}
+            assert kubelet.device_statuses("second", "c") == [
                 {"name": NAME, "resources": [{"resourceID": "c", "health": "Healthy"}]}
             ]
             plugin.report(a="Healthy", b="Unhealthy", c="Unhealthy")
             await counted(kubelet, "3", "1")
             assert changed == ["second"]
-            assert kubelet.statuses("second", "c")[0]["resources"] == [{"resourceID": "c", "health": "Unhealthy"}]
+            assert kubelet.device_statuses("second", "c")[0]["resources"] == [
+                {"resourceID": "c", "health": "Unhealthy"}
+            ]
             kubelet.release("first")
             assert (await kubelet.allocate(third, third.spec.containers[0])).environment == {"GPUS": "a"}
         await counted(kubelet, "0", "0")
@@ -150,7 +152,7 @@ async def test_containers_get_healthy_devices_of_their_own(tmp_path):
 
 @scenario
 async def test_a_plugin_selects_devices_that_fit_together(tmp_path):
-    kubelet = DevicePlugins(tmp_path)
+    kubelet = DevicePluginManager(tmp_path)
     async with running(kubelet.run()):
         await until(lambda: asyncio.sleep(0, (tmp_path / "kubelet.sock").exists()))
         plugin = Plugin(tmp_path)
@@ -168,8 +170,8 @@ async def test_a_plugin_selects_devices_that_fit_together(tmp_path):
 @contextlib.asynccontextmanager
 async def started(folder):
     """The device plugins of a kubelet that has read its checkpoint, and listens."""
-    kubelet = DevicePlugins(folder)
-    kubelet.load()
+    kubelet = DevicePluginManager(folder)
+    kubelet.load_checkpoint()
     (folder / "kubelet.sock").unlink(missing_ok=True)
     async with running(kubelet.run()):
         await until((folder / "kubelet.sock").exists)
@@ -218,7 +220,7 @@ async def test_the_checkpoint_of_format_1_is_read(tmp_path):
 def test_a_checkpoint_of_a_newer_format_is_refused(tmp_path):
     (tmp_path / "kubelet_internal_checkpoint").write_text('{"format": 99, "resources": 1}')
     with pytest.raises(NewerFormat):
-        DevicePlugins(tmp_path).load()
+        DevicePluginManager(tmp_path).load_checkpoint()
 
 
 @scenario
@@ -242,19 +244,19 @@ async def test_a_pod_holds_no_more_devices_than_it_requests(tmp_path):
 async def test_plugin_is_registered_and_unregistered_through_the_registry(tmp_path):
     plugin, endpoint = Plugin(tmp_path), str(tmp_path / "gpu.sock")
     async with started(tmp_path) as kubelet, plugin.listening():
-        assert "is invalid" in await kubelet.admit("gpu", endpoint, ["v1beta1"])
-        assert await kubelet.admit(NAME, endpoint, ["v1alpha1", "v1beta1"]) == ""
+        assert "is invalid" in await kubelet.register_plugin("gpu", endpoint, ["v1beta1"])
+        assert await kubelet.register_plugin(NAME, endpoint, ["v1alpha1", "v1beta1"]) == ""
         plugin.report(a="Healthy")
         await counted(kubelet, "1", "1")
-        await kubelet.leave(NAME, "another.sock")
+        await kubelet.deregister_plugin(NAME, "another.sock")
         assert kubelet.allocatable() == {NAME: "1"}
-        await kubelet.leave(NAME, endpoint)
+        await kubelet.deregister_plugin(NAME, endpoint)
         assert kubelet.allocatable() == {NAME: "0"}
 
 
 @scenario
 async def test_a_plugin_of_another_version_is_refused(tmp_path):
-    async with running(DevicePlugins(tmp_path).run()):
+    async with running(DevicePluginManager(tmp_path).run()):
         await until(lambda: asyncio.sleep(0, (tmp_path / "kubelet.sock").exists()))
         with pytest.raises(RpcError, match="is not supported"):
             async with Plugin(tmp_path).registered("v1alpha"):
@@ -263,6 +265,6 @@ async def test_a_plugin_of_another_version_is_refused(tmp_path):
 
 @scenario
 async def test_a_node_in_a_deep_folder_works_without_plugins(tmp_path):
-    kubelet = DevicePlugins(tmp_path / ("x" * 100))
+    kubelet = DevicePluginManager(tmp_path / ("x" * 100))
     await kubelet.run()
     assert kubelet.capacity() == {}

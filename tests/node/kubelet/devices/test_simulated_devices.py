@@ -6,7 +6,7 @@ from minik8s.api.core_v1 import NODES
 from minik8s.api.resource_v1 import RESOURCESLICES
 from minik8s.client.client import Client
 from minik8s.control.apiserver.request.users import User
-from minik8s.node.kubelet.devices.simulated_devices import SimulatedDevices, simulated_devices
+from minik8s.node.kubelet.devices.simulated_devices import SimulatedDevicePublisher, simulated_slice_specs
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 
 N1 = User("system:node:n1", ("system:nodes", "system:authenticated"))
@@ -27,11 +27,11 @@ async def test_node_offers_the_configured_devices():
         await admin.create(NODES, {"metadata": {"name": "n1"}})
 
         async def start(specs):
-            await SimulatedDevices(node, "n1", specs, random.Random(1)).run()
+            await SimulatedDevicePublisher(node, "n1", specs, random.Random(1)).run()
             return await offers(admin)
 
         first = [("gpu.example.com", 2, 1, 2), ("gpu.example.com", 128, 1, 2), ("nic.example.com", 1, 1, 1)]
-        specs = simulated_devices({"gpu.example.com": 130, "nic.example.com": 1})
+        specs = simulated_slice_specs({"gpu.example.com": 130, "nic.example.com": 1})
         assert await start(specs) == first
         assert await start(specs) == first
         assert await start([{"driver": "a.b", "devices": [{"name": "x"}]}]) == [("a.b", 1, 2, 1)]

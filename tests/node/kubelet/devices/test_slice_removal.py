@@ -12,11 +12,11 @@ from minik8s.api.resource_v1 import RESOURCESLICES
 from minik8s.client.client import Client
 from minik8s.control.apiserver.request.users import User
 from minik8s.kit.data.backoff import Backoff
-from minik8s.kit.rpc.protobuf import resolving, unary
+from minik8s.kit.rpc.protobuf_calls import method_resolver, unary_method
 from minik8s.kit.rpc.server import RpcServer
 from minik8s.node.disks.server import serving
-from minik8s.node.kubelet.devices.dra_drivers import DraDrivers
-from minik8s.node.kubelet.devices.slice_removal import ABSENCE_MAX_S, Absence, SliceRemoval
+from minik8s.node.kubelet.devices.dra_drivers import DraDriverRegistry
+from minik8s.node.kubelet.devices.slice_removal import ABSENCE_MAX_S, AbsentDriverTracker, ResourceSliceCleaner
 from minik8s.wire.devices import dra_pb2 as dra
 from tests.clocks import HandClock
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
@@ -26,14 +26,14 @@ N1 = User("system:node:n1", ("system:nodes", "system:authenticated"))
 
 
 def test_slices_are_kept_while_a_driver_is_briefly_gone():
-    absence = Absence()
-    assert absence.look(["gpu"], [], 0) == set()
-    assert absence.look(["gpu"], ["gpu"], 29) == set()
-    assert absence.look([], [], 58) == set()
-    assert absence.look([], [], 59) == {"gpu"}
-    assert absence.look([], [], 90) == set()
-    assert absence.look(["gpu"], [], 91) == set()  # It is back, but does not answer.
-    assert absence.look(["gpu"], [], 121) == {"gpu"}
+    absence = AbsentDriverTracker()
+    assert absence.overdue_drivers(["gpu"], [], 0) == set()
+    assert absence.overdue_drivers(["gpu"], ["gpu"], 29) == set()
+    assert absence.overdue_drivers([], [], 58) == set()
+    assert absence.overdue_drivers([], [], 59) == {"gpu"}
+    assert absence.overdue_drivers([], [], 90) == set()
+    assert absence.overdue_drivers(["gpu"], [], 91) == set()  # It is back, but does not answer.
+    assert absence.overdue_drivers(["gpu"], [], 121) == {"gpu"}
 
 
 def slice_of(node, driver):
@@ -47,36 +47,36 @@ async def test_only_slices_of_running_drivers_stay(tmp_path):
         admin, node = (Client(api.as_user(user), field_manager="test") for user in (ADMIN, N1))
         for name in ("n1", "n2"):
             await admin.create(NODES, {"metadata": {"name": name}})
-        clock, drivers = HandClock(), DraDrivers()
-        removal = SliceRemoval(node, "n1", drivers, clock, Backoff(random.Random(1)))
+        clock, drivers = HandClock(), DraDriverRegistry()
+        removal = ResourceSliceCleaner(node, "n1", drivers, clock, Backoff(random.Random(1)))
 
         async def names():
             return [each.metadata.name for each in (await admin.list(RESOURCESLICES)).items]
 
         for place in ("n1", "n2"):
             await admin.create(RESOURCESLICES, slice_of(place, "gpu.example.com"))
-        await removal.look()  # The kubelet starts.
+        await removal.delete_stale_slices()  # The kubelet starts.
         assert await names() == ["n2-gpu.example.com"]
 
         for driver in ("gpu.example.com", "nic.example.com"):
             await admin.create(RESOURCESLICES, slice_of("n1", driver))
         async with serving(tmp_path / "nic.sock", {}):
-            await drivers.admit("nic.example.com", str(tmp_path / "nic.sock"), ["v1.DRAPlugin"])
-            await drivers.admit("gpu.example.com", str(tmp_path / "gpu.sock"), ["v1.DRAPlugin"])
+            await drivers.register_plugin("nic.example.com", str(tmp_path / "nic.sock"), ["v1.DRAPlugin"])
+            await drivers.register_plugin("gpu.example.com", str(tmp_path / "gpu.sock"), ["v1.DRAPlugin"])
 
             async def is_connected():
-                return drivers.connected() == {"nic.example.com"}
+                return drivers.connected_drivers() == {"nic.example.com"}
 
             await until(is_connected)
-            await removal.look()
+            await removal.delete_stale_slices()
             assert len(await names()) == 3
             clock.at_s += ABSENCE_MAX_S
-            await removal.look()
+            await removal.delete_stale_slices()
             assert await names() == ["n1-nic.example.com", "n2-gpu.example.com"]
-        await drivers.leave("nic.example.com", str(tmp_path / "nic.sock"))
-        await removal.look()
+        await drivers.deregister_plugin("nic.example.com", str(tmp_path / "nic.sock"))
+        await removal.delete_stale_slices()
         clock.at_s += ABSENCE_MAX_S
-        await removal.look()
+        await removal.delete_stale_slices()
         assert await names() == ["n2-gpu.example.com"]
 
 
@@ -88,9 +88,11 @@ def test_an_api_server_without_resource_slices_is_asked_once():
         raise errors.unknown_path()
 
     async def main():
-        removal = SliceRemoval(SimpleNamespace(list=list_), "n1", DraDrivers(), HandClock(), Backoff(random.Random(1)))
-        await removal.look()
-        await removal.look()
+        removal = ResourceSliceCleaner(
+            SimpleNamespace(list=list_), "n1", DraDriverRegistry(), HandClock(), Backoff(random.Random(1))
+        )
+        await removal.delete_stale_slices()
+        await removal.delete_stale_slices()
 
     asyncio.run(main())
     assert requests == [RESOURCESLICES]
@@ -105,13 +107,13 @@ def test_drivers_are_called_in_their_version(tmp_path, version):
 
     async def main():
         path = f"/k8s.io.kubelet.pkg.apis.dra.{version}.DRAPlugin/NodePrepareResources"
-        server = RpcServer(resolving({path: unary(method, answer)}))
-        await server.listen_at(tmp_path / "d.sock")
-        drivers = DraDrivers()
-        assert not await drivers.admit("d", str(tmp_path / "d.sock"), [f"{version}.DRAPlugin"])
+        server = RpcServer(method_resolver({path: unary_method(method, answer)}))
+        await server.listen_unix(tmp_path / "d.sock")
+        drivers = DraDriverRegistry()
+        assert not await drivers.register_plugin("d", str(tmp_path / "d.sock"), [f"{version}.DRAPlugin"])
         response = await drivers.call("d", dra.NodePrepareResourcesRequest(claims=[dra.Claim(uid="u")]))
         assert [*response.claims] == ["u"]
-        await drivers.leave("d", str(tmp_path / "d.sock"))
+        await drivers.deregister_plugin("d", str(tmp_path / "d.sock"))
         await server.stop(0)
 
     asyncio.run(main())

@@ -5,7 +5,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.node.kubelet.images.image_gc import ImageCollector, ImagePolicy, UnusedImage, surplus, to_free_bytes
+from minik8s.node.kubelet.images.image_gc import (
+    ImageGarbageCollector,
+    ImageGcPolicy,
+    UnusedImage,
+    images_to_remove,
+    to_free_bytes,
+)
 from tests.clocks import HandClock
 from tests.control.apiserver.harness import scenario
 
@@ -15,11 +21,11 @@ NOW_S = 1000.0
 @pytest.mark.parametrize(
     ("available", "policy", "wanted"),
     [
-        (160, ImagePolicy(), 0),
-        (150, ImagePolicy(), 50),
-        (0, ImagePolicy(), 200),
-        (0, ImagePolicy(high_percent=100), 0),
-        (900, ImagePolicy(high_percent=0, low_percent=0), 100),
+        (160, ImageGcPolicy(), 0),
+        (150, ImageGcPolicy(), 50),
+        (0, ImageGcPolicy(), 200),
+        (0, ImageGcPolicy(high_percent=100), 0),
+        (900, ImageGcPolicy(high_percent=0, low_percent=0), 100),
     ],
 )
 def test_a_disk_above_the_high_threshold_is_emptied_to_the_low_one(available, policy, wanted):
@@ -36,7 +42,7 @@ def test_least_recently_used_images_are_deleted_first_and_used_or_new_ones_stay(
     ]
 
     def chosen(wanted: int) -> list[str]:
-        return [image.id for image in surplus(images, wanted, NOW_S, ImagePolicy())]
+        return [image.id for image in images_to_remove(images, wanted, NOW_S, ImageGcPolicy())]
 
     assert chosen(5) == ["never"]
     assert chosen(20) == ["never", "once"]
@@ -58,10 +64,10 @@ async def test_two_collections_at_the_same_time_remove_each_image(tmp_path):
         await asyncio.sleep(0)
         images.pop(image_id, None)
 
-    cri = SimpleNamespace(images=listed, image_directory=directory, remove_image=remove)
+    cri = SimpleNamespace(image_sizes_and_used_ids=listed, image_directory=directory, remove_image=remove)
     clock = HandClock()
-    collector = ImageCollector(cri, ImagePolicy(), events=None, node=None, clock=clock)
-    await collector.empty()
+    collector = ImageGarbageCollector(cri, ImageGcPolicy(), events=None, node=None, clock=clock)
+    await collector.remove_unused_images()
     clock.at_s += 200
-    await asyncio.gather(collector.empty(), collector.empty())
+    await asyncio.gather(collector.remove_unused_images(), collector.remove_unused_images())
     assert images == {}

@@ -3,12 +3,12 @@
 import pytest
 
 from minik8s.node.kubelet.images.pull_records import PullRecords
-from minik8s.node.kubelet.images.pull_secrets import Login
+from minik8s.node.kubelet.images.pull_secrets import RegistryLogin
 from minik8s.wire.cri.api_pb2 import AuthConfig
 
 
-def login(secret: str, password: str = "p") -> Login:
-    return Login(AuthConfig(username="u", password=password), secret)
+def login(secret: str, password: str = "p") -> RegistryLogin:
+    return RegistryLogin(AuthConfig(username="u", password=password), secret)
 
 
 @pytest.mark.parametrize(
@@ -28,13 +28,13 @@ def login(secret: str, password: str = "p") -> Login:
 def test_access_to_a_present_image_follows_the_pull_records(tmp_path, pulled_with, asked_with, expected):
     for each in pulled_with:
         PullRecords(tmp_path).add("sha256:1", "r.io/a", each)
-    assert PullRecords(tmp_path).allows("sha256:1", "r.io/a", asked_with) == expected
+    assert PullRecords(tmp_path).allows_image_use("sha256:1", "r.io/a", asked_with) == expected
 
 
 def test_pull_records_are_separate_for_each_image_name(tmp_path):
     PullRecords(tmp_path).add("sha256:1", "r.io/a", login("s"))
-    assert not PullRecords(tmp_path).allows("sha256:1", "r.io/b", [login("s")])
-    assert PullRecords(tmp_path).allows("sha256:2", "r.io/b", [])
+    assert not PullRecords(tmp_path).allows_image_use("sha256:1", "r.io/b", [login("s")])
+    assert PullRecords(tmp_path).allows_image_use("sha256:2", "r.io/b", [])
 
 
 def test_no_password_is_written_down(tmp_path):
@@ -46,4 +46,4 @@ def test_unreadable_pull_record_denies_access(tmp_path):
     PullRecords(tmp_path).add("sha256:1", "r.io/a", login("s"))
     (record,) = tmp_path.iterdir()
     record.write_text("{")
-    assert not PullRecords(tmp_path).allows("sha256:1", "r.io/a", [login("s")])
+    assert not PullRecords(tmp_path).allows_image_use("sha256:1", "r.io/a", [login("s")])

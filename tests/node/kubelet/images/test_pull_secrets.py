@@ -5,7 +5,7 @@ import msgspec
 import pytest
 
 from minik8s.api.core_v1 import Secret
-from minik8s.node.kubelet.images.pull_secrets import logins
+from minik8s.node.kubelet.images.pull_secrets import logins_for_image
 
 
 def secret(kind: str = "dockerconfigjson", **names: str) -> Secret:
@@ -42,23 +42,23 @@ def test_the_longest_entries_that_fit_come_first(image, names):
         wild="*.reg.io",
         port="reg.io:5000",
     )
-    assert [login.auth.username for login in logins(image, [known])] == names
+    assert [login.auth.username for login in logins_for_image(image, [known])] == names
 
 
 def test_both_kinds_of_secrets_and_of_entries_are_read():
     auth = base64.b64encode(b"name:pass:word").decode()
-    (login,) = logins("r.io/a", [config({"r.io": {"auth": auth, "email": "x@y"}}, "dockercfg")])
+    (login,) = logins_for_image("r.io/a", [config({"r.io": {"auth": auth, "email": "x@y"}}, "dockercfg")])
     assert (login.auth.username, login.auth.password) == ("name", "pass:word")
-    assert len(logins("r.io/a", [secret(a="r.io"), secret(b="r.io")])) == 2
+    assert len(logins_for_image("r.io/a", [secret(a="r.io"), secret(b="r.io")])) == 2
 
 
 @pytest.mark.parametrize("auth", ["dXNlcjpwYXNzd29yZA", "dXNlcjpwYXNzd29yZA==", "dXNlcjpw\nYXNzd29yZA==\n"])
 def test_auth_wins_and_needs_no_padding(auth):
     entry = {"auth": auth, "username": "other", "password": "old"}
-    (login,) = logins("r.io/a", [config({"r.io": entry})])
+    (login,) = logins_for_image("r.io/a", [config({"r.io": entry})])
     assert (login.auth.username, login.auth.password) == ("user", "password")
 
 
 @pytest.mark.parametrize("auths", [7, {"r.io": 7}, {"r.io": {"auth": "*"}}, {"r.io": {"auth": "YQ=="}}, {"r.io": {}}])
 def test_unreadable_secrets_give_no_credentials(auths):
-    assert logins("r.io/a", [config(auths), Secret()]) == []
+    assert logins_for_image("r.io/a", [config(auths), Secret()]) == []

@@ -15,7 +15,7 @@ from minik8s.node.kubelet.images.puller import ImagePuller
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
 from minik8s.node.kubelet.runtime.runtime_view import ImageView
-from minik8s.node.kubelet.spec.references import secret
+from minik8s.node.kubelet.spec.configmap_secret_refs import secret_reference
 from minik8s.wire.cri.api_pb2 import PodSandboxConfig
 from tests.node.kubelet.factories import make_pod
 from tests.waiting import until
@@ -35,7 +35,7 @@ class Runtime(CriClient):
         self.is_free = asyncio.Event()
         self.is_free.set()
 
-    async def image(self, image, command=None):
+    async def image_status(self, image, command=None):
         return ImageView(self.id, 1234, self.program)
 
     async def pull_progress(self, image):
@@ -71,13 +71,13 @@ class Scene:
         self.puller = ImagePuller(self.runtime, self.events, PullRecords(directory), self._read)
 
     async def _read(self, pod, references):
-        return {each: login(each.name) for each in references if each != secret("missing")}
+        return {each: login(each.name) for each in references if each != secret_reference("missing")}
 
     def ask(self, *secrets: str, policy: str = "IfNotPresent") -> str:
         """What became of a pod with these Secrets."""
         pod: Pod = make_pod(imagePullSecrets=[{"name": name} for name in secrets])
         try:
-            return asyncio.run(self.puller.ensure(pod, IMAGE, policy, PodSandboxConfig(), "c"))
+            return asyncio.run(self.puller.ensure_image(pod, IMAGE, policy, PodSandboxConfig(), "c"))
         except LaunchError as error:
             return error.reason
 
@@ -128,7 +128,7 @@ def test_pull_events_report_progress_and_size(tmp_path):
 
     async def main() -> None:
         pod = make_pod(imagePullSecrets=[{"name": "user"}])
-        pull = asyncio.create_task(puller.ensure(pod, IMAGE, "Always", PodSandboxConfig(), "c"))
+        pull = asyncio.create_task(puller.ensure_image(pod, IMAGE, "Always", PodSandboxConfig(), "c"))
         await until(lambda: f'Pulling image "{IMAGE}": 1.0 of 2.0 MB' in scene.events.messages)
         scene.runtime.is_free.set()
         await pull
@@ -159,7 +159,7 @@ def test_container_that_runs_a_host_program_gets_an_event(tmp_path, policy):
 def test_invalid_image_name_is_never_pulled(tmp_path, image, error):
     scene = Scene(tmp_path)
     with pytest.raises(LaunchError) as caught:
-        asyncio.run(scene.puller.ensure(make_pod(), image, "Always", PodSandboxConfig(), "c"))
+        asyncio.run(scene.puller.ensure_image(make_pod(), image, "Always", PodSandboxConfig(), "c"))
     assert caught.value.reason == "InvalidImageName"
     message = f'Failed to apply default image tag "{image}": couldn\'t parse image name "{image}": {error}'
     assert scene.events.messages == [message, "Error: InvalidImageName"]

@@ -2,24 +2,31 @@
 
 import pytest
 
-from minik8s.node.kubelet.lifecycle.container_attempts import ContainerAttempts
+from minik8s.node.kubelet.lifecycle.container_attempts import ContainerStartHistory
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
-from minik8s.node.kubelet.lifecycle.plan import KillContainer, Plan, PodFacts, RunSandbox, Stage, StartContainer
+from minik8s.node.kubelet.lifecycle.plan import (
+    KillContainer,
+    PodActionPlan,
+    PodStage,
+    PodSyncInputs,
+    RunSandbox,
+    StartContainer,
+)
 from minik8s.node.kubelet.lifecycle.pod_actions import retry_at_s
 from tests.clocks import HandClock
 from tests.node.kubelet.factories import ended
 
 
-def attempts() -> ContainerAttempts:
-    return ContainerAttempts(CrashLoopPolicy(first_s=10, max_s=300), HandClock(100.0))
+def attempts() -> ContainerStartHistory:
+    return ContainerStartHistory(CrashLoopPolicy(first_s=10, max_s=300), HandClock(100.0))
 
 
 def test_container_replacement_is_hidden_only_for_the_first_attempt():
     found, old = attempts(), ended("c")
-    found.kill([KillContainer(old.id, "c", "", successor="always"), KillContainer("other", "d", "")])
+    found.record_kills([KillContainer(old.id, "c", "", successor="always"), KillContainer("other", "d", "")])
     assert found.replaced == {old.id}
-    plan = Plan(Stage.RUNNING, (StartContainer("c", 1, old),))
+    plan = PodActionPlan(PodStage.RUNNING, (StartContainer("c", 1, old),))
     assert [found.is_replacing(plan), found.is_replacing(plan)] == [True, False]
 
 
@@ -27,22 +34,22 @@ def test_restarts_take_ever_longer_until_a_container_is_changed():
     found, again = attempts(), StartContainer("c", 1, ended("c"))
     delays = []
     for _ in range(2):
-        found.start(again)
+        found.record_start(again)
         delays.append(found.crash_loops["c"].delay_s)
     assert delays == [10, 20]
-    found.kill([KillContainer("x", "c", "", successor="afresh")])
+    found.record_kills([KillContainer("x", "c", "", successor="afresh")])
     assert found.crash_loops == {}
 
 
 def test_failure_is_remembered_until_the_next_success():
     found, error = attempts(), LaunchError("CreateContainerError", "no")
     for action, name in ((RunSandbox(0), ""), (StartContainer("c", 0), "c")):
-        found.fail(action, error)
+        found.record_failure(action, error)
         assert (found.failures[name].reason, found.crash_loops[name].delay_s) == (
             "CreateContainerError",
             10 if name else 0.5,
         )
-        found.succeed(name)
+        found.record_success(name)
         assert not found.failures
     assert [*found.crash_loops] == ["c"]  # A container that starts may crash all the same.
 
@@ -50,19 +57,19 @@ def test_failure_is_remembered_until_the_next_success():
 def test_a_missing_secret_does_not_lengthen_the_delay():
     found = attempts()
     for _ in range(3):
-        found.fail(StartContainer("c", 0), LaunchError("CreateContainerConfigError", 'secret "s" not found'))
-    assert retry_at_s("c", None, PodFacts(100.0, crash_loops=found.crash_loops, failures=found.failures)) == 110
+        found.record_failure(StartContainer("c", 0), LaunchError("CreateContainerConfigError", 'secret "s" not found'))
+    assert retry_at_s("c", None, PodSyncInputs(100.0, crash_loops=found.crash_loops, failures=found.failures)) == 110
 
 
 @pytest.mark.parametrize(("runs_s", "delays_s"), [(8, [0, 0, 10, 20]), (30, [0, 0, 0, 0, 40])])
 def test_containers_that_fail_their_liveness_probe_wait_as_upstream(runs_s, delays_s):
     clock = HandClock(100.0)
-    found = ContainerAttempts(CrashLoopPolicy(), clock)
+    found = ContainerStartHistory(CrashLoopPolicy(), clock)
     for attempt, delay_s in enumerate(delays_s):
         clock.at_s += runs_s
         old = ended(attempt=attempt, at_s=clock.at_s)
-        found.kill([KillContainer(old.id, "c", "", successor="always")])
+        found.record_kills([KillContainer(old.id, "c", "", successor="always")])
         clock.at_s += delay_s
-        facts = PodFacts(clock.at_s, crash_loops=found.crash_loops, replaced=found.replaced)
+        facts = PodSyncInputs(clock.at_s, crash_loops=found.crash_loops, replaced=found.replaced)
         assert retry_at_s("c", old, facts) == clock.at_s
-        found.start(StartContainer("c", attempt + 1, old))
+        found.record_start(StartContainer("c", attempt + 1, old))

@@ -1,6 +1,6 @@
 """How long a container that ends again and again has to wait."""
 
-from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy, after_restart, eligible_at_s
+from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy, back_off_after_restart, eligible_at_s
 
 
 def test_delays_double_up_to_the_longest_and_start_over_after_a_long_run():
@@ -9,7 +9,7 @@ def test_delays_double_up_to_the_longest_and_start_over_after_a_long_run():
     for _ in range(8):
         restart_s = eligible_at_s(loop, now_s, policy)
         delays.append(restart_s - now_s)
-        loop = after_restart(loop, now_s, restart_s, policy)
+        loop = back_off_after_restart(loop, now_s, restart_s, policy)
         now_s = restart_s + 1
     assert delays == [0, 10, 20, 40, 80, 160, 300, 300]
     assert eligible_at_s(loop, now_s + 601, policy) == now_s + 601

@@ -4,23 +4,23 @@ import pytest
 from msgspec.structs import replace
 
 from minik8s.node.kubelet.lifecycle import resizing
-from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoop
+from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopBackOffState
 from minik8s.node.kubelet.lifecycle.plan import (
     FAILED_HOOK,
     KillContainer,
-    Plan,
-    PodFacts,
+    PodActionPlan,
+    PodStage,
+    PodSyncInputs,
     RemoveContainer,
     ResizeContainer,
     RunSandbox,
-    Stage,
     StartContainer,
     StartFailure,
     StopSandbox,
 )
-from minik8s.node.kubelet.lifecycle.pod_actions import decide
+from minik8s.node.kubelet.lifecycle.pod_actions import compute_pod_actions
 from minik8s.node.kubelet.lifecycle.rejections import DEADLINE_EXCEEDED
-from minik8s.node.kubelet.lifecycle.restarts import definition
+from minik8s.node.kubelet.lifecycle.restarts import container_hash
 from minik8s.node.kubelet.runtime.runtime_view import PodView
 from tests.node.kubelet.factories import created, ended, make_pod, running, sandbox, view
 from tests.node.kubelet.statuses import status_of
@@ -33,7 +33,7 @@ DEBUGGED = {"ephemeralContainers": [{"name": "e", "targetContainerName": "c"}]}
 SIDECAR = {"initContainers": [{"name": "side", "restartPolicy": "Always"}]}
 
 
-def describe_plan(plan: Plan) -> list[str]:
+def describe_plan(plan: PodActionPlan) -> list[str]:
     """The actions, in few words."""
     words = []
     for action in plan.actions:
@@ -54,110 +54,115 @@ def describe_plan(plan: Plan) -> list[str]:
 @pytest.mark.parametrize(
     ("pod", "seen", "stage", "expected"),
     [
-        pytest.param(make_pod(), NOTHING, Stage.STARTING, ["run sandbox 0"], id="new"),
-        pytest.param(make_pod(), view(), Stage.RUNNING, ["start c 0"], id="has a sandbox"),
-        pytest.param(make_pod(**TWO), view(), Stage.RUNNING, ["start c 0", "start d 0"], id="all containers"),
-        pytest.param(make_pod(), view(running()), Stage.RUNNING, [], id="runs"),
-        pytest.param(make_pod(**DEBUGGED), view(running()), Stage.RUNNING, ["start e 0"], id="is looked into"),
+        pytest.param(make_pod(), NOTHING, PodStage.STARTING, ["run sandbox 0"], id="new"),
+        pytest.param(make_pod(), view(), PodStage.RUNNING, ["start c 0"], id="has a sandbox"),
+        pytest.param(make_pod(**TWO), view(), PodStage.RUNNING, ["start c 0", "start d 0"], id="all containers"),
+        pytest.param(make_pod(), view(running()), PodStage.RUNNING, [], id="runs"),
+        pytest.param(make_pod(**DEBUGGED), view(running()), PodStage.RUNNING, ["start e 0"], id="is looked into"),
         pytest.param(
-            make_pod(**DEBUGGED), view(running(), ended("e", code=1)), Stage.RUNNING, [], id="was looked into"
+            make_pod(**DEBUGGED), view(running(), ended("e", code=1)), PodStage.RUNNING, [], id="was looked into"
         ),
         pytest.param(
             make_pod(**DEBUGGED, **INITS),
             view(running("one")),
-            Stage.INITIALIZING,
+            PodStage.INITIALIZING,
             ["start e 0"],
             id="is looked into before it is ready",
         ),
         pytest.param(
             make_pod(restart="Never", **DEBUGGED),
             view(ended(), running("e")),
-            Stage.ENDED,
+            PodStage.ENDED,
             ["kill e0"],
             id="done, while looked into",
         ),
-        pytest.param(make_pod(), view(created()), Stage.RUNNING, ["remove c0"], id="made but not started"),
-        pytest.param(make_pod(), view(ended()), Stage.RUNNING, ["start c 1"], id="Always restarts"),
-        pytest.param(make_pod(restart="OnFailure"), view(ended(code=1)), Stage.RUNNING, ["start c 1"], id="retry"),
-        pytest.param(make_pod(restart="OnFailure"), view(ended()), Stage.ENDED, ["stop sandbox s0"], id="done"),
-        pytest.param(make_pod(restart="Never"), view(ended(code=1)), Stage.ENDED, ["stop sandbox s0"], id="Never"),
+        pytest.param(make_pod(), view(created()), PodStage.RUNNING, ["remove c0"], id="made but not started"),
+        pytest.param(make_pod(), view(ended()), PodStage.RUNNING, ["start c 1"], id="Always restarts"),
+        pytest.param(make_pod(restart="OnFailure"), view(ended(code=1)), PodStage.RUNNING, ["start c 1"], id="retry"),
+        pytest.param(make_pod(restart="OnFailure"), view(ended()), PodStage.ENDED, ["stop sandbox s0"], id="done"),
+        pytest.param(make_pod(restart="Never"), view(ended(code=1)), PodStage.ENDED, ["stop sandbox s0"], id="Never"),
         pytest.param(
-            make_pod(restart="Never", **TWO), view(ended(), running("d")), Stage.RUNNING, [], id="Never, one still runs"
+            make_pod(restart="Never", **TWO), view(ended(), running("d")), PodStage.RUNNING, [],
+            id="Never, one still runs"
         ),
         pytest.param(
-            make_pod(restart="Never"), view(ended(), sandboxes=(sandbox(ready=False),)), Stage.ENDED, [], id="released"
+            make_pod(restart="Never"), view(ended(), sandboxes=(sandbox(ready=False),)), PodStage.ENDED, [],
+            id="released"
         ),
         pytest.param(
-            make_pod(status={"phase": "Failed"}), view(running()), Stage.ENDED, ["kill c0"], id="failed stays failed"
+            make_pod(status={"phase": "Failed"}), view(running()), PodStage.ENDED, ["kill c0"], id="failed stays failed"
         ),
         pytest.param(
-            make_pod(), view(running(), sandboxes=(sandbox(ready=False),)), Stage.STARTING, ["kill c0"],
+            make_pod(), view(running(), sandboxes=(sandbox(ready=False),)), PodStage.STARTING, ["kill c0"],
             id="sandbox lost, container left",
         ),
         pytest.param(
-            make_pod(), view(ended(), sandboxes=(sandbox(ready=False),)), Stage.STARTING, ["run sandbox 1"],
+            make_pod(), view(ended(), sandboxes=(sandbox(ready=False),)), PodStage.STARTING, ["run sandbox 1"],
             id="sandbox lost",
         ),
         pytest.param(
-            make_pod(), view(ended(), sandboxes=(sandbox(1), sandbox(ready=False))), Stage.RUNNING, ["start c 1"],
+            make_pod(), view(ended(), sandboxes=(sandbox(1), sandbox(ready=False))), PodStage.RUNNING, ["start c 1"],
             id="again in the new sandbox",
         ),
         pytest.param(
-            make_pod(), view(running(attempt=3), ended(attempt=2), ended(attempt=1), ended()), Stage.RUNNING,
+            make_pod(), view(running(attempt=3), ended(attempt=2), ended(attempt=1), ended()), PodStage.RUNNING,
             ["remove c1", "remove c0"], id="old attempts go",
         ),
         # Init containers.
-        pytest.param(make_pod(**INITS), view(), Stage.INITIALIZING, ["start one 0"], id="first init"),
-        pytest.param(make_pod(**INITS), view(running("one")), Stage.INITIALIZING, [], id="first init runs"),
-        pytest.param(make_pod(**INITS), view(ended("one")), Stage.INITIALIZING, ["start two 0"], id="second init"),
-        pytest.param(make_pod(**INITS), view(ended("one", code=1)), Stage.INITIALIZING, ["start one 1"], id="again"),
+        pytest.param(make_pod(**INITS), view(), PodStage.INITIALIZING, ["start one 0"], id="first init"),
+        pytest.param(make_pod(**INITS), view(running("one")), PodStage.INITIALIZING, [], id="first init runs"),
+        pytest.param(make_pod(**INITS), view(ended("one")), PodStage.INITIALIZING, ["start two 0"], id="second init"),
+        pytest.param(make_pod(**INITS), view(ended("one", code=1)), PodStage.INITIALIZING, ["start one 1"], id="again"),
         pytest.param(
-            make_pod(restart="Never", **INITS), view(ended("one", code=1)), Stage.ENDED, ["stop sandbox s0"],
+            make_pod(restart="Never", **INITS), view(ended("one", code=1)), PodStage.ENDED, ["stop sandbox s0"],
             id="init failed for good",
         ),
         pytest.param(
-            make_pod(**INITS), view(ended("two"), ended("one")), Stage.RUNNING, ["start c 0"], id="inits are done"
+            make_pod(**INITS), view(ended("two"), ended("one")), PodStage.RUNNING, ["start c 0"], id="inits are done"
         ),
         pytest.param(
             make_pod(**INITS), view(ended("two"), ended("one"), sandboxes=(sandbox(1), sandbox(ready=False))),
-            Stage.INITIALIZING, ["start one 1"], id="inits again in a new sandbox",
+            PodStage.INITIALIZING, ["start one 1"], id="inits again in a new sandbox",
         ),
-        pytest.param(make_pod(**SIDECAR), view(), Stage.INITIALIZING, ["start side 0"], id="sidecar first"),
-        pytest.param(make_pod(**SIDECAR), view(running("side")), Stage.RUNNING, ["start c 0"], id="sidecar runs"),
+        pytest.param(make_pod(**SIDECAR), view(), PodStage.INITIALIZING, ["start side 0"], id="sidecar first"),
+        pytest.param(make_pod(**SIDECAR), view(running("side")), PodStage.RUNNING, ["start c 0"], id="sidecar runs"),
         pytest.param(
-            make_pod(restart="Never", **SIDECAR), view(ended(), running("side")), Stage.ENDED, ["kill side0"],
+            make_pod(restart="Never", **SIDECAR), view(ended(), running("side")), PodStage.ENDED, ["kill side0"],
             id="sidecar left alone",
         ),
         pytest.param(
             make_pod(restart="Never", initContainers=[*SIDECAR["initContainers"], {"name": "two"}]),
-            view(ended("two", code=1), running("side")), Stage.ENDED, ["kill side0"], id="init failed beside a sidecar",
+            view(ended("two", code=1), running("side")), PodStage.ENDED, ["kill side0"],
+            id="init failed beside a sidecar",
         ),
         pytest.param(
-            make_pod(**SIDECAR), view(running(), ended("side")), Stage.RUNNING, ["start side 1"], id="sidecar ended"
+            make_pod(**SIDECAR), view(running(), ended("side")), PodStage.RUNNING, ["start side 1"], id="sidecar ended"
         ),
         # Deletion.
-        pytest.param(make_pod(deleting=True), view(running()), Stage.STOPPING, ["kill c0"], id="deleted"),
-        pytest.param(make_pod(deleting=True), view(ended()), Stage.STOPPING, ["stop sandbox s0"], id="all ended"),
+        pytest.param(make_pod(deleting=True), view(running()), PodStage.STOPPING, ["kill c0"], id="deleted"),
+        pytest.param(make_pod(deleting=True), view(ended()), PodStage.STOPPING, ["stop sandbox s0"], id="all ended"),
         pytest.param(
-            make_pod(deleting=True, **SIDECAR), view(running(), running("side")), Stage.STOPPING, ["kill c0"],
+            make_pod(deleting=True, **SIDECAR), view(running(), running("side")), PodStage.STOPPING, ["kill c0"],
             id="sidecars end last",
         ),
         pytest.param(
-            make_pod(deleting=True, **SIDECAR), view(ended(), running("side")), Stage.STOPPING, ["kill side0"],
+            make_pod(deleting=True, **SIDECAR), view(ended(), running("side")), PodStage.STOPPING, ["kill side0"],
             id="then sidecars",
         ),
-        pytest.param(None, view(running()), Stage.STOPPING, ["kill c0"], id="gone from the API"),
+        pytest.param(None, view(running()), PodStage.STOPPING, ["kill c0"], id="gone from the API"),
     ],
 )  # fmt: skip
 def test_next_pod_actions_are_decided(pod, seen, stage, expected):
-    plan = decide(pod, seen, PodFacts(now_s=NOW_S))
+    plan = compute_pod_actions(pod, seen, PodSyncInputs(now_s=NOW_S))
     assert (plan.stage, describe_plan(plan), plan.is_finished) == (stage, expected, False)
 
 
 @pytest.mark.parametrize("seen", [NOTHING, view(ended(), sandboxes=(sandbox(ready=False),))])
 @pytest.mark.parametrize("pod", [make_pod(deleting=True), None])
 def test_a_stopping_pod_is_finished_when_nothing_of_it_runs(pod, seen):
-    assert decide(pod, seen, PodFacts(now_s=NOW_S)) == Plan(Stage.STOPPING, is_finished=True)
+    assert compute_pod_actions(pod, seen, PodSyncInputs(now_s=NOW_S)) == PodActionPlan(
+        PodStage.STOPPING, is_finished=True
+    )
 
 
 @pytest.mark.parametrize(
@@ -170,21 +175,23 @@ def test_a_stopping_pod_is_finished_when_nothing_of_it_runs(pod, seen):
     ],
 )
 def test_an_unhealthy_container_is_killed(restart, why, expected):
-    plan = decide(make_pod(restart=restart), view(running()), PodFacts(now_s=NOW_S, unhealthy={"c0": why}))
+    plan = compute_pod_actions(
+        make_pod(restart=restart), view(running()), PodSyncInputs(now_s=NOW_S, unhealthy={"c0": why})
+    )
     assert plan.actions == (expected,)
 
 
 def test_container_killed_for_replacement_restarts_whatever_its_exit_code():
-    facts = PodFacts(now_s=NOW_S, replaced={"c0"})
-    assert describe_plan(decide(make_pod(restart="OnFailure"), view(ended()), facts)) == ["start c 1"]
-    assert describe_plan(decide(make_pod(restart="Never"), view(ended()), facts)) == ["start c 1"]
+    facts = PodSyncInputs(now_s=NOW_S, replaced={"c0"})
+    assert describe_plan(compute_pod_actions(make_pod(restart="OnFailure"), view(ended()), facts)) == ["start c 1"]
+    assert describe_plan(compute_pod_actions(make_pod(restart="Never"), view(ended()), facts)) == ["start c 1"]
 
 
 def test_a_container_with_another_image_is_replaced():
     pod = make_pod(restart="Never")
-    same = replace(running(), definition=definition(pod.spec.containers[0]))
-    assert describe_plan(decide(pod, view(same), PodFacts(now_s=NOW_S))) == []
-    plan = decide(pod, view(replace(running(), definition="other")), PodFacts(now_s=NOW_S))
+    same = replace(running(), definition=container_hash(pod.spec.containers[0]))
+    assert describe_plan(compute_pod_actions(pod, view(same), PodSyncInputs(now_s=NOW_S))) == []
+    plan = compute_pod_actions(pod, view(replace(running(), definition="other")), PodSyncInputs(now_s=NOW_S))
     assert plan.actions == (KillContainer("c0", "c", "Container c definition changed, will be restarted", "afresh"),)
 
 
@@ -208,11 +215,11 @@ def rules(action: str = "Restart", operator: str = "In", *codes: int) -> list[di
 def test_container_restart_policy_and_rules_override_those_of_the_pod(restart, own, code, expected):
     containers = [{"name": "c"} | own, {"name": "d"}]
     pod = make_pod(restart=restart, containers=containers)
-    plan = decide(pod, view(ended(code=code), running("d")), PodFacts(now_s=NOW_S))
+    plan = compute_pod_actions(pod, view(ended(code=code), running("d")), PodSyncInputs(now_s=NOW_S))
     assert describe_plan(plan) == (["start c 1"] if expected else [])
     inits = make_pod(restart=restart, initContainers=[{"name": "one"} | own])
     if code:
-        plan = decide(inits, view(ended("one", code=code)), PodFacts(now_s=NOW_S))
+        plan = compute_pod_actions(inits, view(ended("one", code=code)), PodSyncInputs(now_s=NOW_S))
         assert describe_plan(plan) == (["start one 1"] if expected else ["stop sandbox s0"])
 
 
@@ -220,11 +227,11 @@ def test_a_sidecar_s_rule_restarts_all_containers_of_a_pod_that_has_ended():
     own = {"restartPolicy": "Always", "restartPolicyRules": rules("RestartAllContainers", "In", 9)}
     pod = make_pod(restart="Never", initContainers=[{"name": "one"}, {"name": "side"} | own])
     cause, done = ended("side", code=9), ended("one")
-    plan = decide(pod, view(running(), cause, done), PodFacts(now_s=NOW_S))
-    assert (plan.stage, describe_plan(plan)) == (Stage.RESTARTING, ["kill c0"])
+    plan = compute_pod_actions(pod, view(running(), cause, done), PodSyncInputs(now_s=NOW_S))
+    assert (plan.stage, describe_plan(plan)) == (PodStage.RESTARTING, ["kill c0"])
     seen = view(ended(code=137), cause, done)
-    plan = decide(pod, seen, PodFacts(now_s=NOW_S))
-    assert (plan.stage, describe_plan(plan)) == (Stage.RESTARTING, ["remove c0", "remove one0", "remove side0"])
+    plan = compute_pod_actions(pod, seen, PodSyncInputs(now_s=NOW_S))
+    assert (plan.stage, describe_plan(plan)) == (PodStage.RESTARTING, ["remove c0", "remove one0", "remove side0"])
     assert status_of(pod, seen)["phase"] == "Running"
 
 
@@ -239,13 +246,17 @@ def test_restart_all_containers_rule_restarts_the_pod():
     )
     cause, inits = ended(attempt=4, code=9), [ended("two"), ended("one")]
     situations = [
-        (view(cause, running("d"), *inits), Stage.RESTARTING, ["kill d0"]),
-        (view(cause, ended("d"), *inits), Stage.RESTARTING, ["remove d0", "remove two0", "remove one0", "remove c4"]),
-        (view(), Stage.INITIALIZING, ["start one 0"]),
-        (view(*inits), Stage.RUNNING, ["start c 5", "start d 0"]),
+        (view(cause, running("d"), *inits), PodStage.RESTARTING, ["kill d0"]),
+        (
+            view(cause, ended("d"), *inits),
+            PodStage.RESTARTING,
+            ["remove d0", "remove two0", "remove one0", "remove c4"],
+        ),
+        (view(), PodStage.INITIALIZING, ["start one 0"]),
+        (view(*inits), PodStage.RUNNING, ["start c 5", "start d 0"]),
     ]
     for seen, stage, expected in situations:
-        plan = decide(pod, seen, PodFacts(now_s=NOW_S))
+        plan = compute_pod_actions(pod, seen, PodSyncInputs(now_s=NOW_S))
         assert (plan.stage, describe_plan(plan)) == (stage, expected)
 
 
@@ -263,51 +274,58 @@ def test_container_is_resized_to_its_allocated_resources(policy, expected):
         return make_pod(containers=[{"name": "c", "resizePolicy": resize, "resources": limits}])
 
     before, after = pod("1"), pod("2")
-    having = {"c0": resizing.having(before, before.spec.containers[0])}
-    assert decide(before, view(running()), PodFacts(now_s=NOW_S, having=having)).actions == ()
-    assert decide(after, view(running()), PodFacts(now_s=NOW_S, having=having)).actions == (expected,)
-    failed = PodFacts(now_s=NOW_S, having=having, resize_at_s=110.0)
-    assert decide(after, view(running()), failed) == Plan(Stage.RUNNING, wake_at_s=110.0)
+    having = {"c0": resizing.fully_actuated_resources(before, before.spec.containers[0])}
+    assert compute_pod_actions(before, view(running()), PodSyncInputs(now_s=NOW_S, having=having)).actions == ()
+    assert compute_pod_actions(after, view(running()), PodSyncInputs(now_s=NOW_S, having=having)).actions == (expected,)
+    failed = PodSyncInputs(now_s=NOW_S, having=having, resize_at_s=110.0)
+    assert compute_pod_actions(after, view(running()), failed) == PodActionPlan(PodStage.RUNNING, wake_at_s=110.0)
 
 
 def test_init_container_is_resized_too():
     def pod(cpu: str):
         return make_pod(initContainers=[{"name": "one", "resources": {"limits": {"cpu": cpu}}}])
 
-    having = {"one0": resizing.having(pod("1"), pod("1").spec.initContainers[0])}
-    plan = decide(pod("2"), view(running("one")), PodFacts(now_s=NOW_S, having=having))
+    having = {"one0": resizing.fully_actuated_resources(pod("1"), pod("1").spec.initContainers[0])}
+    plan = compute_pod_actions(pod("2"), view(running("one")), PodSyncInputs(now_s=NOW_S, having=having))
     assert plan.actions == (ResizeContainer("one0", "one"),)
 
 
 def test_a_sidecar_must_have_started_before_the_containers_do():
-    plan = decide(make_pod(**SIDECAR), view(running("side")), PodFacts(now_s=NOW_S, started={"side0": False}))
-    assert (plan.stage, plan.actions) == (Stage.INITIALIZING, ())
+    plan = compute_pod_actions(
+        make_pod(**SIDECAR), view(running("side")), PodSyncInputs(now_s=NOW_S, started={"side0": False})
+    )
+    assert (plan.stage, plan.actions) == (PodStage.INITIALIZING, ())
 
 
 def test_a_crashing_container_waits_for_its_delay():
-    facts = PodFacts(now_s=NOW_S, crash_loops={"c": CrashLoop(20.0, 60.0)})
-    assert decide(make_pod(), view(ended(at_s=90.0)), facts) == Plan(Stage.RUNNING, wake_at_s=110.0)
-    assert describe_plan(decide(make_pod(), view(ended(at_s=80.0)), facts)) == ["start c 1"]
+    facts = PodSyncInputs(now_s=NOW_S, crash_loops={"c": CrashLoopBackOffState(20.0, 60.0)})
+    assert compute_pod_actions(make_pod(), view(ended(at_s=90.0)), facts) == PodActionPlan(
+        PodStage.RUNNING, wake_at_s=110.0
+    )
+    assert describe_plan(compute_pod_actions(make_pod(), view(ended(at_s=80.0)), facts)) == ["start c 1"]
 
 
 def test_pod_is_stopped_at_its_active_deadline():
-    pod, facts = make_pod(activeDeadlineSeconds=60), PodFacts(now_s=NOW_S, began_at_s=50.0)
-    assert decide(pod, view(running()), facts) == Plan(Stage.RUNNING, wake_at_s=110.0)
+    pod, facts = make_pod(activeDeadlineSeconds=60), PodSyncInputs(now_s=NOW_S, began_at_s=50.0)
+    assert compute_pod_actions(pod, view(running()), facts) == PodActionPlan(PodStage.RUNNING, wake_at_s=110.0)
     late = replace(facts, now_s=110.0)
-    assert decide(pod, view(running()), late) == Plan(Stage.RUNNING, is_overdue=True)
+    assert compute_pod_actions(pod, view(running()), late) == PodActionPlan(PodStage.RUNNING, is_overdue=True)
     judged = replace(late, verdict=DEADLINE_EXCEEDED)
-    assert describe_plan(decide(pod, view(running()), judged)) == ["kill c0"]
-    assert decide(make_pod(restart="Never", activeDeadlineSeconds=60), view(ended()), late).stage is Stage.ENDED
+    assert describe_plan(compute_pod_actions(pod, view(running()), judged)) == ["kill c0"]
+    assert (
+        compute_pod_actions(make_pod(restart="Never", activeDeadlineSeconds=60), view(ended()), late).stage
+        is PodStage.ENDED
+    )
 
 
 @pytest.mark.parametrize(("name", "seen"), [("c", view()), ("", NOTHING)])
 def test_failed_container_start_is_retried_later(name, seen):
     failures = {name: StartFailure("CreateContainerError", "why", 95.0)}
-    assert decide(make_pod(), seen, PodFacts(now_s=NOW_S, failures=failures)).wake_at_s == 105.0
-    assert decide(make_pod(), seen, PodFacts(now_s=106.0, failures=failures)).actions
+    assert compute_pod_actions(make_pod(), seen, PodSyncInputs(now_s=NOW_S, failures=failures)).wake_at_s == 105.0
+    assert compute_pod_actions(make_pod(), seen, PodSyncInputs(now_s=106.0, failures=failures)).actions
 
 
 def test_an_image_that_cannot_be_pulled_is_soon_backed_off_from():
-    facts = PodFacts(now_s=NOW_S, failures={"c": StartFailure("ErrImagePull", "why", 99.5)})
-    assert decide(make_pod(), view(), facts).wake_at_s == 100.5
-    assert decide(make_pod(), view(), replace(facts, now_s=101.0)).wake_at_s == 109.5
+    facts = PodSyncInputs(now_s=NOW_S, failures={"c": StartFailure("ErrImagePull", "why", 99.5)})
+    assert compute_pod_actions(make_pod(), view(), facts).wake_at_s == 100.5
+    assert compute_pod_actions(make_pod(), view(), replace(facts, now_s=101.0)).wake_at_s == 109.5

@@ -16,9 +16,9 @@ def pod(cpu: str, *, status: dict[str, object] | None = None, resources: object 
 
 def test_pod_uses_its_allocated_resources():
     before, after = pod("1"), pod("2")
-    grant = resizing.grant_of(before)
-    assert resizing.with_grant(before, grant) is before
-    granted = resizing.with_grant(after, grant)
+    grant = resizing.requested_resources(before)
+    assert resizing.with_granted_resources(before, grant) is before
+    granted = resizing.with_granted_resources(after, grant)
     assert granted.spec.containers[0].resources == before.spec.containers[0].resources
     assert after.spec.containers[0].resources.limits["cpu"] == "2"
 
@@ -31,20 +31,25 @@ def test_restarted_kubelet_recovers_the_allocated_resources(pending, expected):
         "resources": {"requests": {"cpu": "1"}, "limits": {"cpu": "1"}},
     }
     conditions = [{"type": "PodResizePending", "status": "True"}] if pending else []
-    found = resizing.remembered(pod("2", status={"conditions": conditions, "containerStatuses": [container_status]}))
+    found = resizing.grant_from_status(
+        pod("2", status={"conditions": conditions, "containerStatuses": [container_status]})
+    )
     assert found["c"].requests == {"cpu": expected}
 
 
 def test_missing_container_limit_comes_from_the_pod():
     of_pod = make_pod(resources={"limits": {"cpu": "2", "memory": "1Gi"}, "requests": {"cpu": "1"}})
-    assert resizing.having(of_pod, of_pod.spec.containers[0]).amounts == {"cpu": (0, 2000), "memory": (0, 1 << 30)}
+    assert resizing.fully_actuated_resources(of_pod, of_pod.spec.containers[0]).amounts == {
+        "cpu": (0, 2000),
+        "memory": (0, 1 << 30),
+    }
 
 
 def test_status_shows_the_actual_container_resources():
     before, after = pod("1"), pod("2")
-    has = resizing.having(before, before.spec.containers[0])
+    has = resizing.fully_actuated_resources(before, before.spec.containers[0])
     granted = after.spec.containers[0].resources
-    assert resizing.shown(granted, has) == document_of(before.spec.containers[0].resources)
-    assert resizing.shown(granted, None) == document_of(granted)
-    assert resizing.shown(None, has) == {}
+    assert resizing.status_resources(granted, has) == document_of(before.spec.containers[0].resources)
+    assert resizing.status_resources(granted, None) == document_of(granted)
+    assert resizing.status_resources(None, has) == {}
     assert msgspec.to_builtins(granted)["limits"]["cpu"] == "2"

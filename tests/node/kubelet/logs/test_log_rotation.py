@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.node.kubelet.logs.log_rotation import full, make_room, remove
+from minik8s.node.kubelet.logs.log_rotation import compress_and_prune, find_full_logs, remove_log_files
 from tests.node.kubelet.test_kubelet import container_state
 from tests.node.kubelet.world import World, is_ready
 from tests.waiting import until
@@ -23,17 +23,17 @@ def names(log: Path) -> list[str]:
 def test_rotated_files_are_compressed_and_the_oldest_deleted(tmp_path):
     log = tmp_path / "0.log"
     write(log, "", ".1.gz", ".2.gz", ".3", ".4", ".4.tmp")
-    make_room(log, files_max=5)
+    compress_and_prune(log, files_max=5)
     assert names(log) == ["", ".2.gz", ".3.gz", ".4.gz"]
     assert gzip.decompress(Path(f"{log}.3.gz").read_bytes()) == b".3"
-    make_room(log, files_max=2)
+    compress_and_prune(log, files_max=2)
     assert names(log) == [""]
 
 
 def test_log_is_deleted_with_its_rotated_files_but_not_its_neighbours(tmp_path):
     write(tmp_path / "1.log", "", ".1.gz", ".2")
     write(tmp_path / "11.log", "")
-    remove(tmp_path / "1.log")
+    remove_log_files(tmp_path / "1.log")
     assert [path.name for path in tmp_path.iterdir()] == ["11.log"]
 
 
@@ -41,8 +41,10 @@ def test_logs_are_checked_while_pods_are_added_and_removed(tmp_path):
     for name, text in (("a_b_1/c/0.log", "long"), ("a_b_2/c/0.log", "x"), ("a_b_3/c/0.log.1", "long")):
         (tmp_path / name).parent.mkdir(parents=True)
         (tmp_path / name).write_text(text)
-    assert full(tmp_path, 4) == [tmp_path / "a_b_1/c/0.log"]
-    assert full(tmp_path / ("x" * 300), 4) == []  # An error of the system, as from a directory that has just gone.
+    assert find_full_logs(tmp_path, 4) == [tmp_path / "a_b_1/c/0.log"]
+    assert (
+        find_full_logs(tmp_path / ("x" * 300), 4) == []
+    )  # An error of the system, as from a directory that has just gone.
 
 
 pytestmark = pytest.mark.slow

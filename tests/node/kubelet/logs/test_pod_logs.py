@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.node.kubelet.logs.pod_logs import SIMULATED, LogOptions, simulated, stream
+from minik8s.node.kubelet.logs.pod_logs import SIMULATED, LogOptions, stream_log, stream_simulated_log
 
 LINES = [
     "2026-01-01T00:00:01.000000000Z stdout F one",
@@ -21,7 +21,7 @@ def read(path: Path, **selection) -> bytes:
         async def is_running() -> bool:
             return False
 
-        return b"".join([chunk async for chunk in stream(path, LogOptions(**selection), is_running)])
+        return b"".join([chunk async for chunk in stream_log(path, LogOptions(**selection), is_running)])
 
     return asyncio.run(main())
 
@@ -82,7 +82,7 @@ def test_a_followed_log_goes_on_after_its_file_was_emptied(tmp_path):
         async def is_running() -> bool:
             return len(seen) < 2
 
-        async for chunk in stream(path, LogOptions(follow=True, is_plain=True), is_running):
+        async for chunk in stream_log(path, LogOptions(follow=True, is_plain=True), is_running):
             seen.append(chunk)
             if len(seen) == 1:
                 path.write_text("next\n")
@@ -110,7 +110,7 @@ def test_a_followed_log_goes_on_after_its_file_was_rotated(tmp_path):
         async def is_running() -> bool:
             return len(seen) < 3
 
-        async for chunk in stream(path, LogOptions(follow=True), is_running):
+        async for chunk in stream_log(path, LogOptions(follow=True), is_running):
             seen.append(chunk)
             if len(seen) == 1:
                 with path.open("a") as old:
@@ -127,7 +127,7 @@ def test_a_simulated_container_has_one_line_since_its_start():
         return False
 
     async def text(**options) -> bytes:
-        return b"".join([part async for part in simulated(0.0, LogOptions(**options), is_running)])
+        return b"".join([part async for part in stream_simulated_log(0.0, LogOptions(**options), is_running)])
 
     async def main():
         line = f"{SIMULATED}\n".encode()
@@ -147,7 +147,7 @@ def test_the_tail_leaves_out_lines_that_are_written_while_it_is_read(tmp_path):
         return True
 
     async def main() -> None:
-        chunks = stream(path, LogOptions(tail_lines=1), is_running)
+        chunks = stream_log(path, LogOptions(tail_lines=1), is_running)
         assert await anext(chunks) == b"one\n"
         with path.open("a") as file:
             file.write(f"{LINES[1]}\n")

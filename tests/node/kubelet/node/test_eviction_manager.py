@@ -16,7 +16,7 @@ async def test_a_pod_that_is_deleted_while_it_is_measured_is_passed_over(tmp_pat
     volumes = [{"name": "data", "emptyDir": {"sizeLimit": "100Ki"}}]
     spec = {"containers": [{"name": "c", "image": "x"}], "volumes": volumes}
     pod = msgspec.convert({"metadata": {"name": "p", "namespace": "n", "uid": "u"}, "spec": spec}, Pod)
-    worker = SimpleNamespace(uid="u", takes_room=True, pod=pod)
+    worker = SimpleNamespace(uid="u", uses_node_resources=True, pod=pod)
     checks: asyncio.Queue[None] = asyncio.Queue()
 
     async def usage():
@@ -29,7 +29,7 @@ async def test_a_pod_that_is_deleted_while_it_is_measured_is_passed_over(tmp_pat
 
     manager = EvictionManager(
         EvictionPolicy(check_s=0.01),
-        SimpleNamespace(usage=usage),
+        SimpleNamespace(container_usages=usage),
         root=tmp_path,
         workers=workers,
         reclaim=None,

@@ -13,7 +13,7 @@ from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.node.kubelet.node import heartbeat
 from minik8s.node.kubelet.runtime.runtime_view import RuntimeView
 from tests.clocks import HandClock
-from tests.node.kubelet.node.test_node import MACHINE
+from tests.node.kubelet.node.test_node_object import MACHINE
 from tests.node.kubelet.world import World, is_ready
 from tests.waiting import until
 
@@ -88,7 +88,7 @@ class ApiWithoutNamespace:
 class ReadyRuntime:
     """A container runtime that is ready."""
 
-    async def state(self) -> RuntimeView:
+    async def runtime_status(self) -> RuntimeView:
         return RuntimeView()
 
     async def cgroup_driver(self) -> None:
@@ -105,7 +105,7 @@ def test_a_lease_waits_for_its_namespace():
     async def scenario() -> None:
         api: Any = ApiWithoutNamespace()
         runtime: Any = ReadyRuntime()
-        node = heartbeat.Heartbeat(
+        node = heartbeat.NodeHeartbeatSender(
             MACHINE,
             client=api,
             cri=runtime,

@@ -11,8 +11,8 @@ from minik8s.node.kubelet.node import machine_facts
 
 def test_ephemeral_storage_capacity_is_that_of_the_pod_directory(tmp_path: Path) -> None:
     disk = os.statvfs(tmp_path)
-    capacity = machine_facts.capacity(tmp_path / "not/made/yet")
-    assert quantity.whole(capacity["ephemeral-storage"]) == disk.f_blocks * disk.f_frsize
+    capacity = machine_facts.machine_capacity(tmp_path / "not/made/yet")
+    assert quantity.integer_value(capacity["ephemeral-storage"]) == disk.f_blocks * disk.f_frsize
 
 
 @pytest.mark.parametrize(
@@ -32,4 +32,4 @@ def test_pods_use_the_servers_behind_the_stub_of_systemd_resolved(tmp_path, serv
     usual.write_text("".join(f"nameserver {server}\n" for server in servers))
     if has_resolved:
         behind_stub.write_text("nameserver 192.0.2.9\n")
-    assert machine_facts.resolv_conf(tmp_path) == tmp_path / expected
+    assert machine_facts.resolv_conf_path(tmp_path) == tmp_path / expected

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from minik8s.api.core_v1 import Node, PodStatus
-from minik8s.node.kubelet.pod_admission.admission_rules import refusal, shortage
+from minik8s.node.kubelet.pod_admission.admission_rules import pod_rejection, resource_rejection
 from tests.node.kubelet.factories import make_pod
 
 ALLOCATABLE = {"cpu": "2", "memory": "1Gi", "pods": "3"}
@@ -69,7 +69,7 @@ SHORT = "Node didn't have enough resource: "
     ],
 )  # fmt: skip
 def test_node_admits_pods_that_fit(pod, others, node, reason, message):
-    verdict = refusal(pod, others, msgspec.convert(node, Node), ALLOCATABLE)
+    verdict = pod_rejection(pod, others, msgspec.convert(node, Node), ALLOCATABLE)
     assert (verdict and (verdict.reason, verdict.message)) == ((reason, message) if reason else None)
 
 
@@ -77,14 +77,17 @@ def test_a_runtime_that_takes_groups_from_images_takes_no_pod_that_forbids_it():
     node = msgspec.convert(NODE, Node)
     for policy, reason in (("Merge", None), ("Strict", "SupplementalGroupsPolicyNotSupported")):
         pod = make_pod(securityContext={"supplementalGroupsPolicy": policy})
-        verdict = refusal(pod, [], node, ALLOCATABLE, has_group_policies=False)
+        verdict = pod_rejection(pod, [], node, ALLOCATABLE, has_group_policies=False)
         assert (verdict and verdict.reason) == reason
-        assert refusal(pod, [], node, ALLOCATABLE) is None
+        assert pod_rejection(pod, [], node, ALLOCATABLE) is None
 
 
 def test_a_resource_that_a_claim_provides_is_not_counted():
     pod, allocatable = asking(**{"a.b/gpu": "1"}), ALLOCATABLE | {"a.b/gpu": "0"}  # A device plugin was removed.
-    assert shortage(pod, [], allocatable).reason == "OutOfa.b/gpu"
+    assert resource_rejection(pod, [], allocatable).reason == "OutOfa.b/gpu"
     mapping = {"containerName": "c", "resourceName": "a.b/gpu", "requestName": "r"}
     status = {"extendedResourceClaimStatus": {"resourceClaimName": "claim", "requestMappings": [mapping]}}
-    assert shortage(msgspec.structs.replace(pod, status=msgspec.convert(status, PodStatus)), [], allocatable) is None
+    assert (
+        resource_rejection(msgspec.structs.replace(pod, status=msgspec.convert(status, PodStatus)), [], allocatable)
+        is None
+    )

@@ -6,9 +6,9 @@ from types import SimpleNamespace
 import pytest
 
 from minik8s.node.kubelet.lifecycle.resizing import DeferredResize
-from minik8s.node.kubelet.node.node import HostFacts
+from minik8s.node.kubelet.node.node_object import StaticNodeInfo
 from minik8s.node.kubelet.pod_admission.pod_admission import PodAdmission
-from minik8s.node.kubelet.spec.security import of_sandbox
+from minik8s.node.kubelet.spec.security import sandbox_security_config
 from tests.node.kubelet.factories import make_pod
 
 
@@ -17,7 +17,7 @@ def setting(*names: str, **spec):
 
 
 def admit(pod, **options):
-    machine = HostFacts(name="n1", ip="127.0.0.1", port=1, capacity={"cpu": "1", "memory": "1Gi", "pods": "9"})
+    machine = StaticNodeInfo(name="n1", ip="127.0.0.1", port=1, capacity={"cpu": "1", "memory": "1Gi", "pods": "9"})
     entrance = PodAdmission(
         machine,
         client=None,
@@ -50,7 +50,7 @@ def test_a_node_takes_no_pod_with_unsafe_sysctls(pod, why):
 
 
 def test_the_runtime_gets_names_with_dots():
-    assert dict(of_sandbox(setting("kernel/shm_rmid_forced")).sysctls) == {"kernel.shm_rmid_forced": "1"}
+    assert dict(sandbox_security_config(setting("kernel/shm_rmid_forced")).sysctls) == {"kernel.shm_rmid_forced": "1"}
 
 
 GUARANTEED = {"limits": {"cpu": "600m", "memory": "1Mi"}, "requests": {"cpu": "600m", "memory": "1Mi"}}
@@ -73,14 +73,16 @@ def test_deferred_resizes_are_granted_in_order(first, first_since_s, second):
         requested.metadata.uid = uid
         granted = make_pod(containers=[{"name": "c", "resources": {"requests": {"cpu": "10m"}}}])
         resize = DeferredResize(requested, since_s)
-        return SimpleNamespace(takes_room=True, pod=granted, deferred_resize=resize, poke=lambda: woken.append(uid))
+        return SimpleNamespace(
+            uses_node_resources=True, pod=granted, deferred_resize=resize, wake=lambda: woken.append(uid)
+        )
 
     other = make_pod(containers=[{"name": "c", "resources": second}])
     workers = {"second": worker("second", other, 1.0), "first": worker("first", first, first_since_s)}
-    machine = HostFacts(name="n1", ip="127.0.0.1", port=1, capacity={"cpu": "1", "memory": "1Gi", "pods": "9"})
+    machine = StaticNodeInfo(name="n1", ip="127.0.0.1", port=1, capacity={"cpu": "1", "memory": "1Gi", "pods": "9"})
     node = PodAdmission(machine, None, workers, lambda: None, tuple, lambda: True)
-    assert asyncio.run(node.room(first)) == ""
-    assert "enough resource: cpu" in asyncio.run(node.room(other))
+    assert asyncio.run(node.resize_shortage(first)) == ""
+    assert "enough resource: cpu" in asyncio.run(node.resize_shortage(other))
     assert woken == ["first"]
 
 
@@ -100,11 +102,11 @@ def test_admitted_pods_are_listed_while_another_thread_adds_one():
         pod = make_pod()
 
         @property
-        def takes_room(self) -> bool:
-            workers["new"] = SimpleNamespace(pod=None, takes_room=False)
+        def uses_node_resources(self) -> bool:
+            workers["new"] = SimpleNamespace(pod=None, uses_node_resources=False)
             return True
 
     workers = {"old": Worker()}
-    machine = HostFacts(name="n1", ip="127.0.0.1", port=1, capacity={})
+    machine = StaticNodeInfo(name="n1", ip="127.0.0.1", port=1, capacity={})
     admission = PodAdmission(machine, None, workers, node=lambda: None, pressures=tuple, has_group_policies=bool)
-    assert admission.inside() == [Worker.pod]
+    assert admission.admitted_pods() == [Worker.pod]

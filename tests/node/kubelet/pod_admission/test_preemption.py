@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.node.kubelet.pod_admission.preemption import victims
+from minik8s.node.kubelet.pod_admission.preemption import select_victims
 from tests.node.kubelet.factories import make_pod
 
 ALLOCATABLE = {"cpu": "2", "memory": "1Gi", "pods": "5"}
@@ -38,4 +38,4 @@ VITAL = pod("vital", "1", priority=CRITICAL)
     ],
 )
 def test_fewest_and_least_important_pods_are_preempted(asks, others, leave):
-    assert sorted(each.metadata.name for each in victims(asks, others, ALLOCATABLE)) == leave
+    assert sorted(each.metadata.name for each in select_victims(asks, others, ALLOCATABLE)) == leave

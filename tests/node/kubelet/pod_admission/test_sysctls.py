@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.node.kubelet.pod_admission.sysctls import parse_patterns, refusal
+from minik8s.node.kubelet.pod_admission.sysctls import parse_patterns, sysctl_rejection
 from tests.node.kubelet.factories import make_pod
 
 
@@ -12,8 +12,8 @@ def setting(*names: str):
 
 def test_allowed_unsafe_sysctls_extend_the_safe_list():
     allowed = parse_patterns("kernel.msg*, net/core/somaxconn")
-    assert refusal(setting("kernel.msgmax", "net.core.somaxconn"), allowed) is None
-    assert refusal(setting("net.core.other"), allowed) is not None
+    assert sysctl_rejection(setting("kernel.msgmax", "net.core.somaxconn"), allowed) is None
+    assert sysctl_rejection(setting("net.core.other"), allowed) is not None
 
 
 @pytest.mark.parametrize("pattern", ["vm.swappiness", "kernel.*", "*", "net.*.x", "NET.x"])

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.api.core_v1 import NODES
 from minik8s.node.kubelet.pod_eviction.eviction_manager import EvictionPolicy
-from minik8s.node.kubelet.pod_eviction.pressure import thresholds
+from minik8s.node.kubelet.pod_eviction.pressure import parse_thresholds
 from tests.node.kubelet.world import in_phase, is_ready, world
 from tests.waiting import until
 
@@ -35,7 +35,7 @@ def test_node_under_memory_pressure_evicts_and_rejects_pods(tmp_path):
             async with w.running_kubelet():
                 await w.create("victim", "sh", "-c", "trap '' TERM; while :; do sleep 0.05; done")
                 await w.wait("victim", is_ready)
-            w.eviction = EvictionPolicy(thresholds("memory.available<100%"), check_s=0.2)
+            w.eviction = EvictionPolicy(parse_thresholds("memory.available<100%"), check_s=0.2)
             async with w.running_kubelet():
                 pod = await w.wait("victim", in_phase("Failed"))
                 assert pod.status.reason == "Evicted"

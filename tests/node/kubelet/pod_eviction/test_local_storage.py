@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.node.kubelet.pod_eviction.local_storage import StorageUse, excess, is_limited
+from minik8s.node.kubelet.pod_eviction.local_storage import PodStorageUsage, has_storage_limit, storage_limit_eviction
 from tests.node.kubelet.factories import make_pod
 
 
@@ -27,18 +27,20 @@ def limited(**limits: str):
     ],
 )
 def test_pod_that_exceeds_its_own_storage_limit_is_evicted(volumes, containers, message):
-    verdict = excess(limited(c="1Ki", d="2Ki"), StorageUse(volumes, containers))
+    verdict = storage_limit_eviction(limited(c="1Ki", d="2Ki"), PodStorageUsage(volumes, containers))
     assert (verdict and verdict.message) == message
 
 
 def test_memory_volumes_do_not_count_as_disk_usage():
     container = {"name": "c", "resources": {"limits": {"ephemeral-storage": "1Ki"}}}
     pod = make_pod(containers=[container], volumes=[{"name": "v", "emptyDir": {"medium": "Memory"}}])
-    assert excess(pod, StorageUse({"v": 5000}, {"c": 1000})) is None
+    assert storage_limit_eviction(pod, PodStorageUsage({"v": 5000}, {"c": 1000})) is None
 
 
 def test_pods_without_storage_limits_are_not_measured():
-    assert is_limited(limited(c="1Ki"))
-    assert is_limited(make_pod(volumes=[{"name": "v", "emptyDir": {"sizeLimit": "1Ki"}}]))
-    assert not is_limited(make_pod(volumes=[{"name": "v", "emptyDir": {}}]))
-    assert not is_limited(make_pod(priority=2_000_000_000, volumes=[{"name": "v", "emptyDir": {"sizeLimit": "1Ki"}}]))
+    assert has_storage_limit(limited(c="1Ki"))
+    assert has_storage_limit(make_pod(volumes=[{"name": "v", "emptyDir": {"sizeLimit": "1Ki"}}]))
+    assert not has_storage_limit(make_pod(volumes=[{"name": "v", "emptyDir": {}}]))
+    assert not has_storage_limit(
+        make_pod(priority=2_000_000_000, volumes=[{"name": "v", "emptyDir": {"sizeLimit": "1Ki"}}])
+    )

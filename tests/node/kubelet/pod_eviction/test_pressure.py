@@ -4,27 +4,35 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.node.kubelet.pod_eviction.eviction_manager import amounts
-from minik8s.node.kubelet.pod_eviction.pressure import Amount, Pressure, eviction, ranked, refusal, reserved, thresholds
+from minik8s.node.kubelet.pod_eviction.eviction_manager import observe_signals
+from minik8s.node.kubelet.pod_eviction.pressure import (
+    PressureTracker,
+    SignalObservation,
+    eviction_rejection,
+    eviction_reservation,
+    parse_thresholds,
+    pressure_rejection,
+    rank_for_eviction,
+)
 from tests.node.kubelet.factories import make_pod
 
-PLENTY = Amount(80, 100)
+PLENTY = SignalObservation(80, 100)
 ALL = {"memory.available": PLENTY, "nodefs.available": PLENTY, "nodefs.inodesFree": PLENTY, "pid.available": PLENTY}
 
 
 def test_thresholds_are_read_as_upstream_s_flags():
-    hard, soft = thresholds("memory.available<100Mi", "nodefs.available<10%", "nodefs.available=1m30s")
-    assert (hard.least(0), hard.grace_s) == (100 << 20, None)
-    assert (soft.least(1000), soft.grace_s) == (100, 90.0)
-    assert thresholds("") == ()
+    hard, soft = parse_thresholds("memory.available<100Mi", "nodefs.available<10%", "nodefs.available=1m30s")
+    assert (hard.minimum_available(0), hard.grace_s) == (100 << 20, None)
+    assert (soft.minimum_available(1000), soft.grace_s) == (100, 90.0)
+    assert parse_thresholds("") == ()
 
 
 def test_the_default_thresholds_of_upstream_are_accepted() -> None:
     disks = "imagefs.available<15%,nodefs.available<10%,nodefs.inodesFree<5%,imagefs.inodesFree<5%"
-    hard = thresholds(f"memory.available<100Mi,{disks}")
+    hard = parse_thresholds(f"memory.available<100Mi,{disks}")
     capacity = {"memory": "1Gi", "ephemeral-storage": "100"}
-    assert reserved(capacity, hard) == {"memory": "100Mi", "ephemeral-storage": "10"}
-    assert {threshold.signal for threshold in hard} <= amounts(Path("/")).keys()
+    assert eviction_reservation(capacity, hard) == {"memory": "100Mi", "ephemeral-storage": "10"}
+    assert {threshold.signal for threshold in hard} <= observe_signals(Path("/")).keys()
 
 
 @pytest.mark.parametrize(
@@ -40,16 +48,16 @@ def test_the_default_thresholds_of_upstream_are_accepted() -> None:
 )
 def test_invalid_threshold_reports_the_reason(flags, why):
     with pytest.raises(ValueError, match=why):
-        thresholds(*flags)
+        parse_thresholds(*flags)
 
 
 def test_the_most_urgent_threshold_comes_first_and_soft_ones_after_a_while():
-    soft = thresholds("nodefs.available<10%,memory.available<10", "memory.available<50", "memory.available=1m")
-    pressure = Pressure(soft)
+    soft = parse_thresholds("nodefs.available<10%,memory.available<10", "memory.available<50", "memory.available=1m")
+    pressure = PressureTracker(soft)
 
     def see(now_s: float, **short: int) -> str | None:
-        found = {name.replace("_", "."): Amount(left, 100) for name, left in short.items()}
-        due = pressure.see(ALL | found, now_s)
+        found = {name.replace("_", "."): SignalObservation(left, 100) for name, left in short.items()}
+        due = pressure.observe(ALL | found, now_s)
         return due and f"{due.signal}<{due.text}"
 
     assert see(0) is None
@@ -62,11 +70,11 @@ def test_the_most_urgent_threshold_comes_first_and_soft_ones_after_a_while():
 
 
 def test_pressure_condition_lasts_for_the_transition_period():
-    pressure = Pressure(thresholds("pid.available<10%"), transition_s=60)
-    pressure.see(ALL | {"pid.available": Amount(5, 100)}, 0)
-    pressure.see(ALL, 10)
-    assert pressure.conditions(60) == ["PIDPressure"]
-    assert pressure.conditions(61) == []
+    pressure = PressureTracker(parse_thresholds("pid.available<10%"), transition_s=60)
+    pressure.observe(ALL | {"pid.available": SignalObservation(5, 100)}, 0)
+    pressure.observe(ALL, 10)
+    assert pressure.true_conditions(60) == ["PIDPressure"]
+    assert pressure.true_conditions(61) == []
 
 
 def pod(uid: str, *, priority: int = 0, request: str = "0"):
@@ -84,12 +92,17 @@ def test_eviction_order_is_excess_over_requests_then_priority_then_usage():
         pod("large"),
     ]
     used = {"modest": 1000, "vital": 9000, "important": 9000, "small": 10, "large": 20}
-    assert [each.metadata.uid for each in ranked(pods, "memory", used)] == ["large", "small", "important", "modest"]
+    assert [each.metadata.uid for each in rank_for_eviction(pods, "memory", used)] == [
+        "large",
+        "small",
+        "important",
+        "modest",
+    ]
 
 
 def test_evicted_pod_gets_a_reason():
-    (threshold,) = thresholds("memory.available<100Mi")
-    verdict = eviction(threshold, Amount(29028 << 10, 1 << 30), pod("a"), {"c": 482960 << 10})
+    (threshold,) = parse_thresholds("memory.available<100Mi")
+    verdict = eviction_rejection(threshold, SignalObservation(29028 << 10, 1 << 30), pod("a"), {"c": 482960 << 10})
     assert verdict.reason == "Evicted"
     assert verdict.message == (
         "The node was low on resource: memory. Threshold quantity: 100Mi, available: 29028Ki. "
@@ -107,12 +120,15 @@ def test_evicted_pod_gets_a_reason():
     ],
 )
 def test_node_under_pressure_rejects_most_pods(qos, conditions, is_refused):
-    assert (refusal(make_pod(status={"qosClass": qos}), conditions) is not None) == is_refused
-    assert refusal(make_pod(priority=2_000_000_000), conditions) is None
+    assert (pressure_rejection(make_pod(status={"qosClass": qos}), conditions) is not None) == is_refused
+    assert pressure_rejection(make_pod(priority=2_000_000_000), conditions) is None
 
 
 def test_pods_that_tolerate_memory_pressure_are_admitted():
     tolerant = make_pod(tolerations=[{"key": "node.kubernetes.io/memory-pressure", "operator": "Exists"}])
-    assert refusal(tolerant, ["MemoryPressure"]) is None
-    assert refusal(tolerant, ["DiskPressure"]) is not None
-    assert refusal(make_pod(tolerations=[{"key": "another", "operator": "Exists"}]), ["MemoryPressure"]) is not None
+    assert pressure_rejection(tolerant, ["MemoryPressure"]) is None
+    assert pressure_rejection(tolerant, ["DiskPressure"]) is not None
+    assert (
+        pressure_rejection(make_pod(tolerations=[{"key": "another", "operator": "Exists"}]), ["MemoryPressure"])
+        is not None
+    )

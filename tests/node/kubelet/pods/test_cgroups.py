@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.node.kubelet.pods import cgroups
-from minik8s.node.kubelet.pods.cgroups import PodCgroups
+from minik8s.node.kubelet.pods.cgroups import PodCgroupManager
 from tests.node.kubelet.factories import make_pod
 
 BURSTABLE = {"requests": {"cpu": "500m"}}
@@ -33,19 +33,19 @@ def pod(resources: object = None):
     ],
 )
 def test_cgroup_names_depend_on_the_driver(resources, cgroupfs, systemd):
-    steps = cgroups.names(pod(resources))
-    assert (cgroups.path("cgroupfs", steps), cgroups.path("systemd", steps)) == (cgroupfs, systemd)
+    steps = cgroups.pod_cgroup_names(pod(resources))
+    assert (cgroups.cgroup_path("cgroupfs", steps), cgroups.cgroup_path("systemd", steps)) == (cgroupfs, systemd)
 
 
 def test_a_dash_in_a_uid_does_not_make_a_slice_of_its_own():
-    assert cgroups.path("systemd", ("kubepods", "poda-b")) == "/kubepods.slice/kubepods-poda_b.slice"
+    assert cgroups.cgroup_path("systemd", ("kubepods", "poda-b")) == "/kubepods.slice/kubepods-poda_b.slice"
 
 
 def test_pod_cgroup_has_its_limits_and_is_removed_with_the_pod(tmp_path):
     for controller in ("cpu", "memory"):
         (tmp_path / controller).mkdir()
     pods = [pod(BURSTABLE)]
-    made = PodCgroups(lambda: "cgroupfs", lambda: pods, tmp_path)
+    made = PodCgroupManager(lambda: "cgroupfs", lambda: pods, tmp_path)
     made.set_up(pod(GUARANTEED))
     texts = {str(path.relative_to(tmp_path)): path.read_text() for path in tmp_path.rglob("*.*")}
     assert texts["cpu/kubepods/podu1/cpu.shares"] == "1536"
@@ -59,9 +59,9 @@ def test_pod_cgroup_has_its_limits_and_is_removed_with_the_pod(tmp_path):
 def test_kubepods_can_be_within_other_cgroups(tmp_path):
     for controller in ("cpu", "memory"):
         (tmp_path / controller).mkdir()
-    made = PodCgroups(lambda: "cgroupfs", list, tmp_path, parents=("minik8s", "n1"))
+    made = PodCgroupManager(lambda: "cgroupfs", list, tmp_path, parents=("minik8s", "n1"))
     made.set_up(pod(GUARANTEED))
-    assert made.parent(pod(GUARANTEED)) == "/minik8s/n1/kubepods/podu1"
+    assert made.cgroup_parent(pod(GUARANTEED)) == "/minik8s/n1/kubepods/podu1"
     assert (tmp_path / "cpu/minik8s/n1/kubepods/podu1/cpu.shares").read_text() == "1536"
     assert not (tmp_path / "cpu/kubepods").exists()
 
@@ -69,13 +69,13 @@ def test_kubepods_can_be_within_other_cgroups(tmp_path):
 def test_kubepods_cpu_weight_matches_the_node_cpus(tmp_path):
     for controller in ("cpu", "memory"):
         (tmp_path / controller).mkdir()
-    PodCgroups(lambda: "cgroupfs", list, tmp_path, cpu_milli=8000).set_up(pod(GUARANTEED))
+    PodCgroupManager(lambda: "cgroupfs", list, tmp_path, cpu_milli=8000).set_up(pod(GUARANTEED))
     assert (tmp_path / "cpu/kubepods/cpu.shares").read_text() == "8192"
 
 
 def test_cgroup_v2_controllers_must_be_enabled_by_the_parent(tmp_path):
     (tmp_path / "cgroup.controllers").touch()
-    PodCgroups(lambda: "cgroupfs", list, tmp_path).set_up(pod(GUARANTEED))
+    PodCgroupManager(lambda: "cgroupfs", list, tmp_path).set_up(pod(GUARANTEED))
     group = tmp_path / "kubepods/podu1"
     assert {path.name: path.read_text() for path in group.iterdir()} == {
         "cpu.weight": "138",
@@ -100,11 +100,11 @@ def test_cgroup_v2_controllers_must_be_enabled_by_the_parent(tmp_path):
     ],
 )
 def test_systemd_driver_sets_the_same_limits(resources, is_unified, expected):
-    assert cgroups.properties(cgroups.of_pod(pod(resources)), is_unified=is_unified) == expected
+    assert cgroups.systemd_properties(cgroups.pod_cgroup_resources(pod(resources)), is_unified=is_unified) == expected
 
 
 def test_default_cpu_shares_of_cgroup_v1_map_to_the_default_weight_of_v2():
-    assert [cgroups.weight(shares) for shares in (2, 1024, 262144)] == [1, 100, 10000]
+    assert [cgroups.cpu_shares_to_weight(shares) for shares in (2, 1024, 262144)] == [1, 100, 10000]
 
 
 def test_slices_are_created_and_removed_through_systemd(tmp_path, monkeypatch):
@@ -112,7 +112,7 @@ def test_slices_are_created_and_removed_through_systemd(tmp_path, monkeypatch):
     program.write_text(f'#!/bin/sh\necho "$1 $2 $3" >>{tmp_path}/told\n')
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
-    made = PodCgroups(lambda: "systemd", list, tmp_path / "cgroup")
+    made = PodCgroupManager(lambda: "systemd", list, tmp_path / "cgroup")
     made.set_up(pod(GUARANTEED))
     made.remove(pod(GUARANTEED))
     calls = [line.split() for line in (tmp_path / "told").read_text().splitlines()]

@@ -2,13 +2,13 @@
 
 import msgspec
 
-from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoop
+from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopBackOffState
 from tests.node.kubelet.factories import ended, make_pod, running, view
 from tests.node.kubelet.statuses import status_of, words
 
 
 def test_crash_loop_message_shows_the_delay():
-    status = status_of(make_pod(), view(ended(code=1)), crash_loops={"c": CrashLoop(80.0, 60.0)})
+    status = status_of(make_pod(), view(ended(code=1)), crash_loops={"c": CrashLoopBackOffState(80.0, 60.0)})
     message = status["containerStatuses"][0]["state"]["waiting"]["message"]
     assert message == "back-off 1m20s restarting failed container=c pod=web_default(u1)"
 

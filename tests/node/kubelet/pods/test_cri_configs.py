@@ -16,7 +16,7 @@ def asked(home: Path, host: HostResources | None = None, **mount: object) -> Con
     container = {"name": "c", "volumeMounts": [{"name": "v", "mountPath": "/v", **mount}]}
     pod = make_pod(containers=[container], volumes=[{"name": "v", "emptyDir": {}}])
     only = pod.spec.containers[0]
-    mounts = volumes.mounts(home, pod, only, {}, has_recursive_readonly=True)
+    mounts = volumes.container_mounts(home, pod, only, {}, has_recursive_readonly=True)
     return container_config(pod, only, 0, {}, mounts, profiles=home, host=host or HostResources())
 
 

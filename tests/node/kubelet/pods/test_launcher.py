@@ -9,8 +9,8 @@ import pytest
 from minik8s.api.errors import not_found
 from minik8s.kit.linux import kernel
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
-from minik8s.node.kubelet.pods.cgroups import PodCgroups
-from minik8s.node.kubelet.pods.launcher import Launcher
+from minik8s.node.kubelet.pods.cgroups import PodCgroupManager
+from minik8s.node.kubelet.pods.launcher import PodLauncher
 from minik8s.node.kubelet.pods.simulated_launcher import SimulatedLauncher
 from minik8s.node.kubelet.pods.simulated_pods import simulated_pod
 from minik8s.node.kubelet.spec.dns import ClusterDns
@@ -18,7 +18,7 @@ from minik8s.node.kubelet.spec.resources import HostResources
 from tests.node.kubelet.factories import make_pod
 
 
-def launcher_in(root, kind=Launcher, **more):
+def launcher_in(root, kind=PodLauncher, **more):
     """With stand-ins for whatever is not given."""
     parts = dict.fromkeys(("cri", "client", "events", "tokens", "services", "hosts", "runtime"), Mock())
     parts |= {
@@ -36,9 +36,9 @@ def test_volumes_are_deleted_unless_something_stays_mounted_there(tmp_path, monk
         if is_stuck:
             raise OSError("still mounted")
 
-    monkeypatch.setattr(kernel, "release", release)
+    monkeypatch.setattr(kernel, "unmount_below", release)
     launcher, pod = launcher_in(tmp_path), make_pod()
-    file = launcher.home(pod.metadata.uid) / "volumes" / "file"
+    file = launcher.pod_directory(pod.metadata.uid) / "volumes" / "file"
     file.parent.mkdir(parents=True)
     file.touch()
     asyncio.run(launcher.clean_up(pod))
@@ -53,9 +53,9 @@ def test_volumes_are_deleted_unless_something_stays_mounted_there(tmp_path, monk
     ],
 )
 def test_runtime_gets_the_cgroup_parent_of_the_pod(tmp_path, monkeypatch, driver, parent):
-    monkeypatch.setattr(PodCgroups, "set_up", lambda *_: None)
+    monkeypatch.setattr(PodCgroupManager, "set_up", lambda *_: None)
     cri, hosts = Mock(run_sandbox=AsyncMock()), Mock(cluster=ClusterDns())
-    launcher = launcher_in(tmp_path, cri=cri, hosts=hosts, cgroups=PodCgroups(lambda: driver, list, tmp_path))
+    launcher = launcher_in(tmp_path, cri=cri, hosts=hosts, cgroups=PodCgroupManager(lambda: driver, list, tmp_path))
     asyncio.run(launcher.run_sandbox(make_pod(), 0))
     assert cri.run_sandbox.await_args.args[0].linux.cgroup_parent == parent
 

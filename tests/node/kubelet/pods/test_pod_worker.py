@@ -14,7 +14,7 @@ from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.pods import pod_worker
 from minik8s.node.kubelet.pods.pod_worker import PodWorker
-from minik8s.node.kubelet.pods.report_policy import ReportPolicy
+from minik8s.node.kubelet.pods.report_policy import StatusReportPolicy
 from minik8s.node.kubelet.probes.handlers import HandlerResult
 from minik8s.node.kubelet.runtime.runtime_view import PodView, RuntimeView
 from minik8s.node.kubelet.spec.resources import HostResources
@@ -30,13 +30,13 @@ class StatusRecorder:
         self.statuses: list[dict[str, Any]] = []
         self.is_deleted = False
 
-    def show(self, status: dict[str, Any]) -> None:
+    def set_status(self, status: dict[str, Any]) -> None:
         self.statuses.append(status)
 
-    def delete(self) -> None:
+    def request_deletion(self) -> None:
         self.is_deleted = True
 
-    def is_shown(self, pod: Pod) -> bool:
+    def is_status_in_api(self, pod: Pod) -> bool:
         return False
 
     async def run(self) -> None:
@@ -49,7 +49,7 @@ class Runtime:
     def __init__(self, found: PodView) -> None:
         self.found = found
 
-    async def pod(self, uid: str) -> PodView:
+    async def pod_view(self, uid: str) -> PodView:
         return self.found
 
     async def stop_container(self, *_: Any, **__: Any) -> None:
@@ -82,7 +82,7 @@ def worker_of(
     handlers: Any = None,
     room: Any = nothing,
     clock: Any = None,
-    reports: ReportPolicy | None = None,
+    reports: StatusReportPolicy | None = None,
 ) -> PodWorker:
     launcher: Any = SimpleNamespace(
         cgroups=None,
@@ -94,7 +94,7 @@ def worker_of(
         start_container=start,
         release_volumes=release,
         clean_up=nothing,
-        with_messages=without_messages,
+        with_termination_messages=without_messages,
         device_statuses=lambda pod: {},
     )
     return PodWorker(
@@ -102,7 +102,7 @@ def worker_of(
         launcher=launcher,
         handlers=handlers or SimpleNamespace(),
         policy=CrashLoopPolicy(),
-        reports=reports or ReportPolicy(),
+        reports=reports or StatusReportPolicy(),
         clock=clock or SystemClock(),
         runtime_name=lambda: "minik8s",
         network_is_ready=lambda: True,
@@ -129,7 +129,7 @@ def test_recreated_pod_is_not_deleted_in_place_of_the_old_one(is_late: bool) -> 
             await until(lambda: reports.is_deleted)
             worker.update(make_pod())
         await until(working.done, within_s=10)
-        assert worker.returned
+        assert worker.reappeared_pod
         assert reports.is_deleted == is_late
 
     asyncio.run(main())
@@ -164,7 +164,7 @@ def test_the_short_lifecycle_reports_the_end_only_of_pods_with_finalizers(finali
     async def main() -> None:
         reports = StatusRecorder()
         reports.run = nothing  # type: ignore[method-assign]
-        worker = worker_of(reports, Runtime(view(running())), reports=ReportPolicy(is_short=True))
+        worker = worker_of(reports, Runtime(view(running())), reports=StatusReportPolicy(is_short=True))
         pod = make_pod(deleting=True)
         assert pod.metadata is not None
         worker.update(replace(pod, metadata=replace(pod.metadata, finalizers=finalizers)))
@@ -209,7 +209,7 @@ def test_readiness_is_reported_while_the_containers_end() -> None:
 
         is_stopping, reports, runtime = asyncio.Event(), StatusRecorder(), Runtime(view(running()))
         runtime.stop_container = stop  # type: ignore[method-assign]
-        worker = worker_of(reports, runtime, handlers=SimpleNamespace(probe=probe))
+        worker = worker_of(reports, runtime, handlers=SimpleNamespace(run_probe=probe))
         container = {"name": "c", "image": "i", "readinessProbe": {"failureThreshold": 1}}
         former = {"name": "c", "image": "i", "imageID": "", "containerID": "minik8s://c0", "restartCount": 0}
         status = {"containerStatuses": [former | {"ready": True, "started": True}]}
@@ -248,9 +248,9 @@ def test_a_command_that_ends_at_once_is_never_called_ready() -> None:
     class Watched(Runtime):
         looks = 0
 
-        async def pod(self, uid: str) -> PodView:
+        async def pod_view(self, uid: str) -> PodView:
             self.looks += 1
-            return await super().pod(uid)
+            return await super().pod_view(uid)
 
     async def main() -> None:
         async def start(*_: Any, **__: Any) -> str:
@@ -258,13 +258,13 @@ def test_a_command_that_ends_at_once_is_never_called_ready() -> None:
             return "c0"
 
         reports, runtime = StatusRecorder(), Watched(view())
-        worker = worker_of(reports, runtime, start=start, reports=ReportPolicy(settling_s=1000.0))
+        worker = worker_of(reports, runtime, start=start, reports=StatusReportPolicy(settling_s=1000.0))
         worker.update(make_pod(restart="Never"))
         working = asyncio.ensure_future(worker.run())
         await until(lambda: runtime.found.containers and runtime.looks, within_s=10)
         await asyncio.sleep(0)
         runtime.found = view(ended())
-        worker.poke()
+        worker.wake()
         await until(lambda: reports.statuses[-1]["phase"] == "Succeeded", within_s=10)
         assert [status["phase"] for status in reports.statuses if status["phase"] == "Running"] == []
         working.cancel()
@@ -306,7 +306,7 @@ def test_an_outdated_state_from_the_api_does_not_change_transition_times() -> No
         clock.at_s += 5
         unready = {"phase": "Pending", "conditions": [{"type": "Ready", "status": "False"}]}
         worker.update(make_pod(status=unready))
-        worker.poke()
+        worker.wake()
         await until(lambda: len(reports.statuses) > 1)
         assert reports.statuses[0]["conditions"] == reports.statuses[-1]["conditions"]
         working.cancel()
@@ -319,9 +319,9 @@ def test_the_status_that_the_api_has_from_the_worker_does_not_wake_it() -> None:
     class Watched(Runtime):
         looks = 0
 
-        async def pod(self, uid: str) -> PodView:
+        async def pod_view(self, uid: str) -> PodView:
             self.looks += 1
-            return await super().pod(uid)
+            return await super().pod_view(uid)
 
     async def main() -> None:
         reports, runtime = StatusRecorder(), Watched(view(running()))

@@ -29,7 +29,7 @@ class Runtime(CriClient):
             raise self.error
         self.quotas.append(resources.cpu_quota)
 
-    async def memory_bytes(self, container_id):
+    async def memory_usage_bytes(self, container_id):
         return 100 << 20
 
 
@@ -59,18 +59,18 @@ class Scene:
 
     @property
     def conditions(self) -> list[str]:
-        return [f"{each.type} {each.reason}".strip() for each in self.resizer.progress]
+        return [f"{each.type} {each.reason}".strip() for each in self.resizer.resize_conditions]
 
     async def change(self, pod: Pod) -> Pod:
         """Have the API ask for another size; the pod as granted."""
-        granted = self.resizer.take(pod)
-        granted = await self.resizer.grant_pending() or granted
-        await self.resizer.follow(granted, SEEN)
+        granted = self.resizer.update_pod(pod)
+        granted = await self.resizer.grant_pending_resize() or granted
+        await self.resizer.update_progress(granted, SEEN)
         return granted
 
     async def give(self, pod: Pod) -> None:
         await self.resizer.resize(pod, pod.spec.containers[0], "c0")
-        await self.resizer.follow(pod, SEEN)
+        await self.resizer.update_progress(pod, SEEN)
 
 
 def pod(cpu: str, memory: str = "1Gi") -> Pod:
@@ -112,7 +112,10 @@ def test_the_pod_s_memory_limit_is_not_lowered_below_its_usage():
             make_pod(containers=[container], resources={"limits": {"memory": "60Mi"}, "requests": {"memory": "60Mi"}})
         )
         assert scene.conditions == ["PodResizeInProgress Error"]
-        assert "set pod memory limit (62914560) below current usage (104857600)" in scene.resizer.progress[0].message
+        assert (
+            "set pod memory limit (62914560) below current usage (104857600)"
+            in scene.resizer.resize_conditions[0].message
+        )
         assert scene.cgroup == []
         assert scene.resizer.whole["allocatedResources"] == {"memory": "60Mi"}
         assert scene.resizer.whole["resources"]["limits"] == {"memory": "1Gi"}
@@ -157,12 +160,12 @@ def test_failed_runtime_resize_is_reported_and_retried():
         granted = await scene.change(pod("1", memory="50Mi"))
         await scene.give(granted)
         assert scene.conditions == ["PodResizeInProgress Error"]
-        assert "below current usage" in scene.resizer.progress[0].message
+        assert "below current usage" in scene.resizer.resize_conditions[0].message
         assert scene.resizer.retry_at_s > 0
         granted = await scene.change(pod("2"))
         scene.runtime.error = CriError("UNKNOWN", "cannot")
         await scene.give(granted)
-        assert scene.resizer.progress[0].message == "cannot"
+        assert scene.resizer.resize_conditions[0].message == "cannot"
         scene.runtime.error = CriError("UNIMPLEMENTED", "there are no limits")
         await scene.give(granted)
         assert scene.conditions == []
@@ -188,9 +191,9 @@ def test_restarted_kubelet_starts_from_the_status_in_the_api():
             status={"containerStatuses": [container_status]},
         )
         await scene.change(known)
-        wanted = resizing.having(asked, asked.spec.containers[0])
-        assert resizing.due(asked.spec.containers[0], scene.resizer.having["c0"], wanted) == "update"
-        await scene.resizer.follow(known, replace(SEEN, containers=()))
+        wanted = resizing.fully_actuated_resources(asked, asked.spec.containers[0])
+        assert resizing.required_resize_action(asked.spec.containers[0], scene.resizer.having["c0"], wanted) == "update"
+        await scene.resizer.update_progress(known, replace(SEEN, containers=()))
         assert scene.resizer.having == {}
 
     asyncio.run(main())

@@ -1,14 +1,14 @@
 """Which events a simulated node records."""
 
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.node.kubelet.pods.simulated_events import SimulatedEvents
-from minik8s.node.kubelet.spec.pod_containers import reference
+from minik8s.node.kubelet.pods.simulated_events import RoutineEventFilter
+from minik8s.node.kubelet.spec.pod_containers import event_reference
 from tests.clocks import HandClock
 from tests.node.kubelet.factories import make_pod
 
 
 def test_only_events_about_problems_are_sent() -> None:
-    events, pod = SimulatedEvents(None, "kubelet", clock=HandClock()), reference(make_pod())  # type: ignore[arg-type]
+    events, pod = RoutineEventFilter(None, "kubelet", clock=HandClock()), event_reference(make_pod())  # type: ignore[arg-type]
     for reason in ("Pulled", "Created", "Started", "Killing"):
         events.event(pod, NORMAL, reason, "as usual")
     assert events._queue.empty()

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from minik8s.api.core_v1 import Pod
 from minik8s.api.meta_v1 import OwnerReference
 from minik8s.node.kubelet.pods.simulated_pods import simulated_pod
-from minik8s.node.runtime.engines.fake.behaviour import RESTART_POLICY, FakeBehaviour, assign
+from minik8s.node.runtime.engines.fake.behaviour import RESTART_POLICY, FakeBehaviour, behaviour_from_annotations
 from tests.node.kubelet.factories import make_pod
 
 PROBE = {"httpGet": {"port": 80}}
@@ -54,7 +54,7 @@ def test_pods_can_ignore_missing_secrets():
 
 def test_completion_never_keeps_containers_running_with_any_restart_policy():
     def part(pod: Pod, name: str) -> FakeBehaviour:
-        return assign(
+        return behaviour_from_annotations(
             name, 0, {RESTART_POLICY: "OnFailure"}, simulated_pod(pod, completion="never").metadata.annotations
         )
 

@@ -8,7 +8,7 @@ import aiohttp
 import pytest
 
 from minik8s.api.core_v1 import PODS
-from minik8s.node.kubelet.pods.manifest import MIRROR
+from minik8s.node.kubelet.pods.static_pod_manifest import MIRROR
 from tests.node.kubelet.world import World, is_gone, is_ready, world
 from tests.waiting import until
 

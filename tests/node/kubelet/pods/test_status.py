@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoop
+from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopBackOffState
 from minik8s.node.kubelet.lifecycle.plan import StartFailure
 from minik8s.node.kubelet.lifecycle.rejections import DEADLINE_EXCEEDED, PodRejection
 from minik8s.node.kubelet.lifecycle.resizing import ResizeProgress
@@ -34,7 +34,7 @@ UNREADY = "Ready ContainersReady"
         pytest.param(make_pod(), view(running(attempt=1), ended(code=2)), {}, "Running: running/2", id="restarted"),
         pytest.param(make_pod(), view(ended(code=1)), {}, f"Running: Error* not {UNREADY}", id="about to be restarted"),
         pytest.param(
-            make_pod(), view(ended(code=1)), {"crash_loops": {"c": CrashLoop(60.0, 60.0)}},
+            make_pod(), view(ended(code=1)), {"crash_loops": {"c": CrashLoopBackOffState(60.0, 60.0)}},
             f"Running: CrashLoopBackOff/1* not {UNREADY}", id="crash loop",
         ),
         pytest.param(
@@ -83,7 +83,7 @@ UNREADY = "Ready ContainersReady"
         ),
         pytest.param(
             make_pod(restart="Never", **SIDECAR), view(ended(), ended("side", code=143), sandboxes=LOST),
-            {"crash_loops": {"side": CrashLoop(60.0, 60.0)}},
+            {"crash_loops": {"side": CrashLoopBackOffState(60.0, 60.0)}},
             f"Succeeded: Error* Completed* not PodReadyToStartContainers {UNREADY}", id="done, with its sidecar",
         ),
         pytest.param(

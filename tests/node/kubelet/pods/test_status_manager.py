@@ -23,7 +23,7 @@ async def test_reports_end_when_another_pod_has_the_name():
         pod = await client.create(PODS, {"metadata": {"name": "web-0"}, "spec": spec}, namespace="default")
         earlier = replace(pod, metadata=replace(pod.metadata, uid="earlier"))
         reports = StatusManager(client, earlier, rng=random.Random(1))
-        reports.show({"phase": "Running", "podIPs": []})
+        reports.set_status({"phase": "Running", "podIPs": []})
         async with asyncio.timeout(5):
             await reports.run()
         assert (await client.get(PODS, "web-0", namespace="default")).status.phase == "Pending"
@@ -43,8 +43,8 @@ async def test_after_a_restart_of_the_kubelet_only_a_changed_status_is_sent():
             requests = AsyncMock()
             requests.patch.return_value = pod
             reports = StatusManager(requests, pod, rng=random.Random(1))
-            reports.show(status | change)
-            reports.delete()
+            reports.set_status(status | change)
+            reports.request_deletion()
             await reports.run()
             assert requests.patch.call_count == len(change)
 
@@ -55,8 +55,8 @@ def sent_phases(phases: list[str], failures: int = 0) -> list[str]:
     requests.patch.side_effect = [service_unavailable("down")] * failures + [make_pod()] * len(phases)
     reports = StatusManager(requests, make_pod(), rng=random.Random(1))
     for phase in phases:
-        reports.show({"phase": phase, "podIPs": []})
-    reports.delete()
+        reports.set_status({"phase": phase, "podIPs": []})
+    reports.request_deletion()
     asyncio.run(reports.run())
     assert requests.method_calls[-1][0] == "delete"
     return [call.args[2]["status"]["phase"] for call in requests.patch.call_args_list[failures:]]

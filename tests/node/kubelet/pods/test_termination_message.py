@@ -21,14 +21,14 @@ def message_of(
     pod = make_pod(containers=containers)
     log = home / "log"
     log.write_text("".join(f"{STAMP} stdout F {line}\n" for line in lines))
-    [mount] = termination_message.mounts(home, pod.spec.containers[0], attempts[0].attempt)
+    [mount] = termination_message.create_message_mounts(home, pod.spec.containers[0], attempts[0].attempt)
     assert (mount.container_path, mount.readonly) == (PATH, False)
     if written is None:
         Path(mount.host_path).unlink()
     else:
         Path(mount.host_path).write_text(written)
     seen = view(*(replace(each, log_path=str(log)) for each in attempts))
-    return termination_message.with_messages(home, pod, seen).containers[0].message
+    return termination_message.with_termination_messages(home, pod, seen).containers[0].message
 
 
 ANY = ended(code=1)
@@ -59,11 +59,14 @@ def test_termination_message_comes_from_the_file_or_the_end_of_the_log(tmp_path,
 def test_each_attempt_has_a_file_of_its_own_until_it_is_shown_no_more(tmp_path):
     container = make_pod(containers=[{"name": "c", "terminationMessagePath": PATH}]).spec.containers[0]
     for attempt in range(4):
-        [mount] = termination_message.mounts(tmp_path, container, attempt)
+        [mount] = termination_message.create_message_mounts(tmp_path, container, attempt)
         assert Path(mount.host_path).stat().st_mode & 0o777 == 0o666
     assert sorted(path.name for path in Path(mount.host_path).parent.iterdir()) == ["2", "3"]
 
 
 def test_volume_at_the_termination_message_path_is_kept(tmp_path):
     container = {"name": "c", "terminationMessagePath": PATH, "volumeMounts": [{"name": "v", "mountPath": PATH}]}
-    assert termination_message.mounts(tmp_path, make_pod(containers=[container]).spec.containers[0], 0) == []
+    assert (
+        termination_message.create_message_mounts(tmp_path, make_pod(containers=[container]).spec.containers[0], 0)
+        == []
+    )

@@ -8,7 +8,7 @@ import pytest
 
 from minik8s.api.core_v1 import Container, LifecycleHandler, Probe
 from minik8s.node.kubelet.probes import handlers
-from minik8s.node.kubelet.probes.handlers import HandlerResult, Handlers, HandlerTarget, HookError
+from minik8s.node.kubelet.probes.handlers import HandlerResult, HandlerRunner, HandlerTargetContainer, HookError
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
 from minik8s.wire.grpc.health_pb2 import HealthCheckRequest, HealthCheckResponse
 from tests.node.kubelet.probing import TARGET
@@ -41,8 +41,8 @@ def ask(port: int, service: str | None, timeout_s: int = 10, *, probed: int | No
             {"grpc": {"port": probed or port, "service": service}, "timeoutSeconds": timeout_s}, Probe
         )
         try:
-            return await Handlers(CriClient("unix:///nonesuch")).probe(
-                probe, HandlerTarget(Container("c"), "c0", "127.0.0.1")
+            return await HandlerRunner(CriClient("unix:///nonesuch")).run_probe(
+                probe, HandlerTargetContainer(Container("c"), "c0", "127.0.0.1")
             )
         finally:
             await server.stop(None)
@@ -75,7 +75,7 @@ def test_a_grpc_probe_does_not_wait_forever():
 
 def test_a_grpc_probe_asks_where_an_ordinary_user_reaches_the_port(monkeypatch):
     port, pod_port = free_port(), free_port()
-    monkeypatch.setattr(handlers, "reached_at", lambda ip, asked: port if asked == pod_port else asked)
+    monkeypatch.setattr(handlers, "reachable_port", lambda ip, asked: port if asked == pod_port else asked)
     assert ask(port, "SERVING", probed=pod_port) == HandlerResult("success")
 
 
@@ -108,13 +108,15 @@ def test_a_probe_runs_a_command(command, expected, times):
     cri = Commands()
     probe = msgspec.convert({"exec": {"command": [command]}}, Probe)
     container = msgspec.convert({"name": "c", "env": [{"name": "CODE", "value": "1"}]}, Container)
-    assert asyncio.run(Handlers(cri).probe(probe, HandlerTarget(container, "c0", ""))) == expected
+    assert asyncio.run(HandlerRunner(cri).run_probe(probe, HandlerTargetContainer(container, "c0", ""))) == expected
     assert cri.times_s == [1] * times
 
 
 def test_hook_command_has_no_probe_timeout():
     cri = Commands()
-    asyncio.run(Handlers(cri).run_hook(msgspec.convert({"exec": {"command": ["0"]}}, LifecycleHandler), TARGET))
+    asyncio.run(HandlerRunner(cri).run_hook(msgspec.convert({"exec": {"command": ["0"]}}, LifecycleHandler), TARGET))
     assert cri.times_s == [None]
     with pytest.raises(HookError, match="command '1' exited with 1: said"):
-        asyncio.run(Handlers(cri).run_hook(msgspec.convert({"exec": {"command": ["1"]}}, LifecycleHandler), TARGET))
+        asyncio.run(
+            HandlerRunner(cri).run_hook(msgspec.convert({"exec": {"command": ["1"]}}, LifecycleHandler), TARGET)
+        )

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from minik8s.api.core_v1 import LifecycleHandler, Probe
-from minik8s.node.kubelet.probes.handlers import HandlerResult, Handlers, HookError
+from minik8s.node.kubelet.probes.handlers import HandlerResult, HandlerRunner, HookError
 from minik8s.node.kubelet.runtime.cri import CriClient
 from tests.node.kubelet.probing import TARGET, with_http
 
@@ -29,18 +29,18 @@ from tests.node.kubelet.probing import TARGET, with_http
     ],
 )
 def test_http_probe_follows_redirects_only_on_its_own_host(path, expected):
-    async def use(handlers: Handlers, port: int) -> None:
+    async def use(handlers: HandlerRunner, port: int) -> None:
         probe = msgspec.convert({"httpGet": {"port": port, "path": path}, "timeoutSeconds": 60}, Probe)
-        assert await handlers.probe(probe, TARGET) == expected
+        assert await handlers.run_probe(probe, TARGET) == expected
 
     with_http(use)
 
 
 def test_an_http_probe_gives_up_in_time_and_after_ten_redirects():
-    async def use(handlers: Handlers, port: int) -> None:
+    async def use(handlers: HandlerRunner, port: int) -> None:
         for path, time_s, why in (("/slow", 1, "context deadline exceeded"), ("/round", 60, "after 10 redirects")):
             probe = msgspec.convert({"httpGet": {"port": port, "path": path}, "timeoutSeconds": time_s}, Probe)
-            answer = await handlers.probe(probe, TARGET)
+            answer = await handlers.run_probe(probe, TARGET)
             assert answer.result == "failure"
             assert why in answer.text
 
@@ -56,11 +56,11 @@ def test_an_http_probe_takes_any_headers(headers):
             await writer.drain()
             writer.close()
 
-        handlers = Handlers(CriClient("unix:///nonesuch"))
+        handlers = HandlerRunner(CriClient("unix:///nonesuch"))
         async with await asyncio.start_server(answer, "127.0.0.1", 0) as server:
             port = server.sockets[0].getsockname()[1]
             probe = msgspec.convert({"httpGet": {"port": port}, "timeoutSeconds": 60}, Probe)
-            assert await handlers.probe(probe, TARGET) == HandlerResult("success")
+            assert await handlers.run_probe(probe, TARGET) == HandlerResult("success")
             await handlers.close()
 
     asyncio.run(main())
@@ -68,7 +68,7 @@ def test_an_http_probe_takes_any_headers(headers):
 
 @pytest.mark.parametrize("scheme", ["HTTP", "HTTPS"])
 def test_http_hook_succeeds_with_any_response_status(scheme):
-    async def use(handlers: Handlers, port: int) -> None:
+    async def use(handlers: HandlerRunner, port: int) -> None:
         hook = msgspec.convert({"httpGet": {"port": port, "path": "/500", "scheme": scheme}}, LifecycleHandler)
         await handlers.run_hook(hook, TARGET)
         with socket.socket() as silent:

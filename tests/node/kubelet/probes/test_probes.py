@@ -10,8 +10,8 @@ import pytest
 
 from minik8s.api.core_v1 import Container, Probe
 from minik8s.kit.time import cluster_timers
-from minik8s.node.kubelet.probes.handlers import HandlerResult, HandlerTarget
-from minik8s.node.kubelet.probes.probes import ContainerHealth, ProbeCounter, watch
+from minik8s.node.kubelet.probes.handlers import HandlerResult, HandlerTargetContainer
+from minik8s.node.kubelet.probes.probes import ContainerHealth, ProbeThresholdCounter, run_container_probes
 from tests.waiting import until
 
 
@@ -26,7 +26,7 @@ from tests.waiting import until
     ],
 )
 def test_probe_result_changes_after_its_threshold_of_equal_results(probe, answers, verdicts):
-    tally = ProbeCounter(msgspec.convert(probe, Probe))
+    tally = ProbeThresholdCounter(msgspec.convert(probe, Probe))
     seen, before = [], None
     for answer in answers:
         assert tally.add(answer == "+") == (tally.verdict != before)
@@ -41,17 +41,24 @@ def test_a_container_without_a_program_becomes_ready_by_the_cluster_s_time():
             return HandlerResult("success")
 
         container = Container("c", readinessProbe=Probe(initialDelaySeconds=600))
-        health, handlers = ContainerHealth(), SimpleNamespace(probe=probe)
+        health, handlers = ContainerHealth(), SimpleNamespace(run_probe=probe)
         watching = asyncio.ensure_future(
-            watch(HandlerTarget(container, "c0", ""), health, handlers, running_s=0, on_change=Mock(), report=Mock())  # type: ignore[arg-type]
+            run_container_probes(
+                HandlerTargetContainer(container, "c0", ""),
+                health,
+                handlers,
+                running_s=0,
+                on_change=Mock(),
+                report=Mock(),
+            )  # type: ignore[arg-type]
         )
         for _ in range(10):  # Until the first probe waits.
             await asyncio.sleep(0)
-        cluster_timers.move(86400)
+        cluster_timers.set_clock_offset(86400)
         try:
             await until(lambda: health.ready.get("c0"), within_s=10)
         finally:
-            cluster_timers.move(0)
+            cluster_timers.set_clock_offset(0)
             watching.cancel()
 
     asyncio.run(main())

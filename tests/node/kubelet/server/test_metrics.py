@@ -14,10 +14,10 @@ from tests.node.kubelet.statuses import status_of
 def test_each_end_of_a_container_counts_once():
     registry, pod = CollectorRegistry(), make_pod()
     shown: list[object] = []
-    reports = SimpleNamespace(show=shown.append, delete=None, run=None, is_shown=None)
-    watched = KubeletMetrics(registry, "n1", SystemClock()).watch(pod, reports)  # type: ignore[arg-type]
+    reports = SimpleNamespace(set_status=shown.append, request_deletion=None, run=None, is_status_in_api=None)
+    watched = KubeletMetrics(registry, "n1", SystemClock()).instrument_reporter(pod, reports)  # type: ignore[arg-type]
     for seen in (running(), ended(code=3), ended(code=3), running(attempt=1), ended(attempt=1, code=3)):
-        watched.show(status_of(pod, view(seen)))
+        watched.set_status(status_of(pod, view(seen)))
     labels = {"container_type": "container", "exit_code": "3", "reason": "Error"}
     assert registry.get_sample_value("kubelet_terminated_containers_total", labels) == 2
     assert registry.get_sample_value("kubelet_pod_start_duration_seconds_count") == 1

@@ -8,7 +8,7 @@ import pytest
 from minik8s.api.rbac_v1 import CLUSTERROLEBINDINGS, CLUSTERROLES
 from minik8s.node.kubelet.runtime.usage import ContainerUsage, NodeUsage
 from minik8s.node.kubelet.server.cadvisor_metrics import cadvisor_metrics
-from minik8s.node.kubelet.server.stats import summary
+from minik8s.node.kubelet.server.stats import stats_summary
 from tests.node.kubelet.test_kubelet import run
 from tests.node.kubelet.world import World, is_ready
 
@@ -16,9 +16,9 @@ from tests.node.kubelet.world import World, is_ready
 def test_the_summary_reports_what_containers_have_written():
     usage = NodeUsage(at_s=1.0, cpu_ns=1)
     container = ContainerUsage("default", "web", "uid", "c", 0.5, usage, written_bytes=4096, written_inodes=2)
-    (pod,) = summary("n1", usage, [container], has_disks=True)["pods"]
+    (pod,) = stats_summary("n1", usage, [container], has_disks=True)["pods"]
     assert pod["containers"][0]["rootfs"] == {"time": "1970-01-01T00:00:01Z", "usedBytes": 4096, "inodesUsed": 2}
-    (pod,) = summary("n1", usage, [container])["pods"]
+    (pod,) = stats_summary("n1", usage, [container])["pods"]
     assert "rootfs" not in pod["containers"][0]
 
 

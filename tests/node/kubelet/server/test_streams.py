@@ -37,8 +37,8 @@ def test_streams_lead_through_the_kubelet_to_the_program(node):
             port = server.sockets[0].getsockname()[1]
             async with connected(f"{base}/portForward/default/web", "portforward.k8s.io", tls=tls) as connection:
                 about = {"port": str(port), "requestID": "0"}
-                await connection.open(about | {"streamType": "error"})
-                data = await connection.open(about | {"streamType": "data"})
+                await connection.open_stream(about | {"streamType": "error"})
+                data = await connection.open_stream(about | {"streamType": "data"})
                 assert await data.read() == b"hello from the pod"
 
     node.run(scenario)

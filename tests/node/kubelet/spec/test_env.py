@@ -4,22 +4,22 @@ import msgspec
 import pytest
 
 from minik8s.api.core_v1 import ConfigMap, Container, Secret, Service
-from minik8s.node.kubelet.spec.env import environment, references
-from minik8s.node.kubelet.spec.fields import Addresses, ConfigError
-from minik8s.node.kubelet.spec.references import configmap, secret
+from minik8s.node.kubelet.spec.configmap_secret_refs import configmap_reference, secret_reference
+from minik8s.node.kubelet.spec.downward_api import ConfigError, NodeFieldValues
+from minik8s.node.kubelet.spec.env import container_environment, referenced_objects
 from tests.node.kubelet.factories import make_pod
 
-ADDRESSES = Addresses(pod_ip="127.9.0.2", host_ip="10.0.0.1", allocatable={"cpu": "4", "memory": "8Gi"})
+ADDRESSES = NodeFieldValues(pod_ip="127.9.0.2", host_ip="10.0.0.1", allocatable={"cpu": "4", "memory": "8Gi"})
 SETTINGS = msgspec.convert(
     {"metadata": {"name": "cm"}, "data": {"A": "1", "b.c": "2", "bad=key": "3"}, "binaryData": {"x": "eA=="}}, ConfigMap
 )
 PASSWORDS = msgspec.convert({"metadata": {"name": "s"}, "data": {"PASSWORD": "cDR6eg==", "RAW": "/w=="}}, Secret)
-OBJECTS = {configmap("cm"): SETTINGS, secret("s"): PASSWORDS}
+OBJECTS = {configmap_reference("cm"): SETTINGS, secret_reference("s"): PASSWORDS}
 
 
 def env_of(container: dict, services=(), pod=None) -> dict[str, str]:
     made = msgspec.convert({"name": "c"} | container, Container)
-    return environment(pod or make_pod(), made, objects=OBJECTS, services=services, addresses=ADDRESSES)
+    return container_environment(pod or make_pod(), made, objects=OBJECTS, services=services, addresses=ADDRESSES)
 
 
 @pytest.mark.parametrize(
@@ -87,8 +87,8 @@ def test_all_referenced_objects_are_requested():
             {"name": "E", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
         ],
     }
-    wanted = {configmap("a"), secret("b"), configmap("c"), secret("d")}
-    assert references(msgspec.convert(container, Container)) == wanted
+    wanted = {configmap_reference("a"), secret_reference("b"), configmap_reference("c"), secret_reference("d")}
+    assert referenced_objects(msgspec.convert(container, Container)) == wanted
 
 
 def test_services_of_the_namespace_are_linked_unless_the_pod_declines():
@@ -139,7 +139,7 @@ def test_a_variable_may_come_from_a_file_that_another_container_has_written(key,
 
     def found() -> str | None:
         pod = make_pod(enableServiceLinks=False)
-        return environment(pod, made, objects={}, services=(), addresses=ADDRESSES, files=files).get("X")
+        return container_environment(pod, made, objects={}, services=(), addresses=ADDRESSES, files=files).get("X")
 
     if expected in ("1", None):
         assert found() == expected

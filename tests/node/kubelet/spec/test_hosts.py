@@ -6,8 +6,14 @@ import pytest
 from minik8s.api.core_v1 import Service
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.node.kubelet.spec import hosts
-from minik8s.node.kubelet.spec.fields import ConfigError
-from minik8s.node.kubelet.spec.hosts import hostname, hosts_file, kernel_name, services_section, with_services
+from minik8s.node.kubelet.spec.downward_api import ConfigError
+from minik8s.node.kubelet.spec.hosts import (
+    hostname_and_domain,
+    hosts_file,
+    kernel_hostname,
+    replace_services_section,
+    services_section,
+)
 from tests.node.kubelet.factories import make_pod
 
 DOMAIN = "cluster.local"
@@ -35,12 +41,12 @@ def service(name: str, namespace: str = "default", ip: str | None = "10.3.0.2") 
 )
 def test_hostname_and_domain_of_a_pod(spec, expected, in_kernel):
     pod = make_pod(**spec)
-    assert (hostname(pod, DOMAIN), kernel_name(pod, DOMAIN)) == (expected, in_kernel)
+    assert (hostname_and_domain(pod, DOMAIN), kernel_hostname(pod, DOMAIN)) == (expected, in_kernel)
 
 
 def test_a_full_name_longer_than_the_kernel_takes_is_refused():
     with pytest.raises(ConfigError, match=r"too long \(64 is the max, 88 characters requested\)"):
-        kernel_name(make_pod(hostname="a" * 60, subdomain="b", setHostnameAsFQDN=True), DOMAIN)
+        kernel_hostname(make_pod(hostname="a" * 60, subdomain="b", setHostnameAsFQDN=True), DOMAIN)
 
 
 def test_the_file_names_the_pod_and_its_aliases():
@@ -94,8 +100,10 @@ def test_headless_service_resolves_to_its_ready_endpoints():
 
 
 def test_new_services_take_the_place_of_the_old_and_nothing_else():
-    before = with_services("127.0.0.1 localhost\n", services_section("default", [service("old")], [], DOMAIN))
-    after = with_services(before, services_section("default", [service("new")], [], DOMAIN))
+    before = replace_services_section(
+        "127.0.0.1 localhost\n", services_section("default", [service("old")], [], DOMAIN)
+    )
+    after = replace_services_section(before, services_section("default", [service("new")], [], DOMAIN))
     assert after.startswith("127.0.0.1 localhost\n")
     assert ("old" in after, "new" in after) == (False, True)
 

@@ -25,6 +25,6 @@ def test_containers_of_all_three_kinds_are_found():
 
 
 def test_events_and_debuggers_name_a_container():
-    places = [pod_containers.field_path(POD, name) for name in ("web", "first", "debug", "none")]
+    places = [pod_containers.container_field_path(POD, name) for name in ("web", "first", "debug", "none")]
     assert places == ["spec.containers{web}", "spec.initContainers{first}", "spec.ephemeralContainers{debug}", ""]
-    assert [pod_containers.target_of(POD, name) for name in ("debug", "web")] == ["web", ""]
+    assert [pod_containers.target_container_name(POD, name) for name in ("debug", "web")] == ["web", ""]

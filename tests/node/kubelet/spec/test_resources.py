@@ -17,7 +17,7 @@ def container(name: str = "c", requests=None, limits=None, **more):
 def of(pod, name: str = "c", host: HostResources = HOST):
     assert pod.spec is not None
     members = [*pod.spec.containers, *(pod.spec.initContainers or ())]
-    return resources.of_container(pod, next(each for each in members if each.name == name), host)
+    return resources.container_resources(pod, next(each for each in members if each.name == name), host)
 
 
 @pytest.mark.parametrize(

@@ -7,8 +7,14 @@ import pytest
 
 from minik8s.api.core_v1 import Pod
 from minik8s.api.meta_v1 import ObjectMeta
-from minik8s.node.kubelet.spec.fields import ConfigError
-from minik8s.node.kubelet.spec.security import MASKED_PATHS, check_user, must_not_be_root, of_container, of_sandbox
+from minik8s.node.kubelet.spec.downward_api import ConfigError
+from minik8s.node.kubelet.spec.security import (
+    MASKED_PATHS,
+    check_run_as_non_root,
+    container_security_context,
+    must_not_be_root,
+    sandbox_security_config,
+)
 from minik8s.wire.cri import api_pb2 as cri
 
 PROFILES = Path("/profiles")
@@ -21,7 +27,7 @@ def pod(pods: dict[str, object] | None = None, own: dict[str, object] | None = N
 
 
 def context(of: Pod) -> cri.LinuxContainerSecurityContext:
-    return of_container(of, of.spec.containers[0], PROFILES)
+    return container_security_context(of, of.spec.containers[0], PROFILES)
 
 
 def test_container_security_context_overrides_that_of_the_pod():
@@ -72,7 +78,7 @@ def test_a_container_that_must_not_be_root_is_refused_as_root(asked, uid, userna
     container = careful.spec.containers[0]
     assert must_not_be_root(careful, container)
     with pytest.raises(ConfigError, match=message) if message else contextlib.nullcontext():
-        check_user(careful, container, uid, username)
+        check_run_as_non_root(careful, container, uid, username)
 
 
 def test_proc_paths_are_masked_unless_unmasked_is_requested():
@@ -82,8 +88,8 @@ def test_proc_paths_are_masked_unless_unmasked_is_requested():
 
 
 def test_a_sandbox_knows_of_privileged_containers_and_sysctls():
-    assert of_sandbox(pod(own={"privileged": True})).security_context.privileged
-    plain = of_sandbox(pod({"sysctls": [{"name": "net.core.somaxconn", "value": "5"}]}, hostIPC=True))
+    assert sandbox_security_config(pod(own={"privileged": True})).security_context.privileged
+    plain = sandbox_security_config(pod({"sysctls": [{"name": "net.core.somaxconn", "value": "5"}]}, hostIPC=True))
     assert dict(plain.sysctls) == {"net.core.somaxconn": "5"}
     assert not plain.security_context.privileged
     assert plain.security_context.namespace_options.ipc == cri.NamespaceMode.NODE
@@ -94,6 +100,6 @@ def test_apparmor_profiles_and_selinux_labels_reach_the_runtime():
     strict = pod(labelled, {"appArmorProfile": {"type": "Localhost", "localhostProfile": "web"}})
     assert context(strict).apparmor == cri.SecurityProfile(profile_type="Localhost", localhost_ref="web")
     assert context(strict).selinux_options.level == "s0:c1"
-    assert of_sandbox(strict).security_context.selinux_options.level == "s0:c1"
+    assert sandbox_security_config(strict).security_context.selinux_options.level == "s0:c1"
     assert context(pod(labelled)).apparmor.profile_type == cri.SecurityProfile.RuntimeDefault
     assert not context(pod()).HasField("apparmor") and not context(pod()).HasField("selinux_options")

@@ -8,12 +8,12 @@ from types import SimpleNamespace
 import pytest
 
 from minik8s.api.core_v1 import PodSecurityContext
-from minik8s.node.kubelet.spec.fields import Addresses, ConfigError
+from minik8s.node.kubelet.spec.downward_api import ConfigError, NodeFieldValues
 from minik8s.node.kubelet.volumes import claim_volumes, volumes
 from tests.api.storage import claim, held, volume
 from tests.node.kubelet.factories import make_pod
 
-ADDRESSES = Addresses(pod_ip="127.9.0.2", host_ip="10.0.0.1", allocatable={})
+ADDRESSES = NodeFieldValues(pod_ip="127.9.0.2", host_ip="10.0.0.1", allocatable={})
 
 
 @pytest.fixture
@@ -35,7 +35,7 @@ def pod(**mount):
 
 def mounted(place, one):
     volumes.set_up(place.home, one, {}, {}, ADDRESSES, {"v": place.volume})
-    [mount] = volumes.mounts(place.home, one, one.spec.containers[0], {})
+    [mount] = volumes.container_mounts(place.home, one, one.spec.containers[0], {})
     return mount
 
 
@@ -84,20 +84,20 @@ def test_volume_mode_must_match_the_mount_or_device(mode, use):
     asked = "volumeDevices" if "devicePath" in use else "volumeMounts"
     one = make_pod(containers=[{"name": "c", "image": "i", asked: [{"name": "v"} | use]}])
     with pytest.raises(ConfigError, match=f"volume v has volumeMode {mode}, but is specified in {asked}"):
-        claim_volumes.check_mode(one, "v", volume(volumeMode=mode))
+        claim_volumes.check_volume_mode(one, "v", volume(volumeMode=mode))
 
 
 @pytest.mark.parametrize("source", [{"csi": {"driver": "d", "volumeHandle": "h"}}, {"local": {"path": "/missing"}}])
 def test_a_pod_that_runs_nothing_needs_neither_a_driver_nor_a_directory(source, tmp_path):
     found = claim_volumes.simulated_volume(volume(hostPath=None, **source), tmp_path)
-    assert claim_volumes.source(found, tmp_path).is_dir()
+    assert claim_volumes.volume_source_path(found, tmp_path).is_dir()
 
 
 @pytest.mark.parametrize("reference", [None, held("other"), held(uid="former"), held(uid="")])
 def test_volume_is_mounted_only_for_its_bound_claim(reference):
-    claim_volumes.check(claim(), volume(claimRef=held()))
+    claim_volumes.check_binding(claim(), volume(claimRef=held()))
     with pytest.raises(ConfigError, match="not bound to claim"):
-        claim_volumes.check(claim(), volume(claimRef=reference))
+        claim_volumes.check_binding(claim(), volume(claimRef=reference))
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.kit.linux import kernel
 from minik8s.node.kubelet.volumes import sub_paths, volumes
-from minik8s.node.runtime.engines.rootless_images.start import opened_source
+from minik8s.node.runtime.engines.rootless_images.start import open_mount_source
 from tests.node.kubelet.volumes.test_volumes import ADDRESSES, make_pod
 
 POD = make_pod(
@@ -33,7 +33,7 @@ def home(tmp_path: Path) -> Iterator[Path]:
     if not kernel.may_mount():
         pytest.skip("needs root, to mount")
     yield tmp_path
-    kernel.release(tmp_path)
+    kernel.unmount_below(tmp_path)
 
 
 def replace_by_link(volume: Path) -> None:
@@ -42,7 +42,7 @@ def replace_by_link(volume: Path) -> None:
 
 
 def host_path(home: Path, *, may_mount: bool) -> str:
-    (mount,) = volumes.mounts(home, POD, POD.spec.containers[0], {}, may_mount=may_mount)
+    (mount,) = volumes.container_mounts(home, POD, POD.spec.containers[0], {}, may_mount=may_mount)
     return mount.host_path
 
 
@@ -60,7 +60,7 @@ def test_a_restarted_container_gets_the_present_file_and_unbinding_deletes_nothi
     (volume / "a/b").write_text("a file")
     path = Path(host_path(home, may_mount=True))
     assert path.read_text() == "a file"
-    sub_paths.unbind(home)
+    sub_paths.unbind_sub_paths(home)
     assert not path.exists()
     assert [(volume / name).read_text() for name in ("a/b", "a/old/file")] == ["a file", "inside"]
 
@@ -71,28 +71,28 @@ def test_unbinding_keeps_what_is_mounted_in_the_volume(home: Path, volume: Path)
     (volume / "a/b/disk").mkdir()
     kernel.mount("tmpfs", volume / "a/b/disk", "tmpfs")
     assert kernel.is_mounted(Path(host_path(home, may_mount=True), "disk"))
-    sub_paths.unbind(home)
+    sub_paths.unbind_sub_paths(home)
     assert kernel.is_mounted(volume / "a/b/disk")
 
 
 def test_without_mounts_of_the_kubelet_the_runtime_follows_no_link(tmp_path: Path, volume: Path) -> None:
     path = host_path(tmp_path, may_mount=False)
-    with opened_source(path) as source:
+    with open_mount_source(path) as source:
         replace_by_link(volume)
         assert (source / "file").read_text() == "inside"
-    with pytest.raises(OSError, match="link"), opened_source(path):
+    with pytest.raises(OSError, match="link"), open_mount_source(path):
         pass
 
 
 def test_links_within_the_volume_are_followed(volume: Path) -> None:
     (volume / "link").symlink_to("a/b")
-    assert sub_paths.marked(volume, "link/new") == f"{volume}/./a/b/new"
+    assert sub_paths.marked_sub_path(volume, "link/new") == f"{volume}/./a/b/new"
     assert (volume / "a/b/new").is_dir()
 
 
 @pytest.mark.parametrize("target", ["../../../outside", "loop"])
 def test_no_directory_is_created_through_other_links(tmp_path: Path, volume: Path, target: str) -> None:
     (volume / "loop").symlink_to(target)
-    with pytest.raises(sub_paths.OutsideOfVolume):
-        sub_paths.marked(volume, "loop/new")
+    with pytest.raises(sub_paths.SubPathEscapesVolume):
+        sub_paths.marked_sub_path(volume, "loop/new")
     assert not (tmp_path / "outside/new").exists()

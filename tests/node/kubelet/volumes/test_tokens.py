@@ -10,19 +10,19 @@ from minik8s.api.core_v1 import ServiceAccountTokenProjection
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Response
 from minik8s.client.client import Client
-from minik8s.node.kubelet.spec.fields import Addresses
+from minik8s.node.kubelet.spec.downward_api import NodeFieldValues
 from minik8s.node.kubelet.volumes import volumes
 from minik8s.node.kubelet.volumes.tokens import TokenManager
 from tests.clocks import HandClock
 from tests.node.kubelet.factories import make_pod
 
-ADDRESSES = Addresses(pod_ip="127.9.0.2", host_ip="10.0.0.1", allocatable={})
+ADDRESSES = NodeFieldValues(pod_ip="127.9.0.2", host_ip="10.0.0.1", allocatable={})
 PART = {"serviceAccountToken": {"path": "token", "expirationSeconds": 3607}}
 VOLUME = {"name": "v", "projected": {"sources": [PART]}}
 
 
 class Api:
-    """A transport that answers TokenRequests with numbered tokens, as long as they are asked for."""
+    """A transport that answers TokenRequestHandler with numbered tokens, as long as they are asked for."""
 
     def __init__(self, clock):
         self.clock, self.requests = clock, []
@@ -80,7 +80,7 @@ def test_each_audience_has_its_own_token_and_all_are_dropped_with_the_pod():
     tokens, _, _ = keeper()
     pod = make_pod()
     assert [get(tokens, pod), get(tokens, pod, audience="a"), get(tokens, pod)] == ["t1", "t2", "t1"]
-    tokens.forget(pod.metadata.uid)
+    tokens.forget_pod(pod.metadata.uid)
     assert get(tokens, pod) == "t3"
 
 

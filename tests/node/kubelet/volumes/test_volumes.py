@@ -8,13 +8,13 @@ import pytest
 
 from minik8s.api.core_v1 import ConfigMap, Secret
 from minik8s.kit.linux import kernel
-from minik8s.node.kubelet.spec.fields import Addresses
-from minik8s.node.kubelet.spec.references import Objects, configmap, secret
+from minik8s.node.kubelet.spec.configmap_secret_refs import Objects, configmap_reference, secret_reference
+from minik8s.node.kubelet.spec.downward_api import NodeFieldValues
 from minik8s.node.kubelet.spec.resources import HostResources
 from minik8s.node.kubelet.volumes import volumes
 from tests.node.kubelet.factories import make_pod
 
-ADDRESSES = Addresses(pod_ip="127.9.0.2", host_ip="10.0.0.1", allocatable={})
+ADDRESSES = NodeFieldValues(pod_ip="127.9.0.2", host_ip="10.0.0.1", allocatable={})
 
 
 SECRET = msgspec.convert({"metadata": {"name": "s"}, "data": {"user": "bWU=", "password": "cDR6eg=="}}, Secret)
@@ -23,7 +23,7 @@ SECRET = msgspec.convert({"metadata": {"name": "s"}, "data": {"user": "bWU=", "p
 def objects(**data: str) -> Objects:
     """The ConfigMap cm of this data, and the Secret s."""
     made = msgspec.convert({"metadata": {"name": "cm"}, "data": data, "binaryData": {}}, ConfigMap)
-    return {configmap("cm"): made, secret("s"): SECRET}
+    return {configmap_reference("cm"): made, secret_reference("s"): SECRET}
 
 
 def test_a_configmap_becomes_files_that_follow_it(tmp_path):
@@ -67,7 +67,11 @@ def test_secret_files_are_readable_only_by_the_intended_users(tmp_path):
             {"name": "o", "secret": {"secretName": "none", "optional": True}},
         ]
     )
-    assert volumes.referenced_objects(pod) == {configmap("cm"), secret("s"), secret("none")}
+    assert volumes.referenced_objects(pod) == {
+        configmap_reference("cm"),
+        secret_reference("s"),
+        secret_reference("none"),
+    }
     volumes.set_up(tmp_path, pod, objects(a="1"), {}, ADDRESSES)
     place = tmp_path / "volumes/kubernetes.io~secret/v"
     assert (place / "password").read_text() == "p4zz"
@@ -113,7 +117,7 @@ def test_mounts_lead_to_volumes_and_their_sub_paths(tmp_path):
         volumes=[{"name": "e", "emptyDir": {}}, {"name": "h", "hostPath": {"path": "/tmp"}}],
     )
     place = tmp_path / "volumes/kubernetes.io~empty-dir/e"
-    assert volumes.mounts(tmp_path, pod, pod.spec.containers[0], {"POD": "web"}) == [
+    assert volumes.container_mounts(tmp_path, pod, pod.spec.containers[0], {"POD": "web"}) == [
         volumes.DirectoryMount("/data", str(place), False),
         volumes.DirectoryMount("/sub", f"{place}/./web/x", True),
         volumes.DirectoryMount("/host", "/tmp", False),
@@ -140,7 +144,7 @@ def test_empty_dir_is_writable_by_any_container_user(tmp_path):
     container = {"name": "c", "volumeMounts": [{"name": "e", "mountPath": "/data", "subPath": "x"}]}
     pod = make_pod(containers=[container], volumes=[{"name": "e", "emptyDir": {}}])
     volumes.set_up(tmp_path, pod, {}, {}, ADDRESSES)
-    volumes.mounts(tmp_path, pod, pod.spec.containers[0], {})
+    volumes.container_mounts(tmp_path, pod, pod.spec.containers[0], {})
     place = tmp_path / "volumes/kubernetes.io~empty-dir/e"
     assert [path.stat().st_mode & 0o777 for path in (place, place / "x")] == [0o777, 0o777]
 
@@ -196,7 +200,7 @@ def test_a_new_sub_path_has_the_group_and_permissions_of_its_volume(tmp_path, mo
     volumes.set_up(tmp_path, pod, {}, {}, ADDRESSES)
     place = tmp_path / "volumes/kubernetes.io~empty-dir/e/new"
     place.parent.chmod(mode)
-    volumes.mounts(tmp_path, pod, pod.spec.containers[0], {})
+    volumes.container_mounts(tmp_path, pod, pod.spec.containers[0], {})
     (place / "x").touch()
     assert (place.stat().st_mode & 0o7777, place.stat().st_gid, (place / "x").stat().st_gid) == (mode, 123, 123)
 
@@ -207,14 +211,14 @@ def test_a_sub_path_that_cannot_be_made_is_named(tmp_path):
     volumes.set_up(tmp_path, pod, {}, {}, ADDRESSES)
     (tmp_path / "volumes/kubernetes.io~empty-dir/e/file").touch()
     with pytest.raises(volumes.VolumeError, match='failed to create subPath directory for volumeMount "e"'):
-        volumes.mounts(tmp_path, pod, pod.spec.containers[0], {})
+        volumes.container_mounts(tmp_path, pod, pod.spec.containers[0], {})
 
 
 def test_a_sub_path_cannot_leave_its_volume(tmp_path):
     container = {"name": "c", "volumeMounts": [{"name": "e", "mountPath": "/data", "subPath": "../../x"}]}
     pod = make_pod(containers=[container], volumes=[{"name": "e", "emptyDir": {}}])
     with pytest.raises(volumes.VolumeError, match="must stay within its volume"):
-        volumes.mounts(tmp_path, pod, pod.spec.containers[0], {})
+        volumes.container_mounts(tmp_path, pod, pod.spec.containers[0], {})
 
 
 def test_a_refresh_leaves_alone_what_a_container_has_linked_to(tmp_path):
@@ -237,14 +241,14 @@ def test_volumes_from_api_objects_are_read_only(tmp_path):
     found = [{"name": kind.lower(), kind: source} for kind, source in (kinds | {"emptyDir": {}}).items()]
     mounts = [{"name": volume["name"], "mountPath": f"/{volume['name']}"} for volume in found]
     pod = make_pod(containers=[{"name": "c", "volumeMounts": mounts}], volumes=found)
-    mounted = volumes.mounts(tmp_path, pod, pod.spec.containers[0], {})
+    mounted = volumes.container_mounts(tmp_path, pod, pod.spec.containers[0], {})
     assert [mount.container_path for mount in mounted if not mount.readonly] == ["/emptydir"]
 
 
 def mounted(tmp_path, mount: dict, volume: dict | None = None, **known):
     container = {"name": "c", "volumeMounts": [{"name": "v", "mountPath": "/v"} | mount]}
     pod = make_pod(containers=[container], volumes=[{"name": "v"} | (volume or {"emptyDir": {}})])
-    (found,) = volumes.mounts(tmp_path, pod, pod.spec.containers[0], {"A": "a"}, **known)
+    (found,) = volumes.container_mounts(tmp_path, pod, pod.spec.containers[0], {"A": "a"}, **known)
     return found
 
 
@@ -302,7 +306,7 @@ def test_env_files_are_read_from_their_volume(tmp_path):
     (place / "env").write_text("A='1'")
     (tmp_path / "secret").write_text("A='2'")
     (place / "away").symlink_to(tmp_path / "secret")
-    assert volumes.env_files(tmp_path, pod, pod.spec.containers[0]) == {("v", "env"): "A='1'"}
+    assert volumes.read_env_files(tmp_path, pod, pod.spec.containers[0]) == {("v", "env"): "A='1'"}
 
 
 @pytest.mark.skipif(os.getuid() != 0, reason="needs root, to mount")
@@ -326,5 +330,5 @@ def test_memory_volumes_are_mounted_as_tmpfs(tmp_path):
         assert (places["empty-dir/m"].stat().st_mode & 0o7777) == 0o1777
         assert (places["secret/s"] / "user").read_text() == "me"
     finally:
-        kernel.release(tmp_path)
+        kernel.unmount_below(tmp_path)
     assert not any(map(kernel.is_mounted, places.values()))

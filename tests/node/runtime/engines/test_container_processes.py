@@ -2,14 +2,14 @@
 
 import subprocess
 
-from minik8s.node.runtime.engines.container_processes import MARK, members
+from minik8s.node.runtime.engines.container_processes import MARK, list_container_processes
 
 
 def test_escaped_process_is_recognized_by_the_end_of_a_long_environment(tmp_path):
     variables = {f"A{number}": "x" * 1000 for number in range(40)} | {MARK: str(tmp_path)}
     with subprocess.Popen(["/bin/sleep", "60"], env=variables, start_new_session=True) as process:
         try:
-            (found,) = members({str(tmp_path): None})
+            (found,) = list_container_processes({str(tmp_path): None})
             assert (found.pid, found.home) == (process.pid, str(tmp_path))
             assert found.usage().memory_bytes > 0
         finally:

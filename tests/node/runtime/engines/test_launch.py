@@ -6,7 +6,7 @@ import os
 import pytest
 
 from minik8s.node.runtime.engines import shim
-from minik8s.node.runtime.engines.command import ExecSpec
+from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.launch import launch
 from tests.waiting import until
 

@@ -25,7 +25,9 @@ def test_host_directories_are_recreated_only_where_a_mount_point_is_missing(tmp_
     (host / "run/socket").touch()
     (host / "bin").symlink_to("usr/bin")
     rooms = {"usr/lib": True, "run/secrets/here": True, "run/file": False, "new/deep": True, "new": True, "etc": True}
-    mounted = dict(mount_namespace.frame(host, root, {host / name: kind for name, kind in rooms.items()}))
+    mounted = dict(
+        mount_namespace.mirror_host_directory(host, root, {host / name: kind for name, kind in rooms.items()})
+    )
     assert mounted == {host / name: root / name for name in ("usr", "run/user", "run/socket", "srv")}
     made = {str(path.relative_to(root)): path.is_dir() for path in root.rglob("*")}
     names = ("usr", "run", "run/user", "run/secrets", "run/secrets/here", "new", "new/deep", "etc", "srv", "bin")

@@ -7,10 +7,10 @@ import pytest
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.runtime.engines.engine import EngineOptions
 from minik8s.node.runtime.engines.process_or_image import process_engine
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images.limits import ImageLimits
 from minik8s.node.runtime.images.optional_images import COMMAND
-from minik8s.node.runtime.state import State
+from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.wire.cri import api_pb2 as cri
 from tests.node.runtime.images.serving import fake_registry
 from tests.node.runtime.images.tars import entry, image, tar
@@ -21,9 +21,9 @@ def test_images_use_the_configured_limits(tmp_path):
         async with asyncio.timeout(120), fake_registry() as registry:
             registry.put("1", *image([tar(entry("a", b"data"))]))
             options = EngineOptions(image_dir=tmp_path / "images", image_limits=ImageLimits(layer_bytes=1))
-            engine = process_engine(State(tmp_path), options, SystemClock())
+            engine = process_engine(RuntimeStateStore(tmp_path), options, SystemClock())
             spec = cri.ImageSpec(image=f"{registry.host}/a:1", annotations={COMMAND: ""})
-            with pytest.raises(RuntimeFault, match="--image-layer-size-max"):
-                await engine.images.pull_image(cri.PullImageRequest(image=spec))
+            with pytest.raises(CriCallError, match="--image-layer-size-max"):
+                await engine.image_service.pull_image(cri.PullImageRequest(image=spec))
 
     asyncio.run(scenario())

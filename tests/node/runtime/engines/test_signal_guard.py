@@ -97,7 +97,7 @@ def test_where_the_host_forbids_it_process_1_is_protected_and_the_status_warns(t
             (warning,) = (condition for condition in status.conditions if not condition.status)
             assert (warning.type, warning.reason) == ("RuntimeHasNoWarnings", "NoPidNamespaces")
             assert "pods can send signals to this machine's processes, except process 1" in warning.message
-            seen = await runtime.client.state()  # For kubelets the node is ready, and has an event.
+            seen = await runtime.client.runtime_status()  # For kubelets the node is ready, and has an event.
             assert (seen.unmet, seen.warnings) == ((), ((warning.reason, warning.message),))
         assert not (tmp_path / "signals").exists()
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.node.runtime.engines.oci import image_copies, overlay
-from minik8s.node.runtime.engines.writable_layer import DiskUsage, below, since
+from minik8s.node.runtime.engines.writable_layer import DiskUsage, directory_usage, usage_since
 
 MIB = 1 << 20
 
@@ -19,26 +19,26 @@ def test_a_file_with_several_names_counts_once(tmp_path):
     write(tmp_path / "a/file", MIB)
     (tmp_path / "again").hardlink_to(tmp_path / "a/file")
     (tmp_path / "link").symlink_to(Path("/"))
-    assert below(tmp_path).inodes == 3
-    assert below(tmp_path).size_bytes < 2 * MIB
+    assert directory_usage(tmp_path).inodes == 3
+    assert directory_usage(tmp_path).size_bytes < 2 * MIB
 
 
 def test_nothing_counts_before_its_marker_or_without_one(tmp_path):
     write(tmp_path / "root/old", MIB)
-    assert since(tmp_path / "marker", tmp_path / "root") == DiskUsage()
+    assert usage_since(tmp_path / "marker", tmp_path / "root") == DiskUsage()
     (tmp_path / "marker").touch()
-    assert since(tmp_path / "marker", tmp_path / "root") == DiskUsage()
+    assert usage_since(tmp_path / "marker", tmp_path / "root") == DiskUsage()
 
 
 @pytest.mark.parametrize("is_copy", [False, True], ids=["overlay", "copy"])
 def test_files_of_the_image_do_not_count(tmp_path, is_copy):
     write(tmp_path / "layer/usr/big", MIB)
     home = tmp_path / "home"
-    overlay.lay_out(home, [tmp_path / "layer"])
+    overlay.create_directories(home, [tmp_path / "layer"])
     if is_copy:
-        image_copies.fill(home)
-    assert overlay.written(home) == DiskUsage()
+        image_copies.copy_rootfs(home)
+    assert overlay.writable_layer_usage(home) == DiskUsage()
     place = home / ("rootfs" if is_copy else "upper")
-    while overlay.written(home).inodes < 1:  # The clock of files has steps.
+    while overlay.writable_layer_usage(home).inodes < 1:  # The clock of files has steps.
         write(place / "new", 2 * MIB)
-    assert overlay.written(home).size_bytes >= 2 * MIB
+    assert overlay.writable_layer_usage(home).size_bytes >= 2 * MIB

@@ -10,11 +10,11 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
 
-from minik8s.node.runtime.images.layer import unpack
-from minik8s.node.runtime.images.manifest import architecture
+from minik8s.node.runtime.images.layer_unpacking import unpack
+from minik8s.node.runtime.images.manifest import image_architecture
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
-ARCHITECTURE = architecture(os.uname().machine)
+ARCHITECTURE = image_architecture(os.uname().machine)
 
 
 def digest(data: bytes) -> str:

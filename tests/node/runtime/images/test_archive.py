@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images.store import ImageStore
 from tests.node.runtime.images.tars import digest, entry, image, link, oci_archive, tar
 
@@ -83,7 +83,7 @@ def test_a_folder_gives_no_files_outside_of_it(tmp_path):
     (tmp_path / "folder/link").symlink_to(tmp_path / "secret")
     for place in ("../secret", str(tmp_path / "secret"), "link"):
         (tmp_path / "folder/manifest.json").write_text(json.dumps([{"Config": place, "Layers": []}]))
-        with pytest.raises(RuntimeFault, match="the archive is not complete"):
+        with pytest.raises(CriCallError, match="the archive is not complete"):
             asyncio.run(ImageStore(tmp_path / "s").load(tmp_path / "folder"))
 
 
@@ -92,14 +92,14 @@ def test_documents_that_do_not_match_their_digest_are_refused(tmp_path):
     config = json.loads(manifest)["config"]["digest"]
     for key, document in ((digest(manifest), manifest), (config, blobs[config])):
         archive = oci_archive(tmp_path / "a.tar", manifest, blobs, changed={key: document + b" "})
-        with pytest.raises(RuntimeFault, match="does not match its digest"):
+        with pytest.raises(CriCallError, match="does not match its digest"):
             asyncio.run(ImageStore(tmp_path / "s").load(archive))
 
 
 def test_an_image_without_a_name_needs_one(tmp_path):
     store = ImageStore(tmp_path / "s")
     archive = oci_archive(tmp_path / "a.tar", *image([BASE]), name="latest")
-    with pytest.raises(RuntimeFault, match="contains no name for its image"):
+    with pytest.raises(CriCallError, match="contains no name for its image"):
         asyncio.run(store.load(archive))
     assert store.list() == []
     (loaded,) = asyncio.run(store.load(archive, "mine"))
@@ -124,7 +124,7 @@ def test_an_image_without_a_name_needs_one(tmp_path):
 def test_a_bad_archive_is_refused_with_a_reason_and_leaves_nothing(tmp_path, archive, reason):
     (tmp_path / "a.tar").write_bytes(archive)
     store = ImageStore(tmp_path / "s")
-    with pytest.raises(RuntimeFault, match=reason):
+    with pytest.raises(CriCallError, match=reason):
         asyncio.run(store.load(tmp_path / "a.tar"))
     assert list(store.root.glob("*/*")) == []
 
@@ -133,5 +133,5 @@ def test_blobs_that_are_missing_are_named(tmp_path):
     manifest, blobs = image([BASE, TOP])
     del blobs[digest(TOP)]
     archive = oci_archive(tmp_path / "a.tar", manifest, blobs)
-    with pytest.raises(RuntimeFault, match=f"not complete: blobs/sha256/{digest(TOP)[7:]} is missing"):
+    with pytest.raises(CriCallError, match=f"not complete: blobs/sha256/{digest(TOP)[7:]} is missing"):
         asyncio.run(ImageStore(tmp_path / "s").load(archive))

@@ -5,14 +5,14 @@ import subprocess
 
 import pytest
 
-from minik8s.node.runtime.errors import RuntimeFault
-from minik8s.node.runtime.images.build import build, parse_item
+from minik8s.node.runtime.errors import CriCallError
+from minik8s.node.runtime.images.build import build_image, parse_item
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.store import ImageStore
 
 
 def built(home, *items: str, command=()) -> Image:
-    build(home / "a.tar", "a:1", [parse_item(item) for item in items], command)
+    build_image(home / "a.tar", "a:1", [parse_item(item) for item in items], command)
     return asyncio.run(ImageStore(home / "s").load(home / "a.tar"))[0]
 
 
@@ -57,8 +57,8 @@ def test_busybox_brings_its_commands(tmp_path):
 
 
 def test_missing_program_or_tag_is_rejected(tmp_path):
-    with pytest.raises(RuntimeFault, match='there is no "no-such-program" on this machine'):
+    with pytest.raises(CriCallError, match='there is no "no-such-program" on this machine'):
         parse_item("no-such-program")
-    with pytest.raises(RuntimeFault, match="must not contain a digest"):
-        build(tmp_path / "a.tar", f"a@sha256:{'a' * 64}", [parse_item(str(tmp_path))])
+    with pytest.raises(CriCallError, match="must not contain a digest"):
+        build_image(tmp_path / "a.tar", f"a@sha256:{'a' * 64}", [parse_item(str(tmp_path))])
     assert list(tmp_path.iterdir()) == []

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 from tests.node.runtime.images.tars import digest, entry, tar, unpack_layer
 
 zstd = pytest.importorskip("compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd")
@@ -33,5 +33,5 @@ def test_layers_are_packed_in_several_ways(tmp_path, pack):
 @pytest.mark.parametrize("keep", [4, 30, -9])
 def test_a_torn_layer_of_zstd_is_refused(tmp_path, keep):
     layer = tar(entry("a", b"1" * 99_999))
-    with pytest.raises(RuntimeFault, match="a layer is damaged"):
+    with pytest.raises(CriCallError, match="a layer is damaged"):
         unpack_layer(zstd.compress(layer)[:keep], tmp_path / "l", diff_id=digest(layer))

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.main import main
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images import docker_and_podman
 from tests.node.runtime.images.tars import entry, image, oci_archive, tar
 
@@ -40,19 +40,21 @@ def stand_ins(tmp_path, monkeypatch):
 
 def test_the_first_daemon_that_has_an_image_is_asked_for_it(stand_ins):
     stand_ins(docker="a:1", podman="b:1")
-    assert docker_and_podman.installed() == ["docker", "podman"]
-    assert [docker_and_podman.owner(name, docker_and_podman.installed()) for name in ("a:1", "b:1")] == [
+    assert docker_and_podman.installed_daemons() == ["docker", "podman"]
+    assert [
+        docker_and_podman.daemon_with_image(name, docker_and_podman.installed_daemons()) for name in ("a:1", "b:1")
+    ] == [
         "docker",
         "podman",
     ]
     no = "Error response from daemon: No such image"
-    with pytest.raises(RuntimeFault, match=re.escape(f"docker: {no}; podman: {no}")):
-        docker_and_podman.owner("c:1", docker_and_podman.installed())
+    with pytest.raises(CriCallError, match=re.escape(f"docker: {no}; podman: {no}")):
+        docker_and_podman.daemon_with_image("c:1", docker_and_podman.installed_daemons())
 
 
 def test_missing_docker_and_podman_are_reported(stand_ins):
-    with pytest.raises(RuntimeFault, match="neither docker nor podman is installed"):
-        docker_and_podman.owner("a:1", docker_and_podman.installed())
+    with pytest.raises(CriCallError, match="neither docker nor podman is installed"):
+        docker_and_podman.daemon_with_image("a:1", docker_and_podman.installed_daemons())
 
 
 def test_no_daemon_is_asked_for_a_file_that_is_not_there(stand_ins, tmp_path):

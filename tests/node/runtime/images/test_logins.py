@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from minik8s.node.runtime.images.logins import ANONYMOUS, Logins, RegistryCredentials, host_of
+from minik8s.node.runtime.images.logins import ANONYMOUS, DockerCredentialStore, RegistryCredentials, host_of
 
 LONG = base64.encodebytes(b"me:" + b"p" * 99).decode()  # in several lines
 
@@ -24,7 +24,7 @@ def find(tmp_path, monkeypatch):
         files = [tmp_path / f"{number}.json" for number in range(len(configs))]
         for file, config in zip(files, configs, strict=True):
             file.write_text(config if isinstance(config, str) else json.dumps(config))
-        return asyncio.run(Logins([tmp_path / "none", *files]).find(name))
+        return asyncio.run(DockerCredentialStore([tmp_path / "none", *files]).find_credentials(name))
 
     return look
 

@@ -5,8 +5,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from minik8s.node.runtime.errors import RuntimeFault
-from minik8s.node.runtime.images.manifest import Index, chain_ids, choose, digest_of, read_config, read_manifest
+from minik8s.node.runtime.errors import CriCallError
+from minik8s.node.runtime.images.manifest import (
+    Index,
+    chain_ids,
+    digest_of,
+    read_config,
+    read_manifest,
+    select_for_platform,
+)
 
 A, B, C = (digest_of(letter) for letter in (b"a", b"b", b"c"))
 
@@ -43,12 +50,12 @@ def index(*platforms: str) -> Index:
     ],
 )
 def test_of_an_index_the_best_entry_for_the_machine_is_taken(platforms, machine, chosen):
-    assert choose(index(*platforms), machine).digest == chosen
+    assert select_for_platform(index(*platforms), machine).digest == chosen
 
 
 def test_an_index_without_this_machine_is_not_found():
-    with pytest.raises(RuntimeFault, match="no match for platform in manifest: linux/amd64") as caught:
-        choose(index("linux/arm64", "windows/amd64"), "x86_64")
+    with pytest.raises(CriCallError, match="no match for platform in manifest: linux/amd64") as caught:
+        select_for_platform(index("linux/arm64", "windows/amd64"), "x86_64")
     assert caught.value.code == "NOT_FOUND"
 
 
@@ -65,7 +72,7 @@ def test_an_index_without_this_machine_is_not_found():
     ],
 )
 def test_a_bad_manifest_is_refused_with_a_reason(document, reason):
-    with pytest.raises(RuntimeFault, match=reason):
+    with pytest.raises(CriCallError, match=reason):
         read_manifest(document)
 
 
@@ -87,13 +94,13 @@ def test_the_configuration_may_leave_out_or_null_everything_but_its_layers():
     ],
 )
 def test_a_bad_configuration_is_refused_with_a_reason(document, reason):
-    with pytest.raises(RuntimeFault, match=reason):
+    with pytest.raises(CriCallError, match=reason):
         read_config(json.dumps(document).encode())
 
 
 @pytest.mark.parametrize("platform", [{"architecture": "arm64"}, {"os": "linux"}])
 def test_a_configuration_for_another_machine_is_not_found(platform):
-    with pytest.raises(RuntimeFault, match="no match for platform in manifest: linux/amd64"):
+    with pytest.raises(CriCallError, match="no match for platform in manifest: linux/amd64"):
         read_config(json.dumps(platform | {"rootfs": {"diff_ids": []}}).encode(), "x86_64")
 
 
@@ -112,7 +119,7 @@ _json = st.recursive(
 @given(st.binary(max_size=50) | _json.map(lambda document: json.dumps(document).encode()))
 def test_any_document_is_read_or_refused(data):
     for read in (read_manifest, lambda document: read_config(document, "x86_64")):
-        with contextlib.suppress(RuntimeFault):
+        with contextlib.suppress(CriCallError):
             read(data)
 
 

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from minik8s.kit.time.clock import SystemClock
-from minik8s.node.runtime.errors import RuntimeFault, failed
-from minik8s.node.runtime.images.no_images import NoImages, image_id
-from minik8s.node.runtime.images.optional_images import COMMAND, PROGRAM, OptionalImages
+from minik8s.node.runtime.errors import CriCallError, operation_failed
+from minik8s.node.runtime.images.optional_images import COMMAND, PROGRAM, PullIfNeededImageService
+from minik8s.node.runtime.images.stub_image_service import StubImageService, image_id
 from minik8s.wire.cri import api_pb2 as cri
 
 
@@ -18,7 +18,7 @@ class Registry:
 
     async def pull_image(self, request: cri.PullImageRequest) -> cri.PullImageResponse:
         if request.image.image != "web":
-            raise failed("not found")
+            raise operation_failed("not found")
         return cri.PullImageResponse(image_ref="sha256:web")
 
     def image_status(self, request: cri.ImageStatusRequest) -> cri.ImageStatusResponse:
@@ -27,7 +27,7 @@ class Registry:
 
 def pull(image: str, command: str | None) -> str:
     service: Any = Registry()
-    images = OptionalImages(NoImages(Path(), SystemClock()), service, lambda command: command == "sh")
+    images = PullIfNeededImageService(StubImageService(Path(), SystemClock()), service, lambda command: command == "sh")
     spec = cri.ImageSpec(image=image, annotations={} if command is None else {COMMAND: command})
     return asyncio.run(images.pull_image(cri.PullImageRequest(image=spec))).image_ref
 
@@ -46,12 +46,12 @@ def test_an_image_is_pulled_if_its_container_needs_it(image: str, command: str |
 
 
 def test_image_is_required_if_the_container_has_no_command() -> None:
-    with pytest.raises(RuntimeFault, match=r"^not found$"):
+    with pytest.raises(CriCallError, match=r"^not found$"):
         pull("any", "")
 
 
 def test_a_failed_pull_is_reported_for_a_command_that_this_machine_does_not_have() -> None:
-    with pytest.raises(RuntimeFault, match=r'^not found .*"serve-web" is not a program of this machine'):
+    with pytest.raises(CriCallError, match=r'^not found .*"serve-web" is not a program of this machine'):
         pull("any", "serve-web")
 
 
@@ -59,7 +59,7 @@ def test_a_failed_pull_is_reported_for_a_command_that_this_machine_does_not_have
 def test_status_reports_the_host_program_that_runs_instead(is_pulled: bool, found: str) -> None:
     """Also if somebody has loaded the image: it does not run all the same."""
     service: Any = Registry()
-    images = OptionalImages(NoImages(Path(), SystemClock()), service, lambda command: command == "sh")
+    images = PullIfNeededImageService(StubImageService(Path(), SystemClock()), service, lambda command: command == "sh")
     spec = cri.ImageSpec(image="web", annotations={COMMAND: "sh"})
     if is_pulled:
         asyncio.run(images.pull_image(cri.PullImageRequest(image=spec)))

@@ -1,6 +1,6 @@
 import pytest
 
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images.reference import parse_id, parse_id_prefix, parse_reference
 
 HEX = "a" * 64
@@ -14,7 +14,7 @@ HEX = "a" * 64
     ],
 )
 def test_invalid_name_is_rejected_as_by_containerd(text, message):
-    with pytest.raises(RuntimeFault) as caught:
+    with pytest.raises(CriCallError) as caught:
         parse_reference(text)
     assert (caught.value.code, caught.value.message) == ("INVALID_ARGUMENT", message)
 

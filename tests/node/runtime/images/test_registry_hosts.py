@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.node.runtime.errors import RuntimeFault
-from minik8s.node.runtime.images.registry_hosts import RegistryHost, hosts, parse_mirrors
+from minik8s.node.runtime.errors import CriCallError
+from minik8s.node.runtime.images.registry_hosts import RegistryHost, hosts_for_domain, parse_mirrors
 
 OWN = RegistryHost("https://registry.example/v2", is_own=True)
 
@@ -29,7 +29,7 @@ def write(directory: Path, name: str, text: str = "") -> Path:
     ],
 )
 def test_without_settings_there_is_the_registry_itself(domain, urls):
-    found = hosts(domain)
+    found = hosts_for_domain(domain)
     assert [host.url for host in found] == urls
     assert all(host.is_own for host in found)
     assert [host.is_checked for host in found] == [True, False][: len(urls)]
@@ -51,7 +51,7 @@ def test_mirrors_come_first_in_the_order_of_their_file(tmp_path):
         """,
     )
     clients = ((tmp_path / "registry.example/client.pem", tmp_path / "registry.example/client.key"),)
-    assert hosts("registry.example", ["http://flag:5000/"], [tmp_path / "none", tmp_path]) == [
+    assert hosts_for_domain("registry.example", ["http://flag:5000/"], [tmp_path / "none", tmp_path]) == [
         RegistryHost("http://flag:5000/v2"),
         RegistryHost(
             "https://b.example/v2",
@@ -68,7 +68,7 @@ def test_mirrors_come_first_in_the_order_of_their_file(tmp_path):
 @pytest.mark.parametrize("folder", ["registry.example:5000", "registry.example_5000_", "_default"])
 def test_registry_can_be_configured_as_plain_http(tmp_path, folder):
     write(tmp_path, f"{folder}/hosts.toml", 'server = "http://registry.example:5000"')
-    assert hosts("registry.example:5000", (), [tmp_path]) == [
+    assert hosts_for_domain("registry.example:5000", (), [tmp_path]) == [
         RegistryHost("http://registry.example:5000/v2", is_own=True)
     ]
 
@@ -78,17 +78,19 @@ def test_credentials_are_sent_only_to_the_registry_itself(tmp_path):
     write(
         tmp_path, f"{here}/hosts.toml", f'server = "https://else.example"\n[host."http://{here}"]\n[host."b.example"]'
     )
-    found = hosts(here, [f"https://{here}", "https://c.example"], [tmp_path])
+    found = hosts_for_domain(here, [f"https://{here}", "https://c.example"], [tmp_path])
     assert [host.is_own for host in found] == [True, False, True, False, False]
-    (hub, _) = hosts("docker.io", ["https://registry-1.docker.io"])
+    (hub, _) = hosts_for_domain("docker.io", ["https://registry-1.docker.io"])
     assert hub.is_own
 
 
 def test_settings_without_a_server_apply_to_the_registry_itself(tmp_path):
     write(tmp_path, "registry.example/hosts.toml", "skip_verify = true")
     write(tmp_path, "localhost:5000/hosts.toml", '[header]\nx-note = "1"')
-    assert hosts("registry.example", (), [tmp_path]) == [RegistryHost(OWN.url, is_own=True, is_checked=False)]
-    assert [(host.url, host.headers) for host in hosts("localhost:5000", (), [tmp_path])] == [
+    assert hosts_for_domain("registry.example", (), [tmp_path]) == [
+        RegistryHost(OWN.url, is_own=True, is_checked=False)
+    ]
+    assert [(host.url, host.headers) for host in hosts_for_domain("localhost:5000", (), [tmp_path])] == [
         ("http://localhost:5000/v2", {"x-note": "1"}),
         ("https://localhost:5000/v2", {"x-note": "1"}),
     ]
@@ -98,22 +100,22 @@ def test_certificates_work_without_hosts_toml_as_in_docker(tmp_path):
     folder = tmp_path / "localhost:5000"
     for name in ("ca.crt", "client.cert", "client.key", "notes.txt"):
         write(folder, name)
-    (found,) = hosts("localhost:5000", (), [tmp_path])
+    (found,) = hosts_for_domain("localhost:5000", (), [tmp_path])
     assert found == RegistryHost(
         "https://localhost:5000/v2",
         is_own=True,
         authorities=(folder / "ca.crt",),
         clients=((folder / "client.cert", folder / "client.key"),),
     )
-    with pytest.raises(RuntimeFault, match=r"certificates for https://localhost:5000/v2 cannot be used: .*ca.crt"):
-        found.trust()
+    with pytest.raises(CriCallError, match=r"certificates for https://localhost:5000/v2 cannot be used: .*ca.crt"):
+        found.tls_context()
 
 
 @pytest.mark.parametrize("text", ["server = ", "server = 1", 'client = [["a"]]', "skip_verify = 1", "host = 1"])
 def test_settings_that_cannot_be_read_are_named(tmp_path, text):
     path = write(tmp_path, "registry.example/hosts.toml", text)
-    with pytest.raises(RuntimeFault, match=f"the settings of registry registry.example cannot be used: {path}: "):
-        hosts("registry.example", (), [tmp_path])
+    with pytest.raises(CriCallError, match=f"the settings of registry registry.example cannot be used: {path}: "):
+        hosts_for_domain("registry.example", (), [tmp_path])
 
 
 def test_a_folder_that_only_root_may_read_has_no_settings_for_others(tmp_path):
@@ -123,7 +125,7 @@ def test_a_folder_that_only_root_may_read_has_no_settings_for_others(tmp_path):
     user = os.geteuid()
     os.seteuid(user or 65534)
     try:
-        assert hosts("registry.example", (), [tmp_path / "private"]) == [OWN]
+        assert hosts_for_domain("registry.example", (), [tmp_path / "private"]) == [OWN]
     finally:
         os.seteuid(user)
         (tmp_path / "private").chmod(0o700)
@@ -135,5 +137,5 @@ def test_flags_name_mirrors_by_registry():
         "d": ["http://e"],
     }
     for flag in ("a=b", "a=http://", "a=http://[", "=http://b"):
-        with pytest.raises(RuntimeFault, match="must be REGISTRY=URL"):
+        with pytest.raises(CriCallError, match="must be REGISTRY=URL"):
             parse_mirrors([flag])

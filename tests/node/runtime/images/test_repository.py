@@ -6,12 +6,12 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from minik8s.kit.crypto.tls import Authority, server_context
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.kit.crypto.tls import CertificateAuthority, server_context
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.limits import ImageLimits
 from minik8s.node.runtime.images.logins import RegistryCredentials
-from minik8s.node.runtime.images.registry_hosts import Registries
+from minik8s.node.runtime.images.registry_hosts import RegistriesConfig
 from minik8s.node.runtime.images.store import ImageStore
 from tests.node.runtime.images.serving import FakeRegistry, fake_registry, send_half
 from tests.node.runtime.images.tars import digest, entry, image, tar
@@ -31,7 +31,7 @@ def store_in(home: Path, name: str, settings: str, **mirrors: list[str]) -> Imag
     """One whose settings of the registry `name` are these, of hosts.toml."""
     (home / "certs.d" / name).mkdir(parents=True)
     (home / "certs.d" / name / "hosts.toml").write_text(settings)
-    return ImageStore(home / "store", Registries(mirrors, directories=(home / "certs.d",)))
+    return ImageStore(home / "store", RegistriesConfig(mirrors, directories=(home / "certs.d",)))
 
 
 @pytest.mark.parametrize("reported", ["", "../../outside", f"sha512:{'a' * 128}"])
@@ -51,11 +51,11 @@ def test_manifest_is_fetched_if_the_registry_sends_no_usable_digest(tmp_path, re
 
 def test_any_certificate_is_accepted_on_loopback(tmp_path):
     async def scenario() -> None:
-        tls = server_context(Authority(tmp_path).issue("server", user="server", hosts=["elsewhere.example"]))
+        tls = server_context(CertificateAuthority(tmp_path).issue("server", user="server", hosts=["elsewhere.example"]))
         async with fake_registry(tls) as registry:
             registry.put("1", *image([LAYER]))
             assert await ImageStore(tmp_path / "store").pull(f"{registry.host}/a:1")
-            with pytest.raises(RuntimeFault, match=f"{registry.host}/a:2: not found"):
+            with pytest.raises(CriCallError, match=f"{registry.host}/a:2: not found"):
                 await ImageStore(tmp_path / "store").pull(f"{registry.host}/a:2")
 
     run(scenario)
@@ -63,14 +63,14 @@ def test_any_certificate_is_accepted_on_loopback(tmp_path):
 
 def test_registry_with_a_private_ca_is_trusted_when_configured(tmp_path):
     async def scenario() -> None:
-        authority, other = Authority(tmp_path / "ca"), Authority(tmp_path / "other")
+        authority, other = CertificateAuthority(tmp_path / "ca"), CertificateAuthority(tmp_path / "other")
         client = authority.issue("client", user="me")
         tls = server_context(authority.issue("server", user="server", hosts=["127.0.0.1"]), require_client=True)
         async with fake_registry(tls) as registry:
             registry.put("1", *image([LAYER]))
             ours = f'ca = "{authority.cert_file}"\nclient = [["{client.cert_file}", "{client.key_file}"]]'
             assert await store_in(tmp_path / "1", registry.host, ours).pull(f"{registry.host}/a:1")
-            with pytest.raises(RuntimeFault, match="x509: certificate signed by unknown authority"):
+            with pytest.raises(CriCallError, match="x509: certificate signed by unknown authority"):
                 theirs = f'ca = "{other.cert_file}"'
                 await store_in(tmp_path / "2", registry.host, theirs).pull(f"{registry.host}/a:1")
 
@@ -79,7 +79,7 @@ def test_registry_with_a_private_ca_is_trusted_when_configured(tmp_path):
 
 def test_an_authority_of_a_registry_need_not_be_a_root(tmp_path):
     async def scenario() -> None:
-        identity = Authority(tmp_path).issue("server", user="server", hosts=["127.0.0.1"])
+        identity = CertificateAuthority(tmp_path).issue("server", user="server", hosts=["127.0.0.1"])
         async with fake_registry(server_context(identity)) as registry:
             registry.put("1", *image([LAYER]))
             settings = f'server = "https://{registry.host}"\nca = "{identity.cert_file}"'
@@ -92,7 +92,7 @@ def test_plain_http_registry_gives_a_clear_error(tmp_path):
     async def scenario() -> None:
         async with fake_registry() as registry:
             store = store_in(tmp_path, registry.host, f'server = "https://{registry.host}"')
-            with pytest.raises(RuntimeFault, match="http: server gave HTTP response to HTTPS client"):
+            with pytest.raises(CriCallError, match="http: server gave HTTP response to HTTPS client"):
                 await store.pull(f"{registry.host}/a:1")
 
     run(scenario)
@@ -118,7 +118,7 @@ def test_what_a_mirror_lacks_or_breaks_off_comes_from_the_registry(tmp_path):
                 return None
 
             mirror.misbehave, registry.misbehave = break_off, note
-            store = ImageStore(tmp_path, Registries({registry.host: [f"http://{mirror.host}"]}))
+            store = ImageStore(tmp_path, RegistriesConfig({registry.host: [f"http://{mirror.host}"]}))
             pulled = await store.pull(f"{registry.host}/a:1")
             assert [next(layer.iterdir()).name for layer in pulled.layers] == ["a", "b"]
             assert sorted(ranges) == ["", f"bytes={(len(LAYER) + 1) // 2}-"]
@@ -169,7 +169,7 @@ def test_a_redirect_to_another_server_takes_no_identity_token_along(tmp_path):
             registry.token = other.token = "secret"
             registry.tokens_at = f"http://{other.host}/token"
             registry.put("1", *image([LAYER]))
-            with pytest.raises(RuntimeFault, match=r"failed to fetch oauth token: .* 307"):
+            with pytest.raises(CriCallError, match=r"failed to fetch oauth token: .* 307"):
                 await ImageStore(tmp_path).pull(f"{registry.host}/a:1", RegistryCredentials(identity_token="identity"))
             assert not other.requests
 
@@ -231,7 +231,7 @@ def test_a_registry_that_is_busy_until_a_date_is_not_asked_before(tmp_path):
     async def scenario() -> None:
         async with fake_registry() as registry:
             registry.first = [web.Response(status=429, headers=HOURS_LATER)]  # to HEAD
-            with pytest.raises(RuntimeFault, match=r"unexpected status from HEAD request to .*: 429 Too Many Requests"):
+            with pytest.raises(CriCallError, match=r"unexpected status from HEAD request to .*: 429 Too Many Requests"):
                 await pull(tmp_path, registry)
             assert not registry.requests
 
@@ -263,7 +263,7 @@ def test_a_registry_that_will_be_busy_for_hours_is_not_waited_for(tmp_path):
     async def scenario() -> None:
         async with fake_registry() as registry:
             registry.misbehave = scripted(web.json_response(TOO_MANY, status=429, headers={"Retry-After": "21600"}))
-            with pytest.raises(RuntimeFault) as caught:
+            with pytest.raises(CriCallError) as caught:
                 await pull(tmp_path, registry)
             assert caught.value.message == (
                 f'failed to pull and unpack image "{registry.host}/a:1": unexpected status from GET request to '
@@ -278,7 +278,7 @@ def test_a_layer_that_is_too_large_is_not_even_asked_for(tmp_path):
     async def scenario() -> None:
         async with fake_registry() as registry:
             registry.put("1", *image([LAYER]))
-            with pytest.raises(RuntimeFault, match="a layer is larger than 100Ki"):
+            with pytest.raises(CriCallError, match="a layer is larger than 100Ki"):
                 await ImageStore(tmp_path, limits=ImageLimits(100 * 1024)).pull(f"{registry.host}/a:1")
             assert registry.requests[digest(LAYER)] == 0
 
@@ -289,8 +289,8 @@ def test_most_informative_error_of_several_servers_is_reported(tmp_path):
     async def scenario() -> None:
         async with fake_registry() as registry:
             mirrors = {registry.host: ["http://127.0.0.1:1"]}
-            with pytest.raises(RuntimeFault, match=f"resolve reference .*: {registry.host}/a:1: not found") as caught:
-                await ImageStore(tmp_path, Registries(mirrors)).pull(f"{registry.host}/a:1")
+            with pytest.raises(CriCallError, match=f"resolve reference .*: {registry.host}/a:1: not found") as caught:
+                await ImageStore(tmp_path, RegistriesConfig(mirrors)).pull(f"{registry.host}/a:1")
             assert caught.value.code == "NOT_FOUND"
 
     run(scenario)

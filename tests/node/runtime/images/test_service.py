@@ -7,7 +7,7 @@ import pytest
 from aiohttp import web
 
 from minik8s.kit.time.clock import SystemClock
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images.logins import RegistryCredentials
 from minik8s.node.runtime.images.service import ImageService, credentials_for
 from minik8s.node.runtime.images.store import ImageStore
@@ -41,7 +41,7 @@ def test_an_image_is_pulled_shown_listed_and_removed(tmp_path):
             for _ in range(2):  # What is gone stays gone.
                 await service.remove_image(cri.RemoveImageRequest(image=spec))
             assert not service.image_status(cri.ImageStatusRequest(image=spec)).HasField("image")
-            with pytest.raises(RuntimeFault, match="not found") as caught:
+            with pytest.raises(CriCallError, match="not found") as caught:
                 await service.pull_image(cri.PullImageRequest(image=cri.ImageSpec(image=f"{registry.host}/a:4")))
             assert caught.value.code == "NOT_FOUND"
 
@@ -105,7 +105,7 @@ def test_credentials_are_for_the_registry_they_name(auth, credentials):
 
 @pytest.mark.parametrize("auth", ["*", base64.b64encode(b"name").decode(), base64.b64encode(b"\xff").decode()])
 def test_credentials_that_cannot_be_read_are_refused(auth):
-    with pytest.raises(RuntimeFault, match="the registry's credentials"):
+    with pytest.raises(CriCallError, match="the registry's credentials"):
         credentials_for("docker.io", cri.AuthConfig(auth=auth))
 
 

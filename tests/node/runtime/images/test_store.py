@@ -9,9 +9,9 @@ import subprocess
 import pytest
 from aiohttp import web
 
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images.logins import ANONYMOUS, RegistryCredentials
-from minik8s.node.runtime.images.registry_hosts import Registries
+from minik8s.node.runtime.images.registry_hosts import RegistriesConfig
 from minik8s.node.runtime.images.store import ImageStore
 from tests.node.runtime.images.serving import FakeRegistry, fake_registry, send_half
 from tests.node.runtime.images.tars import MANIFEST, described, digest, entry, image, oci_archive, tar
@@ -49,7 +49,7 @@ def test_a_pulled_image_has_its_layers_names_and_configuration(tmp_path):
         short = pulled.id[:20], pulled.id[7:20]
         for name in (*short, pulled.id, pulled.id.removeprefix("sha256:"), *pulled.repo_tags, *pulled.repo_digests):
             assert ImageStore(tmp_path).find(name) == pulled
-        used_bytes, inodes = await store.usage()
+        used_bytes, inodes = await store.disk_usage()
         assert used_bytes >= len("basetop")
         assert inodes == 4
 
@@ -77,21 +77,21 @@ def test_layers_are_deleted_with_the_last_image_or_container_that_needs_them(tmp
         for tag, upper in (("1", TOP), ("2", OTHER)):
             registry.put(tag, *image([BASE, upper]))
             await store.pull(f"{registry.host}/a:{tag}")
-        held = store.hold(f"{registry.host}/a:1", "container")
+        held = store.hold_image(f"{registry.host}/a:1", "container")
         other = store.find(f"{registry.host}/a:2")
         assert other
         await store.remove(held.id)
         assert store.find(held.id) is None
         assert all(layer.exists() for layer in held.layers)
         assert ImageStore(tmp_path).holders() == {"container"}
-        store.release("container")
-        await store.collect()
+        store.release_image("container")
+        await store.collect_garbage()
         assert [layer.exists() for layer in held.layers] == [True, False]
         await store.remove(f"{registry.host}/a:2")
         await store.remove(f"{registry.host}/a:2")
         assert left_over(store) == []
-        with pytest.raises(RuntimeFault, match="not found"):
-            store.hold(held.id, "container")
+        with pytest.raises(CriCallError, match="not found"):
+            store.hold_image(held.id, "container")
 
     run(scenario)
 
@@ -151,7 +151,7 @@ def test_content_with_a_wrong_digest_is_rejected_and_leaves_nothing(tmp_path, an
         registry.misbehave = misbehave
         registry.put("1", *image([BASE, TOP]))
         store = ImageStore(tmp_path)
-        with pytest.raises(RuntimeFault, match=f'failed to pull and unpack image "{registry.host}/a:1": .*{reason}'):
+        with pytest.raises(CriCallError, match=f'failed to pull and unpack image "{registry.host}/a:1": .*{reason}'):
             await store.pull(f"{registry.host}/a:1")
         assert left_over(store) == []
 
@@ -253,7 +253,7 @@ def test_tokens_are_fetched_with_the_credentials(tmp_path, credentials, refusal)
             assert await pull
             assert registry.requests["token"] <= 1
         else:
-            with pytest.raises(RuntimeFault, match=refusal):
+            with pytest.raises(CriCallError, match=refusal):
                 await pull
 
     run(scenario)
@@ -264,7 +264,7 @@ def test_mirrors_are_asked_first_without_credentials(tmp_path):
         registry.put("1", *image([BASE]))
         async with fake_registry() as own:
             mirrors = {own.host: ["http://127.0.0.1:1", f"http://{registry.host}/"]}
-            store = ImageStore(tmp_path, Registries(mirrors))
+            store = ImageStore(tmp_path, RegistriesConfig(mirrors))
             pulled = await store.pull(f"{own.host}/a:1", RegistryCredentials(registry_token="secret"))
             assert pulled.repo_tags == (f"{own.host}/a:1",)
             assert not own.requests
@@ -287,7 +287,7 @@ def test_of_an_index_the_digest_is_the_indexs_own(tmp_path):
             index = json.dumps({"manifests": [{"digest": digest(index), "size": len(index)}]}).encode()
             registry.put(str(number), index, {})
         assert (await ImageStore(tmp_path).pull(f"{registry.host}/a:4")).id == pulled.id
-        with pytest.raises(RuntimeFault, match="more than 4 nested indexes"):
+        with pytest.raises(CriCallError, match="more than 4 nested indexes"):
             await ImageStore(tmp_path).pull(f"{registry.host}/a:5")
 
     run(scenario)
@@ -299,7 +299,7 @@ def test_image_requested_by_digest_may_be_for_another_platform(tmp_path):
         registry.put("1", manifest, blobs)
         registry.put("2", json.dumps({"manifests": [described(MANIFEST, manifest)]}).encode(), {})
         assert await ImageStore(tmp_path).pull(f"{registry.host}/a:1")
-        with pytest.raises(RuntimeFault, match="no match for platform in manifest: linux/"):
+        with pytest.raises(CriCallError, match="no match for platform in manifest: linux/"):
             await ImageStore(tmp_path).pull(f"{registry.host}/a:2")
 
     run(scenario)
@@ -311,7 +311,7 @@ def test_remains_of_a_killed_process_are_deleted(tmp_path):
     asyncio.run(store.load(archive))
     (tmp_path / "work/torn").mkdir()
     (tmp_path / "layers/orphan").mkdir()
-    asyncio.run(store.collect())
+    asyncio.run(store.collect_garbage())
     assert not (tmp_path / "work/torn").exists()
     assert not (tmp_path / "layers/orphan").exists()
     assert store.find("test.local/a:1")

@@ -6,7 +6,7 @@ import json
 from urllib.parse import urlsplit
 
 from minik8s.kit.net import upgrade
-from minik8s.kit.spdy.connection import Connection
+from minik8s.kit.spdy.connection import SpdyConnection
 from minik8s.kit.spdy.stream import StreamReset
 
 VERSION = "X-Stream-Protocol-Version"
@@ -15,7 +15,7 @@ VERSION = "X-Stream-Protocol-Version"
 class RemoteCommand:
     """The streams of one exec or attach."""
 
-    def __init__(self, connection: Connection, streams) -> None:
+    def __init__(self, connection: SpdyConnection, streams) -> None:
         self.connection = connection
         self.streams = streams
 
@@ -25,7 +25,7 @@ class RemoteCommand:
     async def type(self, data: bytes, *, is_all: bool = True) -> None:
         await self.stdin.write(data)
         if is_all:
-            await self.stdin.finish()
+            await self.stdin.half_close()
 
     async def resize(self, columns: int, rows: int) -> None:
         await self.streams["resize"].write(json.dumps({"Width": columns, "Height": rows}).encode())
@@ -66,9 +66,11 @@ async def connected(url: str, *protocols: str, **options):
     parts = urlsplit(url)
     headers = [(VERSION, protocol) for protocol in protocols]
     target = f"{parts.path}?{parts.query}"
-    link = await upgrade.ask(parts.hostname, parts.port, target, protocol="SPDY/3.1", headers=headers, **options)
+    link = await upgrade.request_upgrade(
+        parts.hostname, parts.port, target, protocol="SPDY/3.1", headers=headers, **options
+    )
     assert link.headers.get(VERSION, "") == (protocols[0] if protocols else "")
-    connection = Connection(link, is_client=True)
+    connection = SpdyConnection(link, is_client=True)
     async with asyncio.TaskGroup() as group:
         group.create_task(connection.run())
         try:
@@ -81,7 +83,7 @@ async def connected(url: str, *protocols: str, **options):
 async def remote_command(url: str, *names: str, protocol: str = "v4.channel.k8s.io", **options):
     """A RemoteCommand with the streams `names` beside `error`."""
     async with connected(url, protocol, **options) as connection:
-        streams = {name: await connection.open({"streamType": name}) for name in ("error", *names)}
+        streams = {name: await connection.open_stream({"streamType": name}) for name in ("error", *names)}
         yield RemoteCommand(connection, streams)
 
 

@@ -13,11 +13,11 @@ from minik8s.kit.net import upgrade
 from minik8s.kit.net.upgrade import UpgradeRefused
 from minik8s.kit.spdy.stream import StreamReset
 from minik8s.node.kubelet.runtime.cri import CriError, StreamOptions
-from minik8s.node.runtime.engines import command
-from minik8s.node.runtime.engines.command import ExecSpec
-from minik8s.node.runtime.engines.terminal import window_size
+from minik8s.node.runtime.engines import exec_command
+from minik8s.node.runtime.engines.exec_command import ExecSpec
+from minik8s.node.runtime.engines.terminal import pack_window_size
 from minik8s.node.runtime.streaming import exec as exec_session
-from minik8s.node.runtime.streaming.exec import TerminalWindow
+from minik8s.node.runtime.streaming.exec import TerminalResizer
 from tests.node.runtime.process import host_pid, is_alive
 from tests.node.runtime.streaming.client import connected, remote_command
 from tests.waiting import until
@@ -198,7 +198,7 @@ def test_client_that_violates_the_protocol_is_disconnected_alone(shared, said):
     async def scenario(runtime, container):
         urls = [await runtime.client.exec_url(container, ["true"], StreamOptions()) for _ in range(2)]
         parts = urlsplit(urls[0])
-        link = await upgrade.ask(parts.hostname, parts.port, parts.path, protocol="SPDY/3.1")
+        link = await upgrade.request_upgrade(parts.hostname, parts.port, parts.path, protocol="SPDY/3.1")
         await link.write(said)
         if said:
             while await link.read():
@@ -261,7 +261,7 @@ class Resized:
     def __init__(self) -> None:
         self.sizes: asyncio.Queue[bytes] = asyncio.Queue()
 
-    def resize(self, size: bytes) -> None:
+    def resize_terminal(self, size: bytes) -> None:
         self.sizes.put_nowait(size)
 
 
@@ -275,13 +275,13 @@ async def _say(*, is_late: bool) -> None:
     resizes, resized = Resizes(), Resized()
     if not is_late:
         resizes.say(100, 30)
-    with contextlib.closing(TerminalWindow(resizes)) as client:
-        assert await client.first() == (b"" if is_late else window_size(rows=30, columns=100))
-        following = asyncio.create_task(client.follow(resized))
+    with contextlib.closing(TerminalResizer(resizes)) as client:
+        assert await client.initial_size() == (b"" if is_late else pack_window_size(rows=30, columns=100))
+        following = asyncio.create_task(client.forward_resizes(resized))
         if not is_late:
-            assert await resized.sizes.get() == window_size(rows=30, columns=100)
+            assert await resized.sizes.get() == pack_window_size(rows=30, columns=100)
         resizes.say(120, 40)
-        assert await resized.sizes.get() == window_size(rows=40, columns=120)
+        assert await resized.sizes.get() == pack_window_size(rows=40, columns=120)
         following.cancel()
 
 
@@ -291,7 +291,7 @@ def test_a_program_finds_its_terminal_s_size_as_it_starts():
 
 async def _look() -> None:
     task = ExecSpec(argv=["/bin/stty", "size"], cwd=Path("/"), env={})
-    started = command.start_on_terminal(task, window_size(rows=30, columns=100))
+    started = exec_command.start_on_terminal(task, pack_window_size(rows=30, columns=100))
     try:
         assert await started.stdout.read() == b"30 100\r\n"
         assert await started.wait() == 0

@@ -15,7 +15,7 @@ PROTOCOL = "portforward.k8s.io"
 @contextlib.asynccontextmanager
 async def forwarding(runtime):
     """(connection, the pod's address), of the newest pod."""
-    pods = (await runtime.client.pods()).values()
+    pods = (await runtime.client.pod_views()).values()
     sandbox = max((pod.sandboxes[0] for pod in pods), key=lambda sandbox: sandbox.created_at_s)
     async with connected(await runtime.client.port_forward_url(sandbox.id), PROTOCOL) as connection:
         yield connection, sandbox.ip
@@ -24,9 +24,9 @@ async def forwarding(runtime):
 async def dial(connection, port: int, number: int = 0):
     """(data, error) streams of one forwarded connection, opened as kubectl does."""
     about = {"port": str(port), "requestID": str(number)}
-    error = await connection.open(about | {"streamType": "error"})
-    await error.finish()
-    return await connection.open(about | {"streamType": "data"}), error
+    error = await connection.open_stream(about | {"streamType": "error"})
+    await error.half_close()
+    return await connection.open_stream(about | {"streamType": "data"}), error
 
 
 @contextlib.asynccontextmanager
@@ -47,7 +47,7 @@ def test_many_connections_go_side_by_side_and_halves_close_on_their_own(shared):
             data, error = await dial(connection, port, number)
             text = b"hello %d " % number * 20_000
             await data.write(text)
-            await data.finish()
+            await data.half_close()
             assert await read_all(data) == text.upper()
             assert await read_all(error) == b""
 
@@ -62,10 +62,10 @@ def test_both_streams_may_come_at_once(shared):
     async def scenario(runtime, container):
         async with forwarding(runtime) as (connection, address), echoing(address) as port:
             about = {"port": str(port), "requestID": "7"}
-            opening = (connection.open(about | {"streamType": kind}) for kind in ("data", "error"))
+            opening = (connection.open_stream(about | {"streamType": kind}) for kind in ("data", "error"))
             data, _ = await asyncio.gather(*opening)
             await data.write(b"hello")
-            await data.finish()
+            await data.half_close()
             assert await read_all(data) == b"HELLO"
 
     shared.run(scenario)
@@ -109,6 +109,6 @@ def test_stream_without_a_type_header_is_reset(shared, headers):
     async def scenario(runtime, container):
         async with forwarding(runtime) as (connection, _):
             with pytest.raises(ConnectionError):
-                await (await connection.open(headers)).read()
+                await (await connection.open_stream(headers)).read()
 
     shared.run(scenario)

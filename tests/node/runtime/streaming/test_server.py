@@ -6,7 +6,7 @@ import random
 import pytest
 
 from minik8s.kit.net.upgrade import UpgradeRefused
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.streaming.server import OFFER_S, OFFERS_MAX, StreamServer
 from tests.clocks import HandClock
 from tests.node.runtime.streaming.client import connected
@@ -16,7 +16,7 @@ class Session:
     protocols = ("test",)
 
     async def serve(self, connection, protocol):
-        await connection.accept()
+        await connection.accept_stream()
 
 
 def test_streaming_url_is_valid_for_a_minute():
@@ -25,7 +25,7 @@ def test_streaming_url_is_valid_for_a_minute():
         server = StreamServer(clock=clock, rng=random.Random(1), idle_s=10)
         runner = await server.start()
         try:
-            early, late = (server.offer("exec", Session()) for _ in range(2))
+            early, late = (server.register_session("exec", Session()) for _ in range(2))
             clock.at_s = OFFER_S - 1
             async with connected(early, "test"):
                 pass
@@ -43,9 +43,9 @@ def test_streaming_url_is_valid_for_a_minute():
 def test_unused_urls_are_limited_and_expire():
     clock = HandClock(0.0)
     server = StreamServer(clock=clock, rng=random.Random(1), idle_s=10)
-    urls = {server.offer("exec", Session()) for _ in range(OFFERS_MAX)}
+    urls = {server.register_session("exec", Session()) for _ in range(OFFERS_MAX)}
     assert len(urls) == OFFERS_MAX
-    with pytest.raises(RuntimeFault, match="maximum number of in-flight requests exceeded"):
-        server.offer("exec", Session())
+    with pytest.raises(CriCallError, match="maximum number of in-flight requests exceeded"):
+        server.register_session("exec", Session())
     clock.at_s = OFFER_S
-    server.offer("exec", Session())
+    server.register_session("exec", Session())

@@ -28,36 +28,41 @@ _DESCRIPTION: Column = ("Description", "string", ".spec.description")
 _HOSTNAMES: Column = ("Hostnames", "string", ".spec.hostnames")
 
 
-def _condition(type_: str) -> Column:
+def _condition_printer_column(type_: str) -> Column:
     return type_, "string", f'.status.conditions[?(@.type=="{type_}")].status'
 
 
-def definitions() -> list[dict[str, Any]]:
+def gateway_api_crds() -> list[dict[str, Any]]:
     """Returns the definitions."""
     old, new = ("v1", "v1beta1"), ("v1",)
-    classes = [("Controller", "string", ".spec.controllerName"), _condition("Accepted"), _AGE, _DESCRIPTION]
+    classes = [
+        ("Controller", "string", ".spec.controllerName"),
+        _condition_printer_column("Accepted"),
+        _AGE,
+        _DESCRIPTION,
+    ]
     gateways = [
         ("Class", "string", ".spec.gatewayClassName"),
         ("Address", "string", ".status.addresses[*].value"),
-        _condition("Programmed"),
+        _condition_printer_column("Programmed"),
         _AGE,
     ]
-    sets = [_condition("Accepted"), _condition("Programmed"), _AGE]
+    sets = [_condition_printer_column("Accepted"), _condition_printer_column("Programmed"), _AGE]
     return [
-        _definition("GatewayClass", "gatewayclasses", "gc", GATEWAY_CLASS, classes, old, scope="Cluster"),
-        _definition("Gateway", "gateways", "gtw", GATEWAY, gateways, old),
-        _definition("ListenerSet", "listenersets", "lset", LISTENER_SET, sets, new),
-        _definition("HTTPRoute", "httproutes", "", HTTP_ROUTE, [_HOSTNAMES, _AGE], old),
-        _definition("GRPCRoute", "grpcroutes", "", GRPC_ROUTE, [_HOSTNAMES, _AGE], new),
-        _definition("TLSRoute", "tlsroutes", "", TLS_ROUTE, [_AGE], new),
-        _definition("TCPRoute", "tcproutes", "", STREAM_ROUTE, [_AGE], new),
-        _definition("UDPRoute", "udproutes", "", STREAM_ROUTE, [_AGE], new),
-        _definition("ReferenceGrant", "referencegrants", "refgrant", REFERENCE_GRANT, [_AGE], old, stored="v1beta1"),
-        _definition("BackendTLSPolicy", "backendtlspolicies", "btlspolicy", BACKEND_TLS_POLICY, [_AGE], new),
+        _build_crd("GatewayClass", "gatewayclasses", "gc", GATEWAY_CLASS, classes, old, scope="Cluster"),
+        _build_crd("Gateway", "gateways", "gtw", GATEWAY, gateways, old),
+        _build_crd("ListenerSet", "listenersets", "lset", LISTENER_SET, sets, new),
+        _build_crd("HTTPRoute", "httproutes", "", HTTP_ROUTE, [_HOSTNAMES, _AGE], old),
+        _build_crd("GRPCRoute", "grpcroutes", "", GRPC_ROUTE, [_HOSTNAMES, _AGE], new),
+        _build_crd("TLSRoute", "tlsroutes", "", TLS_ROUTE, [_AGE], new),
+        _build_crd("TCPRoute", "tcproutes", "", STREAM_ROUTE, [_AGE], new),
+        _build_crd("UDPRoute", "udproutes", "", STREAM_ROUTE, [_AGE], new),
+        _build_crd("ReferenceGrant", "referencegrants", "refgrant", REFERENCE_GRANT, [_AGE], old, stored="v1beta1"),
+        _build_crd("BackendTLSPolicy", "backendtlspolicies", "btlspolicy", BACKEND_TLS_POLICY, [_AGE], new),
     ]
 
 
-def _definition(
+def _build_crd(
     kind: str,
     plural: str,
     short: str,

@@ -8,48 +8,57 @@ from minik8s.cluster.addons.gateway_api.schema import (
     ROUTE_KIND,
     SECTION_NAME,
     Schema,
-    conditions,
-    integer,
-    many,
-    record,
+    array_schema,
+    conditions_schema,
+    integer_schema,
+    object_schema,
+    pending_status_schema,
     schema_of,
-    spec_of,
-    string,
-    waiting,
+    spec_schema,
+    string_schema,
 )
 from minik8s.node.ingress.gateway import kinds, validations
 
-_LISTENER = record(
+_LISTENER = object_schema(
     "attachedRoutes conditions name",
-    attachedRoutes=integer(),
-    conditions=conditions(),
+    attachedRoutes=integer_schema(),
+    conditions=conditions_schema(),
     name=SECTION_NAME,
-    supportedKinds=many(ROUTE_KIND, 8),
+    supportedKinds=array_schema(ROUTE_KIND, 8),
 )
-_LISTENERS = many(_LISTENER, 64, by="name")
-_IS_ADDRESS = validations.address("only contain valid characters", validations.IS_HOSTNAME)
+_LISTENERS = array_schema(_LISTENER, 64, by="name")
+_IS_ADDRESS = validations.address_marker("only contain valid characters", validations.IS_HOSTNAME)
 _ADDRESS: Schema = schema_of(Annotated[kinds.GatewayAddress, _IS_ADDRESS]) | {"required": ["value"]}
 _ADDRESS["properties"]["value"]["minLength"] = 1
-_ANCESTOR = record(
-    "ancestorRef conditions controllerName", ancestorRef=PARENT, conditions=conditions(1), controllerName=CONTROLLER
+_ANCESTOR = object_schema(
+    "ancestorRef conditions controllerName",
+    ancestorRef=PARENT,
+    conditions=conditions_schema(1),
+    controllerName=CONTROLLER,
 )
 
 GATEWAY_CLASS: dict[str, Schema] = {
-    "spec": spec_of(kinds.GatewayClass),
-    "status": waiting("Accepted", supportedFeatures=many(record("name", name=string()), 64, by="name")),
+    "spec": spec_schema(kinds.GatewayClass),
+    "status": pending_status_schema(
+        "Accepted", supportedFeatures=array_schema(object_schema("name", name=string_schema()), 64, by="name")
+    ),
 }
 GATEWAY: dict[str, Schema] = {
-    "spec": spec_of(kinds.GatewayResource),
-    "status": waiting(
-        "Accepted", "Programmed", addresses=many(_ADDRESS, 16), attachedListenerSets=integer(), listeners=_LISTENERS
+    "spec": spec_schema(kinds.GatewayResource),
+    "status": pending_status_schema(
+        "Accepted",
+        "Programmed",
+        addresses=array_schema(_ADDRESS, 16),
+        attachedListenerSets=integer_schema(),
+        listeners=_LISTENERS,
     ),
 }
 LISTENER_SET: dict[str, Schema] = {
-    "spec": spec_of(kinds.ListenerSet),
-    "status": waiting("Accepted", "Programmed", listeners=_LISTENERS),
+    "spec": spec_schema(kinds.ListenerSet),
+    "status": pending_status_schema("Accepted", "Programmed", listeners=_LISTENERS),
 }
-REFERENCE_GRANT: dict[str, Schema] = {"spec": spec_of(kinds.ReferenceGrant)}
+REFERENCE_GRANT: dict[str, Schema] = {"spec": spec_schema(kinds.ReferenceGrant)}
 BACKEND_TLS_POLICY: dict[str, Schema] = {
-    "spec": spec_of(kinds.BackendTLSPolicy),
-    "status": record("ancestors", ancestors=many(_ANCESTOR, 16)),
+    "spec": spec_schema(kinds.BackendTLSPolicy),
+    "status": object_schema("ancestors", ancestors=array_schema(_ANCESTOR, 16)),
 }

@@ -4,7 +4,7 @@ from typing import Annotated, Any, get_type_hints
 
 from msgspec import inspect
 
-from minik8s.node.ingress.gateway import kinds, markers
+from minik8s.node.ingress.gateway import kinds, schema_markers
 
 Schema = dict[str, Any]
 
@@ -19,24 +19,26 @@ _SCALARS = {
 
 def schema_of(model: Any) -> Schema:
     """Returns the schema of a type. Fields without a default are required; empty defaults are left out."""
-    return _schema(inspect.type_info(model))
+    return _type_schema(inspect.type_info(model))
 
 
-def _schema(type_: inspect.Type, without: tuple[str, ...] = ()) -> Schema:
+def _type_schema(type_: inspect.Type, without: tuple[str, ...] = ()) -> Schema:
     match type_:
         case inspect.Metadata(type=inner, extra_json_schema=keywords):
             keywords = dict(keywords or {})
-            return _schema(inner, (*without, *keywords.pop("without", ()))) | keywords
+            return _type_schema(inner, (*without, *keywords.pop("without", ()))) | keywords
         case inspect.UnionType(types=(inner, inspect.NoneType())):
-            return _schema(inner, without)
+            return _type_schema(inner, without)
         case inspect.ListType(item_type=item) | inspect.VarTupleType(item_type=item):
-            return {"type": "array", "items": _schema(item), "x-kubernetes-list-type": "atomic"}
+            return {"type": "array", "items": _type_schema(item), "x-kubernetes-list-type": "atomic"}
         case inspect.DictType(value_type=value):
-            return {"type": "object", "additionalProperties": _schema(value)}
+            return {"type": "object", "additionalProperties": _type_schema(value)}
         case inspect.StructType(cls=model, fields=all_fields):
             fields = {field.encode_name: field for field in all_fields if field.encode_name not in without}
             keywords = {
-                "properties": {name: _schema(field.type) | _default(field) for name, field in fields.items()},
+                "properties": {
+                    name: _type_schema(field.type) | _default_keyword(field) for name, field in fields.items()
+                },
                 "required": sorted(name for name, field in fields.items() if field.required),
                 "x-kubernetes-validations": list(getattr(model, "validations", ())),
             }
@@ -44,81 +46,89 @@ def _schema(type_: inspect.Type, without: tuple[str, ...] = ()) -> Schema:
     return {"type": _SCALARS[type(type_)]}
 
 
-def _default(field: inspect.Field) -> Schema:
+def _default_keyword(field: inspect.Field) -> Schema:
     return {"default": field.default} if field.default and isinstance(field.default, str | int) else {}
 
 
-def spec_of(model: type) -> Schema:
+def spec_schema(model: type) -> Schema:
     """Returns the schema of the spec of a kind."""
     return schema_of(get_type_hints(model, include_extras=True)["spec"])
 
 
-def string(shortest: int | None = None, longest: int | None = None, pattern: str = "", **more: Any) -> Schema:
+def string_schema(shortest: int | None = None, longest: int | None = None, pattern: str = "", **more: Any) -> Schema:
     """Returns the schema of a string with limits of its length."""
-    return schema_of(Annotated[str, markers.string(shortest, longest, pattern or None)]) | more
+    return schema_of(Annotated[str, schema_markers.string_marker(shortest, longest, pattern or None)]) | more
 
 
-def choice(*values: str, **more: Any) -> Schema:
+def enum_schema(*values: str, **more: Any) -> Schema:
     """Returns the schema of a string that is one of `values`."""
     return {"type": "string", "enum": list(values)} | more
 
 
-def integer(lowest: int | None = None, highest: int | None = None, **more: Any) -> Schema:
+def integer_schema(lowest: int | None = None, highest: int | None = None, **more: Any) -> Schema:
     """Returns the schema of a 32-bit integer."""
-    return schema_of(Annotated[int, markers.integer(lowest, highest)]) | more
+    return schema_of(Annotated[int, schema_markers.integer_marker(lowest, highest)]) | more
 
 
-def record(required: str = "", /, *rules: Schema, **fields: Schema) -> Schema:
+def object_schema(required: str = "", /, *rules: Schema, **fields: Schema) -> Schema:
     """Returns the schema of an object. `required` has the names of the required fields."""
     schema: Schema = {"type": "object", "properties": fields}
     if required:
         schema["required"] = required.split()
-    return checked(schema, *rules)
+    return with_validations(schema, *rules)
 
 
-def checked(schema: Schema, *rules: Schema, **more: Any) -> Schema:
+def with_validations(schema: Schema, *rules: Schema, **more: Any) -> Schema:
     """Returns a schema with further validations and keywords."""
     return schema | ({"x-kubernetes-validations": list(rules)} if rules else {}) | more
 
 
-def many(items: Schema, most: int | None, *rules: Schema, least: int | None = None, by: str = "atomic") -> Schema:
+def array_schema(
+    items: Schema, most: int | None, *rules: Schema, least: int | None = None, by: str = "atomic"
+) -> Schema:
     """Returns the schema of a list. `by` is `atomic`, `set`, or the field that identifies an item in patches."""
-    return {"type": "array", "items": items} | (markers.many(most, *rules, least=least, by=by).extra_json_schema or {})
+    return {"type": "array", "items": items} | (
+        schema_markers.list_marker(most, *rules, least=least, by=by).extra_json_schema or {}
+    )
 
 
-def mapping(values: Schema, most: int | None = None, *rules: Schema) -> Schema:
+def map_schema(values: Schema, most: int | None = None, *rules: Schema) -> Schema:
     """Returns the schema of an object with any keys."""
-    return checked(
+    return with_validations(
         {"type": "object", "additionalProperties": values} | ({"maxProperties": most} if most else {}), *rules
     )
 
 
-HOSTNAME, PRECISE_HOSTNAME = schema_of(markers.Hostname), schema_of(markers.PreciseHostname)
-SECTION_NAME, OBJECT_NAME = schema_of(markers.SectionName), schema_of(markers.ObjectName)
-NAMESPACE, GROUP_NAME, KIND = map(schema_of, (markers.NamespaceName, markers.GroupName, markers.KindName))
-PORT, PROTOCOL, OPTIONS = map(schema_of, (markers.PortNumber, markers.ProtocolName, markers.Options))
-CONTROLLER = schema_of(markers.ControllerName)
+HOSTNAME, PRECISE_HOSTNAME = schema_of(schema_markers.Hostname), schema_of(schema_markers.PreciseHostname)
+SECTION_NAME, OBJECT_NAME = schema_of(schema_markers.SectionName), schema_of(schema_markers.ObjectName)
+NAMESPACE, GROUP_NAME, KIND = map(
+    schema_of, (schema_markers.NamespaceName, schema_markers.GroupName, schema_markers.KindName)
+)
+PORT, PROTOCOL, OPTIONS = map(
+    schema_of, (schema_markers.PortNumber, schema_markers.ProtocolName, schema_markers.Options)
+)
+CONTROLLER = schema_of(schema_markers.ControllerName)
 ADDRESS_TYPE = schema_of(kinds.GatewayAddress)["properties"]["type"]
 SELECTOR, LOCAL_OBJECT, SECRET = map(schema_of, (kinds.Selector, kinds.LocalReference, kinds.SecretReference))
 ROUTE_KIND, PARENT = schema_of(kinds.RouteKind), schema_of(kinds.ParentReference)
 
-_CONDITION = record(
+_CONDITION = object_schema(
     "lastTransitionTime message reason status type",
-    lastTransitionTime=string(format="date-time"),
-    message=string(None, 32768),
+    lastTransitionTime=string_schema(format="date-time"),
+    message=string_schema(None, 32768),
     observedGeneration={"type": "integer", "format": "int64", "minimum": 0},
-    reason=string(1, 1024, "^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$"),
-    status=choice("True", "False", "Unknown"),
-    type=string(None, 316, rf"^({markers.SUBDOMAIN}/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$"),
+    reason=string_schema(1, 1024, "^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$"),
+    status=enum_schema("True", "False", "Unknown"),
+    type=string_schema(None, 316, rf"^({schema_markers.SUBDOMAIN}/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$"),
 )
 
 
-def conditions(least: int | None = None) -> Schema:
+def conditions_schema(least: int | None = None) -> Schema:
     """Returns the schema of a list of conditions."""
-    return many(_CONDITION, 8, least=least, by="type")
+    return array_schema(_CONDITION, 8, least=least, by="type")
 
 
-def waiting(*types: str, **fields: Schema) -> Schema:
+def pending_status_schema(*types: str, **fields: Schema) -> Schema:
     """Returns the schema of a status whose conditions are Unknown until a controller sets them."""
     unknown = [
         {
@@ -130,5 +140,5 @@ def waiting(*types: str, **fields: Schema) -> Schema:
         }
         for type_ in types
     ]
-    schema = record(conditions=conditions() | {"default": unknown}, **fields)
+    schema = object_schema(conditions=conditions_schema() | {"default": unknown}, **fields)
     return schema | {"default": {"conditions": unknown}}

@@ -1,6 +1,6 @@
 """The built-in admission plugins in execution order, with upstream's names.
 
-`enabled_plugins` selects the plugins that run. `assembly` adds the plugins for webhooks and admission policies.
+`enabled_plugins` selects the plugins that run. `chain_builder` adds the plugins for webhooks and admission policies.
 """
 
 from minik8s.control.apiserver.admission.always_deny import AlwaysDeny

@@ -14,4 +14,4 @@ class AlwaysDeny(AdmissionPlugin):
 
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Raises StatusError Forbidden."""
-        raise attributes.refuse("admission control is denying all modifications")
+        raise attributes.forbidden_error("admission control is denying all modifications")

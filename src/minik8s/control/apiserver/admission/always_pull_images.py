@@ -16,12 +16,12 @@ class AlwaysPullImages(AdmissionPlugin):
 
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Changes new pods, and updates that set a new image."""
-        old_images = {each.get("image") for each in _containers(attributes.old or {})}
-        for container in _containers(document):
+        old_images = {each.get("image") for each in _all_containers(attributes.old or {})}
+        for container in _all_containers(document):
             if attributes.old is None or container.get("image") not in old_images:
                 container["imagePullPolicy"] = "Always"
 
 
-def _containers(pod: Document) -> Iterator[Document]:
+def _all_containers(pod: Document) -> Iterator[Document]:
     for part in _PARTS:
         yield from pod.get("spec", {}).get(part, ())

@@ -26,6 +26,6 @@ class CertificateSubjectRestriction(AdmissionPlugin):
         try:
             request = x509.load_pem_x509_csr(base64.b64decode(spec.get("request", ""), validate=True))
         except (ValueError, binascii.Error) as error:
-            raise attributes.refuse(f"failed to parse CSR: {error}") from None
+            raise attributes.forbidden_error(f"failed to parse CSR: {error}") from None
         if _MASTERS in {each.value for each in request.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)}:
-            raise attributes.refuse(f"use of {_SIGNER} signer with {_MASTERS} group is not allowed")
+            raise attributes.forbidden_error(f"use of {_SIGNER} signer with {_MASTERS} group is not allowed")

@@ -4,7 +4,7 @@ Approving a CertificateSigningRequest needs the verb `approve` on the signer, si
 `signers` of certificates.k8s.io, with the signer's name or `DOMAIN/*`).
 """
 
-from minik8s.control.apiserver.admission.authorizing import AuthorizingPlugin
+from minik8s.control.apiserver.admission.authorizing_plugin import AuthorizingPlugin
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
 from minik8s.control.apiserver.resource import Document
 
@@ -17,7 +17,7 @@ class _SignerPermissionPlugin(AuthorizingPlugin):
     async def may_for_signer(self, write: AdmissionAttributes, verb: str, signer: str) -> bool:
         """Whether the user has the verb on the signer, or on all signers of its domain."""
         names = (signer, f"{signer.split('/')[0]}/*")
-        return any([await self.may(write, verb, _GROUP, "signers", name) for name in names])
+        return any([await self.is_user_allowed(write, verb, _GROUP, "signers", name) for name in names])
 
 
 class CertificateApproval(_SignerPermissionPlugin):
@@ -27,9 +27,9 @@ class CertificateApproval(_SignerPermissionPlugin):
 
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Raises StatusError Forbidden."""
-        signer = _signer(attributes.old or document)
+        signer = _signer_name(attributes.old or document)
         if not await self.may_for_signer(attributes, "approve", signer):
-            raise attributes.refuse(f'user not permitted to approve requests with signerName "{signer}"')
+            raise attributes.forbidden_error(f'user not permitted to approve requests with signerName "{signer}"')
 
 
 class CertificateSigning(_SignerPermissionPlugin):
@@ -42,10 +42,10 @@ class CertificateSigning(_SignerPermissionPlugin):
         old, new = ((each or {}).get("status", {}) for each in (attributes.old, document))
         if all(old.get(field) == new.get(field) for field in ("certificate", "conditions")):
             return
-        signer = _signer(attributes.old or document)
+        signer = _signer_name(attributes.old or document)
         if not await self.may_for_signer(attributes, "sign", signer):
-            raise attributes.refuse(f'user not permitted to sign requests with signerName "{signer}"')
+            raise attributes.forbidden_error(f'user not permitted to sign requests with signerName "{signer}"')
 
 
-def _signer(document: Document) -> str:
+def _signer_name(document: Document) -> str:
     return document.get("spec", {}).get("signerName", "")

@@ -1,6 +1,6 @@
 """Runs the enabled admission plugins that handle a request.
 
-Created by `assembly`, called by `writes.admission_pipeline`.
+Created by `chain_builder`, called by `writes.admission_pipeline`.
 """
 
 from collections.abc import Iterable, Sequence
@@ -21,8 +21,10 @@ class AdmissionChain:
             if not any(plugin.handled_resources().values()):
                 raise ValueError(f"{type(plugin).__name__} must say which resources it looks at: `on_create`, …")
         # Many plugins override only one of the two methods.
-        self._mutating = _table([each for each in self.plugins if type(each).mutate is not AdmissionPlugin.mutate])
-        self._validating = _table(
+        self._mutating = _index_plugins(
+            [each for each in self.plugins if type(each).mutate is not AdmissionPlugin.mutate]
+        )
+        self._validating = _index_plugins(
             [each for each in self.plugins if type(each).validate is not AdmissionPlugin.validate]
         )
 
@@ -30,39 +32,42 @@ class AdmissionChain:
         """Runs the mutating plugins, which change the document in place. Raises StatusError if one rejects the
         request.
         """
-        for plugin in _meant(self._mutating[attributes.operation], attributes):
+        for plugin in _plugins_for_request(self._mutating[attributes.operation], attributes):
             await plugin.mutate(document, attributes)
 
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Runs the validating plugins. Raises StatusError if one rejects the request."""
-        for plugin in _meant(self._validating[attributes.operation], attributes):
+        for plugin in _plugins_for_request(self._validating[attributes.operation], attributes):
             await plugin.validate(document, attributes)
 
 
 _Table = dict[_Place | None, tuple[AdmissionPlugin, ...]]  # None: all resources that no plugin names
 
 
-def _meant(table: _Table, attributes: AdmissionAttributes) -> tuple[AdmissionPlugin, ...]:
+def _plugins_for_request(table: _Table, attributes: AdmissionAttributes) -> tuple[AdmissionPlugin, ...]:
     resource = attributes.resource
     plugins = table.get((resource.group, resource.plural, attributes.subresource))
     return table[None] if plugins is None else plugins
 
 
-def _table(plugins: Sequence[AdmissionPlugin]) -> dict[str, _Table]:
+def _index_plugins(plugins: Sequence[AdmissionPlugin]) -> dict[str, _Table]:
     """Returns the plugins, in order, by operation and resource."""
-    return {operation: _places(plugins, operation) for operation in ("CREATE", "UPDATE", "DELETE", "CONNECT")}
+    return {
+        operation: _plugins_by_resource(plugins, operation) for operation in ("CREATE", "UPDATE", "DELETE", "CONNECT")
+    }
 
 
-def _places(plugins: Sequence[AdmissionPlugin], operation: str) -> _Table:
+def _plugins_by_resource(plugins: Sequence[AdmissionPlugin], operation: str) -> _Table:
     looks = [(plugin, plugin.handled_resources()[operation]) for plugin in plugins]
     named = {name for _, names in looks for name in names} - {*EVERYTHING}
     table: _Table = {
-        _place(name): tuple(plugin for plugin, names in looks if name in names or names == EVERYTHING) for name in named
+        _parse_resource_name(name): tuple(plugin for plugin, names in looks if name in names or names == EVERYTHING)
+        for name in named
     }
     return table | {None: tuple(plugin for plugin, names in looks if names == EVERYTHING)}
 
 
-def _place(name: str) -> _Place:
+def _parse_resource_name(name: str) -> _Place:
     """Parses names such as `pods`, `pods/resize` and `deployments.apps`."""
     resource, _, subresource = name.partition("/")
     plural, _, group = resource.partition(".")

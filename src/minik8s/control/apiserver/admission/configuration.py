@@ -6,15 +6,30 @@ from typing import Any, TypeVar
 import msgspec
 
 from minik8s.api import validation_causes
-from minik8s.api.encoding.config_files import UnknownKind, Versioned, check_kind, check_names, convert
+from minik8s.api.encoding.config_files import (
+    UnknownKind,
+    VersionedConfig,
+    check_duplicate_fields,
+    check_kind,
+    convert_to_model,
+)
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.duration import duration_text
-from minik8s.api.syntax.names import label_name, subdomain_name
+from minik8s.api.syntax.duration import format_duration
+from minik8s.api.syntax.names import dns_label_name_error, subdomain_name_error
 from minik8s.control.apiserver.admission.event_rate_limit import BUCKETS_MAX, TYPES, Limit
 from minik8s.control.apiserver.admission.image_policy_webhook import ImagePolicyConfig
 from minik8s.control.apiserver.admission.limited_resources import LimitedResource
-from minik8s.control.apiserver.admission.pod_security import LEVELS, PodSecurityConfig, Standard, is_version
-from minik8s.control.apiserver.admission.pod_toleration_restriction import Toleration, TolerationRules, documents
+from minik8s.control.apiserver.admission.pod_security import (
+    LEVELS,
+    PodSecurityConfig,
+    SecurityStandard,
+    is_valid_version,
+)
+from minik8s.control.apiserver.admission.pod_toleration_restriction import (
+    Toleration,
+    TolerationRules,
+    tolerations_to_documents,
+)
 from minik8s.control.apiserver.rules.toleration import validate_tolerations
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import WebhookConfig
 from minik8s.control.apiserver.webhooks.webhook_credentials import Credential
@@ -56,13 +71,13 @@ class _PluginEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     configuration: Any = None
 
 
-class _File(Versioned, frozen=True):
+class _AdmissionConfigurationFile(VersionedConfig, frozen=True):
     """The content of an AdmissionConfiguration file: the configured plugins."""
 
     plugins: Sequence[_PluginEntry] | None = None
 
 
-class _Defaults(msgspec.Struct, frozen=True, forbid_unknown_fields=True, rename="kebab"):
+class _PodSecurityDefaults(msgspec.Struct, frozen=True, forbid_unknown_fields=True, rename="kebab"):
     """The default Pod Security levels of namespaces without labels."""
 
     enforce: str | None = None
@@ -73,7 +88,7 @@ class _Defaults(msgspec.Struct, frozen=True, forbid_unknown_fields=True, rename=
     warn_version: str | None = None
 
 
-class _Exemptions(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class _PodSecurityExemptions(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The users, namespaces and runtime classes that PodSecurity ignores."""
 
     usernames: tuple[str, ...] | None = None
@@ -81,27 +96,27 @@ class _Exemptions(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     runtimeClasses: tuple[str, ...] | None = None
 
 
-class _PodSecurity(Versioned, frozen=True):
+class _PodSecurityFile(VersionedConfig, frozen=True):
     """The configuration file of the plugin PodSecurity: default levels, and exemptions."""
 
-    defaults: _Defaults | None = None
-    exemptions: _Exemptions | None = None
+    defaults: _PodSecurityDefaults | None = None
+    exemptions: _PodSecurityExemptions | None = None
 
 
-class _Webhooks(Versioned, frozen=True):
+class _WebhookAdmissionFile(VersionedConfig, frozen=True):
     """The configuration file of the plugins for admission webhooks, with the path of their kubeconfig file."""
 
     kubeConfigFile: str | None = None
     staticManifestsDir: str | None = None
 
 
-class _Quotas(Versioned, frozen=True):
+class _ResourceQuotaFile(VersionedConfig, frozen=True):
     """The configuration file of the plugin ResourceQuota: resources that may only be used with a quota."""
 
     limitedResources: tuple[LimitedResource, ...] | None = None
 
 
-class _Limit(msgspec.Struct, frozen=True):
+class _EventRateLimitEntry(msgspec.Struct, frozen=True):
     """One limit in the configuration file of EventRateLimit."""
 
     type: str = ""
@@ -110,7 +125,7 @@ class _Limit(msgspec.Struct, frozen=True):
     cacheSize: int = 0
 
 
-class _ImagePolicy(msgspec.Struct, frozen=True):
+class _ImagePolicyFile(msgspec.Struct, frozen=True):
     """The configuration file of the plugin ImagePolicyWebhook."""
 
     kubeConfigFile: str = ""
@@ -131,9 +146,9 @@ def parse(document: Any, load: Callable[[str], Any], is_read: Callable[[str], bo
         if document and not document.keys().isdisjoint(_UNVERSIONED.values()):
             return dict.fromkeys(_UNVERSIONED, document)
         raise
-    check_names(document)
+    check_duplicate_fields(document)
     configurations: dict[str, Any] = {}
-    for plugin in convert(document, _File).plugins or ():
+    for plugin in convert_to_model(document, _AdmissionConfigurationFile).plugins or ():
         if plugin.name not in configurations and is_read(plugin.name):
             configuration = plugin.configuration
             if configuration is None and plugin.path:
@@ -146,50 +161,52 @@ def parse(document: Any, load: Callable[[str], Any], is_read: Callable[[str], bo
     return configurations
 
 
-def pod_security(document: Any) -> PodSecurityConfig:
+def parse_pod_security(document: Any) -> PodSecurityConfig:
     """Reads the configuration of PodSecurity; None means the defaults. Raises ValueError."""
     if document is None:
         return PodSecurityConfig()
-    config = _strict(document, _PodSecurity, *_POD_SECURITY)
-    defaults, exempt = config.defaults or _Defaults(), config.exemptions or _Exemptions()
+    config = _decode_strictly(document, _PodSecurityFile, *_POD_SECURITY)
+    defaults, exempt = config.defaults or _PodSecurityDefaults(), config.exemptions or _PodSecurityExemptions()
     standards = {}
     for mode in _MODES:
         level, version = getattr(defaults, mode) or LEVELS[0], getattr(defaults, f"{mode}_version") or "latest"
         if level not in LEVELS:
             raise ValueError(f"defaults.{mode}: {level!r} must be one of {', '.join(LEVELS)}")
-        if not is_version(version):
+        if not is_valid_version(version):
             raise ValueError(f'defaults.{mode}-version: {version!r} must be "latest" or "v1.x"')
-        standards[mode] = Standard(level, version)
+        standards[mode] = SecurityStandard(level, version)
     return PodSecurityConfig(
         standards,
-        _exempt("usernames", exempt.usernames, lambda name: None if name else "username must not be empty"),
-        _exempt("namespaces", exempt.namespaces, label_name),
-        _exempt("runtimeClasses", exempt.runtimeClasses, subdomain_name),
+        _validate_exemptions(
+            "usernames", exempt.usernames, lambda name: None if name else "username must not be empty"
+        ),
+        _validate_exemptions("namespaces", exempt.namespaces, dns_label_name_error),
+        _validate_exemptions("runtimeClasses", exempt.runtimeClasses, subdomain_name_error),
     )
 
 
-def event_limits(document: Any) -> tuple[Limit, ...]:
+def parse_event_rate_limits(document: Any) -> tuple[Limit, ...]:
     """Reads the configuration of EventRateLimit, which is required. Raises ValueError with upstream's message."""
     entries = None if document is None else check_kind(document, _EVENT_LIMITS).get("limits")
-    limits: Sequence[_Limit] = convert(entries or (), tuple[_Limit, ...], "limits")
+    limits: Sequence[_EventRateLimitEntry] = convert_to_model(entries or (), tuple[_EventRateLimitEntry, ...], "limits")
     errors = [] if limits else [validation_causes.invalid("limits", entries, "must not be empty")]
     for index, limit in enumerate(limits):
-        errors += _faults(f"limits[{index}]", limit)
+        errors += _rate_limit_errors(f"limits[{index}]", limit)
     if errors:
         messages = [f"{error.field}: {error.message}" for error in errors]
         raise ValueError(messages[0] if len(messages) == 1 else f"[{', '.join(messages)}]")
     return tuple(Limit(each.type, each.qps, each.burst, each.cacheSize or BUCKETS_MAX) for each in limits)
 
 
-def node_selectors(document: Any) -> dict[str, str]:
+def parse_node_selectors(document: Any) -> dict[str, str]:
     """Reads the configuration of PodNodeSelector: selectors by namespace, and the default. Raises ValueError."""
     selectors = document.get("podNodeSelectorPluginConfig") if isinstance(document, dict) else None
-    return convert(selectors or {}, dict[str, str], "podNodeSelectorPluginConfig")
+    return convert_to_model(selectors or {}, dict[str, str], "podNodeSelectorPluginConfig")
 
 
-def limited_resources(document: Any) -> tuple[LimitedResource, ...]:
+def parse_limited_resources(document: Any) -> tuple[LimitedResource, ...]:
     """Reads the configuration of ResourceQuota. Raises ValueError with upstream's message."""
-    config = _strict(document, _Quotas, *_QUOTAS)
+    config = _decode_strictly(document, _ResourceQuotaFile, *_QUOTAS)
     limits = config.limitedResources or ()
     for at, limit in enumerate(limits):
         if not limit.resource:
@@ -197,12 +214,14 @@ def limited_resources(document: Any) -> tuple[LimitedResource, ...]:
     return limits
 
 
-def webhook_credentials(document: Any, users: Callable[[str], Mapping[str, Credential]]) -> Mapping[str, Credential]:
+def parse_webhook_credentials(
+    document: Any, users: Callable[[str], Mapping[str, Credential]]
+) -> Mapping[str, Credential]:
     """Reads the configuration of the webhook plugins. `users` reads the kubeconfig that it names.
 
     Raises ValueError with upstream's message.
     """
-    config = _strict(document, _Webhooks, _WEBHOOKS)
+    config = _decode_strictly(document, _WebhookAdmissionFile, _WEBHOOKS)
     name = config.kubeConfigFile
     if name and not name.startswith("/"):
         raise ValueError(f'kubeConfigFile: Invalid value: "{name}": must be an absolute file path')
@@ -214,14 +233,15 @@ def webhook_credentials(document: Any, users: Callable[[str], Mapping[str, Crede
     return users(name) if name else {}
 
 
-def tolerations(document: Any) -> TolerationRules:
+def parse_toleration_rules(document: Any) -> TolerationRules:
     """Reads the configuration of PodTolerationRestriction; None means the defaults.
 
     Raises ValueError with upstream's message.
     """
     config = {} if document is None else check_kind(document, _TOLERATIONS)
     defaults, allowed = (
-        documents(convert(config.get(name) or [], list[Toleration], name)) for name in ("default", "whitelist")
+        tolerations_to_documents(convert_to_model(config.get(name) or [], list[Toleration], name))
+        for name in ("default", "whitelist")
     )
     errors = validate_tolerations(defaults, "podtolerationrestriction.default")
     errors += validate_tolerations(allowed, "podtolerationrestriction.whitelist")
@@ -230,7 +250,7 @@ def tolerations(document: Any) -> TolerationRules:
     return TolerationRules(tuple(defaults), tuple(allowed))
 
 
-def image_policy(document: Any, webhook: Callable[..., WebhookConfig]) -> ImagePolicyConfig:
+def parse_image_policy(document: Any, webhook: Callable[..., WebhookConfig]) -> ImagePolicyConfig:
     """Reads the configuration of ImagePolicyWebhook. `webhook` reads the kubeconfig that it names.
 
     Raises ValueError with upstream's message.
@@ -238,8 +258,8 @@ def image_policy(document: Any, webhook: Callable[..., WebhookConfig]) -> ImageP
     if document is None:
         raise ValueError("no config specified")
     config = document.get("imagePolicy") if isinstance(document, dict) else None
-    policy: _ImagePolicy = convert(config or {}, _ImagePolicy, "imagePolicy")
-    times = {name: _time_s(name, getattr(policy, name)) for name in _TIMES}
+    policy: _ImagePolicyFile = convert_to_model(config or {}, _ImagePolicyFile, "imagePolicy")
+    times = {name: _parse_duration_s(name, getattr(policy, name)) for name in _TIMES}
     if not policy.kubeConfigFile:
         raise ValueError("invalid configuration: no configuration has been provided")
     webhook_config = webhook(
@@ -251,7 +271,9 @@ def image_policy(document: Any, webhook: Callable[..., WebhookConfig]) -> ImageP
     return ImagePolicyConfig(webhook_config, policy.defaultAllow)
 
 
-def _exempt(field: str, names: Sequence[str] | None, error: Callable[[str], str | None]) -> tuple[str, ...]:
+def _validate_exemptions(
+    field: str, names: Sequence[str] | None, error: Callable[[str], str | None]
+) -> tuple[str, ...]:
     """Checks the names in a list of exemptions. Raises ValueError with upstream's message."""
     for at, name in enumerate(names or ()):
         place = f"exemptions.{field}[{at}]"
@@ -265,18 +287,18 @@ def _exempt(field: str, names: Sequence[str] | None, error: Callable[[str], str 
     return tuple(names or ())
 
 
-def _strict(document: Any, type_: type[T], *kinds: str) -> T:
+def _decode_strictly(document: Any, type_: type[T], *kinds: str) -> T:
     """Decodes a document of a known version and kind; None is an empty document.
 
     Raises ValueError with upstream's message.
     """
     if document is not None:
         check_kind(document, *kinds)
-        check_names(document)
-    return convert(document or {}, type_)
+        check_duplicate_fields(document)
+    return convert_to_model(document or {}, type_)
 
 
-def _faults(place: str, limit: _Limit) -> Iterable[Cause]:
+def _rate_limit_errors(place: str, limit: _EventRateLimitEntry) -> Iterable[Cause]:
     if limit.type not in TYPES:
         yield validation_causes.not_supported(f"{place}.type", limit.type, TYPES)
     for name, value in (("burst", limit.burst), ("qps", limit.qps)):
@@ -286,13 +308,13 @@ def _faults(place: str, limit: _Limit) -> Iterable[Cause]:
         yield validation_causes.invalid(f"{place}.cacheSize", limit.cacheSize, "must not be negative")
 
 
-def _time_s(name: str, value: int) -> float:
+def _parse_duration_s(name: str, value: int) -> float:
     """Converts a time to seconds. 0 means the default, and -1 means zero."""
     unit, least, most, default = _TIMES[name]
     if value == -1:
         return 0.0
     ns = value * unit if value else default
     if not least <= ns <= most:
-        between = f"{duration_text(least)} and {duration_text(most)}"
-        raise ValueError(f"valid value is between {between}, got {duration_text(ns)}")
+        between = f"{format_duration(least)} and {format_duration(most)}"
+        raise ValueError(f"valid value is between {between}, got {format_duration(ns)}")
     return ns / _S

@@ -24,7 +24,7 @@ class DefaultStorageClass(AdmissionPlugin):
         spec = document.setdefault("spec", {})
         if "storageClassName" in spec or _OLD_STORAGE_CLASS in document["metadata"].get("annotations", {}):
             return
-        if name := _default(await attributes.reader.list("storageclasses"), _STORAGE_MARKS):
+        if name := _default_class_name(await attributes.reader.list("storageclasses"), _STORAGE_MARKS):
             spec["storageClassName"] = name
 
 
@@ -38,11 +38,11 @@ class DefaultIngressClass(AdmissionPlugin):
         spec = document.setdefault("spec", {})
         if "ingressClassName" in spec or _OLD_INGRESS_CLASS in document["metadata"].get("annotations", {}):
             return
-        if name := _default(await attributes.reader.list("ingressclasses"), _INGRESS_MARKS):
+        if name := _default_class_name(await attributes.reader.list("ingressclasses"), _INGRESS_MARKS):
             spec["ingressClassName"] = name
 
 
-def _default(classes: Iterable[Document], marks: Iterable[str]) -> str:
+def _default_class_name(classes: Iterable[Document], marks: Iterable[str]) -> str:
     """Returns the name of the default class, the newest one if there are several (as upstream), or ""."""
     marked = [
         each["metadata"]

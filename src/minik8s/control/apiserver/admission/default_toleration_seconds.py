@@ -15,7 +15,7 @@ class DefaultTolerationSeconds(AdmissionPlugin):
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Runs on create and update, as in kube-apiserver."""
         tolerations = document.get("spec", {}).get("tolerations", [])
-        missing = [taint for taint in _TAINTS if not any(_covers(item, taint) for item in tolerations)]
+        missing = [taint for taint in _TAINTS if not any(_tolerates_taint(item, taint) for item in tolerations)]
         if missing:
             document.setdefault("spec", {})["tolerations"] = tolerations + [
                 {"key": taint, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": _SECONDS}
@@ -23,5 +23,5 @@ class DefaultTolerationSeconds(AdmissionPlugin):
             ]
 
 
-def _covers(toleration: Document, taint: str) -> bool:
+def _tolerates_taint(toleration: Document, taint: str) -> bool:
     return toleration.get("key", "") in (taint, "") and toleration.get("effect", "") in ("NoExecute", "")

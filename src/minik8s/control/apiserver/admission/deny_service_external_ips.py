@@ -13,4 +13,4 @@ class DenyServiceExternalIPs(AdmissionPlugin):
         """Raises StatusError Forbidden."""
         before = (attributes.old or {}).get("spec", {}).get("externalIPs", ())
         if not set(document.get("spec", {}).get("externalIPs", ())) <= set(before):
-            raise attributes.refuse("Use of external IPs is denied by admission control")
+            raise attributes.forbidden_error("Use of external IPs is denied by admission control")

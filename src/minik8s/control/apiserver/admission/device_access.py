@@ -12,7 +12,7 @@ from collections.abc import Iterable
 
 from minik8s.api import errors
 from minik8s.api.validation_causes import forbidden
-from minik8s.control.apiserver.admission.authorizing import AuthorizingPlugin
+from minik8s.control.apiserver.admission.authorizing_plugin import AuthorizingPlugin
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
 from minik8s.control.apiserver.resource import Document
 
@@ -22,7 +22,7 @@ _GROUP = "resource.k8s.io"
 _CLAIMS, _TEMPLATES = f"resourceclaims.{_GROUP}", f"resourceclaimtemplates.{_GROUP}"
 
 
-class DeviceAccess(AuthorizingPlugin):
+class DeviceAccessCheck(AuthorizingPlugin):
     """Rejects ResourceClaims with admin access outside of labelled namespaces, and foreign changes of allocations."""
 
     on_create = (_CLAIMS, _TEMPLATES)
@@ -31,23 +31,27 @@ class DeviceAccess(AuthorizingPlugin):
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Raises StatusError Invalid, as upstream."""
         path = _path_of_admin_access(document, attributes)
-        if path and not await _is_labelled(attributes):
+        if path and not await _has_admin_access_label(attributes):
             why = f"admin access to devices requires the `{_LABEL}: true` label on the containing namespace"
-            raise _invalid(attributes, path, why)
-        if attributes.subresource and _users(document) != _users(attributes.old or {}):
+            raise _invalid_claim_error(attributes, path, why)
+        if attributes.subresource and _allocation_and_reservations(document) != _allocation_and_reservations(
+            attributes.old or {}
+        ):
             verb = attributes.request.verb if attributes.request else attributes.verb
-            if refusal := await self.refusal(attributes, verb, _GROUP, "resourceclaims", "", subresource="binding"):
+            if refusal := await self.forbidden_message(
+                attributes, verb, _GROUP, "resourceclaims", "", subresource="binding"
+            ):
                 why = "changing status.allocation or status.reservedFor requires "
                 why += f'resource="resourceclaims/binding", verb="{verb}" permission: {refusal}'
-                raise _invalid(attributes, "status.allocation", why)
+                raise _invalid_claim_error(attributes, "status.allocation", why)
         if attributes.subresource and (document.get("status") or {}).get("allocation"):
-            await self._check_drivers(document, attributes)
+            await self._check_driver_permissions(document, attributes)
 
-    async def _check_drivers(self, document: Document, attributes: AdmissionAttributes) -> None:
+    async def _check_driver_permissions(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Raises StatusError Invalid if the user may not change the state of devices of these drivers."""
         verb = attributes.request.verb if attributes.request else attributes.verb
         verbs = [f"arbitrary-node:{verb}"]
-        if _is_on_node(attributes, _node_of(document["status"]["allocation"])):
+        if _is_on_node(attributes, _allocated_node_name(document["status"]["allocation"])):
             verbs.insert(0, f"associated-node:{verb}")
         causes = []
         for driver in sorted(_changed_drivers(document, attributes.old or {})):
@@ -61,7 +65,7 @@ class DeviceAccess(AuthorizingPlugin):
         """Returns "" if the user may do one of the verbs for a driver, or else why not."""
         refusals = []
         for verb in verbs:
-            refusal = await self.refusal(
+            refusal = await self.forbidden_message(
                 attributes,
                 verb,
                 _GROUP,
@@ -76,7 +80,7 @@ class DeviceAccess(AuthorizingPlugin):
         return refusals[0]
 
 
-async def _is_labelled(attributes: AdmissionAttributes) -> bool:
+async def _has_admin_access_label(attributes: AdmissionAttributes) -> bool:
     namespace = await attributes.reader.get("namespaces", "", attributes.namespace) or {"metadata": {}}
     return (namespace["metadata"].get("labels") or {}).get(_LABEL) == "true"
 
@@ -84,9 +88,9 @@ async def _is_labelled(attributes: AdmissionAttributes) -> bool:
 def _path_of_admin_access(document: Document, attributes: AdmissionAttributes) -> str:
     """Returns the first field that asks for admin access, or grants it newly; "" if there is none."""
     if attributes.subresource:
-        if any(result.get("adminAccess") for result in _results(attributes.old or {})):
+        if any(result.get("adminAccess") for result in _allocation_results(attributes.old or {})):
             return ""  # An allocation cannot be changed.
-        granted = (index for index, result in enumerate(_results(document)) if result.get("adminAccess"))
+        granted = (index for index, result in enumerate(_allocation_results(document)) if result.get("adminAccess"))
         return next((f"status.allocation.devices.results[{index}].adminAccess" for index in granted), "")
     spec = document.get("spec") or {}
     claim = spec if attributes.resource.plural == "resourceclaims" else spec.get("spec") or {}
@@ -96,30 +100,30 @@ def _path_of_admin_access(document: Document, attributes: AdmissionAttributes) -
     return ""
 
 
-def _results(claim: Document) -> Iterable[Document]:
+def _allocation_results(claim: Document) -> Iterable[Document]:
     allocation = (claim.get("status") or {}).get("allocation") or {}
     return (allocation.get("devices") or {}).get("results") or ()
 
 
-def _users(claim: Document) -> tuple[Document | None, list[Document]]:
+def _allocation_and_reservations(claim: Document) -> tuple[Document | None, list[Document]]:
     status = claim.get("status") or {}
     return status.get("allocation"), status.get("reservedFor") or []
 
 
 def _changed_drivers(new: Document, old: Document) -> set[str]:
     """Returns the drivers of the devices whose state differs between two versions of a claim."""
-    before, after = _states(old), _states(new)
+    before, after = _device_statuses(old), _device_statuses(new)
     return {key[0] for key in before.keys() | after.keys() if before.get(key) != after.get(key)}
 
 
-def _states(claim: Document) -> dict[tuple[str, ...], Document]:
+def _device_statuses(claim: Document) -> dict[tuple[str, ...], Document]:
     devices = (claim.get("status") or {}).get("devices") or ()
     return {
         tuple(str(each.get(part, "")) for part in ("driver", "pool", "device", "shareID")): each for each in devices
     }
 
 
-def _node_of(allocation: Document) -> str:
+def _allocated_node_name(allocation: Document) -> str:
     """Returns the name of the node to which the devices of a claim belong; "" if other nodes can use them, too."""
     match (allocation.get("nodeSelector") or {}).get("nodeSelectorTerms"):
         case [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [str(name)]}], **other}]:
@@ -133,5 +137,5 @@ def _is_on_node(attributes: AdmissionAttributes, node: str) -> bool:
     return bool(node) and is_account and [*attributes.extra.get(_NODE_NAME, ())] == [node]
 
 
-def _invalid(attributes: AdmissionAttributes, path: str, why: str) -> errors.StatusError:
+def _invalid_claim_error(attributes: AdmissionAttributes, path: str, why: str) -> errors.StatusError:
     return errors.invalid(attributes.resource.kind, _GROUP, attributes.name, [forbidden(path, why)])

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from minik8s.control.apiserver.admission import ALL, OFF_BY_DEFAULT
-from minik8s.control.apiserver.admission.authorizing import AuthorizingPlugin
+from minik8s.control.apiserver.admission.authorizing_plugin import AuthorizingPlugin
 from minik8s.control.apiserver.admission.event_rate_limit import Limit
 from minik8s.control.apiserver.admission.image_policy_webhook import ImagePolicyConfig
 from minik8s.control.apiserver.admission.limited_resources import LimitedResource
@@ -18,9 +18,9 @@ from minik8s.control.apiserver.webhooks.webhook_credentials import Credential
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
 QUOTA = "ResourceQuota"  # runs after the chain, not in it
-# Plugins for admission policies and webhooks; `assembly` creates them.
+# Plugins for admission policies and webhooks; `chain_builder` creates them.
 DYNAMIC = frozenset(f"{mode}Admission{kind}" for mode in ("Mutating", "Validating") for kind in ("Policy", "Webhook"))
-# Plugins with dependencies, which are disabled by default; `assembly` creates them.
+# Plugins with dependencies, which are disabled by default; `chain_builder` creates them.
 EQUIPPED = frozenset({"EventRateLimit", "ImagePolicyWebhook", "NamespaceAutoProvision"})
 # Accepted names without effect: AlwaysAdmit does nothing, the other plugins handle kinds that are disabled by default.
 IDLE = frozenset(
@@ -46,17 +46,17 @@ class AdmissionConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     validating_credentials: Mapping[str, Credential] = msgspec.field(default_factory=dict)  # and validating webhooks
     allow_loopback_endpoints: bool = False  # for clusters whose pods have addresses in 127.0.0.0/8
 
-    def is_on(self, name: str) -> bool:
+    def is_enabled(self, name: str) -> bool:
         """Whether a plugin is enabled."""
         if name == _LOOPBACK:
             return not self.allow_loopback_endpoints
         return name in self.enabled or (name not in self.disabled and name not in OFF_BY_DEFAULT | EQUIPPED)
 
-    def builtin(self, authorizer: Authorizer | None = None) -> list[AdmissionPlugin]:
+    def create_builtin_plugins(self, authorizer: Authorizer | None = None) -> list[AdmissionPlugin]:
         """Creates the enabled built-in plugins, in execution order."""
-        return [self._create(plugin, authorizer) for plugin in ALL if self.is_on(plugin.__name__)]
+        return [self._create_plugin(plugin, authorizer) for plugin in ALL if self.is_enabled(plugin.__name__)]
 
-    def _create(self, plugin: type[AdmissionPlugin], authorizer: Authorizer | None) -> AdmissionPlugin:
+    def _create_plugin(self, plugin: type[AdmissionPlugin], authorizer: Authorizer | None) -> AdmissionPlugin:
         if plugin is PodSecurity:
             return PodSecurity(self.pod_security)
         if plugin is PodNodeSelector:
@@ -66,17 +66,17 @@ class AdmissionConfig(DataclassCompatible, msgspec.Struct, frozen=True):
         return plugin(authorizer) if issubclass(plugin, AuthorizingPlugin) else plugin()
 
 
-def names() -> list[str]:
+def all_plugin_names() -> list[str]:
     """Returns all selectable plugin names, sorted."""
     return sorted({plugin.__name__ for plugin in ALL} - _NOT_A_CHOICE | DYNAMIC | EQUIPPED | IDLE | {QUOTA})
 
 
-def check(enabled: Sequence[str], disabled: Sequence[str]) -> None:
+def check_plugin_names(enabled: Sequence[str], disabled: Sequence[str]) -> None:
     """Raises ValueError with upstream's message if a name is unknown, or both enabled and disabled."""
     for flag, plugins in (("enable", enabled), ("disable", disabled)):
         for name in plugins:
-            if name not in names():
-                known_names = ", ".join(names())
+            if name not in all_plugin_names():
+                known_names = ", ".join(all_plugin_names())
                 raise ValueError(f'{flag}-admission-plugins plugin "{name}" is unknown; known plugins: {known_names}')
     if both := sorted(set(enabled) & set(disabled)):
         listed = " ".join(both)

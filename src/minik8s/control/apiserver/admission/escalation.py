@@ -8,7 +8,7 @@ in upstream's storage, this check runs last, after the webhooks.
 
 from minik8s.api import errors
 from minik8s.api import rbac_rules as rules
-from minik8s.api.rbac_rules import ParsedPolicyRule, go_list
+from minik8s.api.rbac_rules import ParsedPolicyRule, format_go_list
 from minik8s.control.apiserver.authz.chain import MASTERS
 from minik8s.control.apiserver.authz.rbac import RbacPolicy
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
@@ -40,7 +40,7 @@ class EscalationCheck(AdmissionPlugin):
         """Raises StatusError Forbidden, or NotFound for a binding to a role that does not exist."""
         if MASTERS in attributes.groups:
             return
-        if attributes.old is not None and _without_collected(document) == _without_collected(attributes.old):
+        if attributes.old is not None and _without_gc_fields(document) == _without_gc_fields(attributes.old):
             return
         if attributes.resource.plural in _ROLES:
             await self._check_role(document, attributes)
@@ -50,50 +50,50 @@ class EscalationCheck(AdmissionPlugin):
     async def _check_role(self, role: Document, write: AdmissionAttributes) -> None:
         # As upstream: a create request does not have the name of the role.
         name = write.name if write.request is None else write.request.name
-        if await self._may("escalate", write, write.resource.plural, name):
+        if await self._is_user_allowed("escalate", write, write.resource.plural, name):
             return
-        self._confirm(rules.of_documents(role.get("rules")), write)
-        if any(each.get("aggregationRule") for each in (role, write.old or {})) and self._missing(_FULL, write):
-            raise write.refuse("must have cluster-admin privileges to use the aggregationRule")
+        self._confirm_no_escalation(rules.parse_rule_documents(role.get("rules")), write)
+        if any(each.get("aggregationRule") for each in (role, write.old or {})) and self._rules_not_held(_FULL, write):
+            raise write.forbidden_error("must have cluster-admin privileges to use the aggregationRule")
 
     async def _check_binding(self, binding: Document, write: AdmissionAttributes) -> None:
         reference = binding["roleRef"]
         plural = "roles" if reference["kind"] == "Role" else "clusterroles"
-        if await self._may("bind", write, plural, reference["name"]):
+        if await self._is_user_allowed("bind", write, plural, reference["name"]):
             return
-        self._policy.catch_up()
-        role = self._policy.role(write.namespace if plural == "roles" else "", reference["name"])
+        self._policy.apply_pending_changes()
+        role = self._policy.role_rules(write.namespace if plural == "roles" else "", reference["name"])
         if role is None:
             raise errors.not_found(plural, _GROUP, reference["name"])
-        self._confirm(role, write)
+        self._confirm_no_escalation(role, write)
 
-    async def _may(self, verb: str, write: AdmissionAttributes, plural: str, name: str) -> bool:
-        user = _user(write)
+    async def _is_user_allowed(self, verb: str, write: AdmissionAttributes, plural: str, name: str) -> bool:
+        user = _requesting_user(write)
         check = Attributes(user, verb, _GROUP, "v1", plural, namespace=write.namespace, name=name)
         return (await self._authorizer.authorize(check)).is_allowed
 
-    def _missing(
+    def _rules_not_held(
         self, granted: tuple[ParsedPolicyRule, ...], write: AdmissionAttributes
     ) -> tuple[list[ParsedPolicyRule], list[str]] | None:
-        self._policy.catch_up()
-        held, problems = self._policy.rules_for(_user(write), write.namespace)
-        lacking = rules.missing(held, granted)
+        self._policy.apply_pending_changes()
+        held, problems = self._policy.rules_for(_requesting_user(write), write.namespace)
+        lacking = rules.uncovered_rules(held, granted)
         return (lacking, problems) if lacking else None
 
-    def _confirm(self, granted: tuple[ParsedPolicyRule, ...], write: AdmissionAttributes) -> None:
-        if missing := self._missing(granted, write):
+    def _confirm_no_escalation(self, granted: tuple[ParsedPolicyRule, ...], write: AdmissionAttributes) -> None:
+        if missing := self._rules_not_held(granted, write):
             lacking, problems = missing
-            lines = "\n".join(sorted(str(rule) for rule in rules.compact(lacking)))
-            who = f'user "{write.user_name}" (groups={go_list(write.groups)})'
+            lines = "\n".join(sorted(str(rule) for rule in rules.compact_rules(lacking)))
+            who = f'user "{write.user_name}" (groups={format_go_list(write.groups)})'
             why = f"{who} is attempting to grant RBAC permissions not currently held:\n{lines}"
-            raise write.refuse(f"{why}; resolution errors: [{', '.join(problems)}]" if problems else why)
+            raise write.forbidden_error(f"{why}; resolution errors: [{', '.join(problems)}]" if problems else why)
 
 
-def _user(write: AdmissionAttributes) -> User:
+def _requesting_user(write: AdmissionAttributes) -> User:
     return User(write.user_name, tuple(write.groups), write.uid)
 
 
-def _without_collected(document: Document) -> Document:
+def _without_gc_fields(document: Document) -> Document:
     """Returns a document without the metadata that the garbage collector changes."""
     metadata = {key: value for key, value in document["metadata"].items() if key not in _COLLECTED}
     return document | {"metadata": metadata}

@@ -34,7 +34,7 @@ class EventRateLimit(AdmissionPlugin):
 
     def __init__(self, limits: Sequence[Limit], clock: Clock) -> None:
         self._clock = clock
-        self._limits = [(limit, _Buckets(limit)) for limit in limits]
+        self._limits = [(limit, _TokenBuckets(limit)) for limit in limits]
 
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Raises StatusError TooManyRequests."""
@@ -44,21 +44,21 @@ class EventRateLimit(AdmissionPlugin):
         full = []
         for limit, buckets in self._limits:
             key = TYPES[limit.type](document, attributes)
-            if not buckets.take(key, now_s):
+            if not buckets.take_token(key, now_s):
                 full.append(f"limit reached on type {limit.type} for key {key}")
         if full:
             why = full[0] if len(full) == 1 else f"[{', '.join(full)}]"
             raise StatusError("TooManyRequests", f"Too many requests: {why}")
 
 
-class _Buckets:
+class _TokenBuckets:
     """The token buckets of one rate limit."""
 
     def __init__(self, limit: Limit) -> None:
         self._limit = limit
         self._left: BoundedCache[str, tuple[float, float]] = BoundedCache(limit.buckets_max)  # events, and their time
 
-    def take(self, key: str, now_s: float) -> bool:
+    def take_token(self, key: str, now_s: float) -> bool:
         """Takes one event from a bucket. Returns False if the bucket is empty."""
         left, then_s = self._left.get(key, (float(self._limit.burst), now_s))
         left = min(self._limit.burst, left + (now_s - then_s) * self._limit.qps)

@@ -3,7 +3,7 @@
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.resourcenames import is_extended
-from minik8s.kit.data.tree import hashable
+from minik8s.kit.data.json_tree import to_hashable
 
 
 class ExtendedResourceToleration(AdmissionPlugin):
@@ -25,9 +25,9 @@ class ExtendedResourceToleration(AdmissionPlugin):
             {"key": name, "operator": "Exists", "effect": "NoSchedule"} for name in requested if is_extended(name)
         ]
         own = spec.get("tolerations") or []
-        there = {hashable({name: value for name, value in toleration.items() if value}) for toleration in own}
+        there = {to_hashable({name: value for name, value in toleration.items() if value}) for toleration in own}
         if missing := sorted(
-            (toleration for toleration in tolerations if hashable(toleration) not in there),
+            (toleration for toleration in tolerations if to_hashable(toleration) not in there),
             key=lambda toleration: toleration["key"],
         ):
             spec["tolerations"] = [*own, *missing]

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api.encoding.json_text import type_of
+from minik8s.api.encoding.json_text import json_type_name
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import KubeconfigWebhook, WebhookConfig, WebhookUnavailable
@@ -50,65 +50,67 @@ class ImagePolicyWebhook(AdmissionPlugin):
         """Raises StatusError Forbidden."""
         annotations = document["metadata"].get("annotations") or {}
         spec = {
-            "containers": [{"image": image} for image in _images(document, attributes.subresource)],
+            "containers": [{"image": image} for image in _pod_images(document, attributes.subresource)],
             "annotations": {name: value for name, value in annotations.items() if _MARK in name},
             "namespace": attributes.namespace,
         }
         try:
-            status = await self._status({name: value for name, value in spec.items() if value})
+            status = await self._fetch_review_status({name: value for name, value in spec.items() if value})
         except WebhookUnavailable as error:
             log.warning("the image policy webhook does not respond", url=self._config.webhook.url, error=str(error))
             if not self._config.default_allow:
-                raise attributes.refuse(str(error)) from None
-            attributes.audit[f"{_AUDITED}failed-open"] = "true"
+                raise attributes.forbidden_error(str(error)) from None
+            attributes.audit_annotations[f"{_AUDITED}failed-open"] = "true"
             document["metadata"]["annotations"] = annotations | {_FAILED_OPEN: "true"}
             return
         for name, value in (status.get("auditAnnotations") or {}).items():
-            attributes.audit[f"{_AUDITED}{name}"] = value or ""
+            attributes.audit_annotations[f"{_AUDITED}{name}"] = value or ""
         if not status.get("allowed"):
             why = "one or more images rejected by webhook backend"
             if reason := status.get("reason"):
                 why = f"image policy webhook backend denied one or more images: {reason}"
-            raise attributes.refuse(why)
+            raise attributes.forbidden_error(why)
 
     async def close(self) -> None:
         """Closes the connections."""
         await self._asker.close()
 
-    async def _status(self, spec: Document) -> Document:
+    async def _fetch_review_status(self, spec: Document) -> Document:
         """Returns the status of the webhook's response, which may be cached. Raises WebhookUnavailable."""
         key = _encode(spec)
         if (cached := self._statuses.get(key)) is not None:
             return cached
         about = {"kind": "ImageReview", "apiVersion": "imagepolicy.k8s.io/v1alpha1", "metadata": {}}
-        response: Any = await self._asker.ask(_encode(about | {"spec": spec, "status": {"allowed": False}}))
-        status = _status_of(response)
+        response: Any = await self._asker.post_review(_encode(about | {"spec": spec, "status": {"allowed": False}}))
+        status = _parse_review_status(response)
         webhook = self._config.webhook
         ttl_s = webhook.allowed_ttl_s if status.get("allowed") else webhook.denied_ttl_s
         return self._statuses.put(key, status, ttl_s)
 
 
-def _status_of(answer: Any) -> Document:
+def _parse_review_status(answer: Any) -> Document:
     """Returns the status in a response. Raises WebhookUnavailable if fields have other types than upstream's."""
     if not isinstance(answer, dict):
         raise WebhookUnavailable("the response is not an ImageReview")
     status = answer.get("status") or {}
     if not isinstance(status, dict):
-        raise _mistyped(status, "ImageReview.status", "v1alpha1.ImageReviewStatus")
+        raise _type_mismatch_error(status, "ImageReview.status", "v1alpha1.ImageReviewStatus")
     for name, (type_, go_type) in _TYPES.items():
         if not isinstance(status.get(name), type_ | None):
-            raise _mistyped(status[name], f"ImageReviewStatus.status.{name}", go_type)
+            raise _type_mismatch_error(status[name], f"ImageReviewStatus.status.{name}", go_type)
     for value in (status.get("auditAnnotations") or {}).values():
         if not isinstance(value, str | None):
-            raise _mistyped(value, "ImageReviewStatus.status.auditAnnotations", "string")
+            raise _type_mismatch_error(value, "ImageReviewStatus.status.auditAnnotations", "string")
     return status
 
 
-def _mistyped(value: Any, field: str, go_type: str) -> WebhookUnavailable:
-    return WebhookUnavailable(f"json: cannot unmarshal {type_of(value)} into Go struct field {field} of type {go_type}")
+def _type_mismatch_error(value: Any, field: str, go_type: str) -> WebhookUnavailable:
+    return WebhookUnavailable(
+        f"json: cannot unmarshal {json_type_name(value)} into Go struct field {field} of type {go_type}"
+    )
 
 
-def _images(pod: Document, subresource: str) -> Iterator[str]:
+def _pod_images(pod: Document, subresource: str) -> Iterator[str]:
     parts = ("ephemeralContainers",) if subresource else ("containers", "initContainers")
     for part in parts:
         for container in pod["spec"].get(part) or ():

@@ -20,4 +20,4 @@ class LimitPodHardAntiAffinityTopology(AdmissionPlugin):
         for term in affinity.get("requiredDuringSchedulingIgnoredDuringExecution", ()):
             if (key := term["topologyKey"]) != _HOST:
                 where = "affinity.PodAntiAffinity.RequiredDuringScheduling"
-                raise attributes.refuse(f"{where} has TopologyKey {key} but only key {_HOST} is allowed")
+                raise attributes.forbidden_error(f"{where} has TopologyKey {key} but only key {_HOST} is allowed")

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Mapping
 from fractions import Fraction
 
-from minik8s.api.compute_resources.resource_lists import Amounts, pod_amounts
+from minik8s.api.compute_resources.resource_lists import Amounts, pod_requests_or_limits
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.resource import Document
@@ -26,7 +26,7 @@ class LimitRanger(AdmissionPlugin):
         """Sets the defaults of containers in new pods."""
         if attributes.resource.plural == "pods" and not attributes.subresource:
             for limits in await attributes.reader.list("limitranges", attributes.namespace):
-                _fill_in(document, limits)
+                _apply_default_resources(document, limits)
 
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Checks new pods, resized pods and claims. Values that an update does not change are not checked."""
@@ -35,12 +35,14 @@ class LimitRanger(AdmissionPlugin):
             messages: list[str] = []
             for item in limits.get("spec", {}).get("limits", ()):
                 old = attributes.old or {}
-                messages += _pod_faults(item, document, old) if is_pod else _claim_faults(item, document, old)
+                messages += (
+                    _pod_limit_errors(item, document, old) if is_pod else _claim_limit_errors(item, document, old)
+                )
             if errors := list(dict.fromkeys(messages)):
-                raise attributes.refuse(errors[0] if len(errors) == 1 else f"[{', '.join(errors)}]")
+                raise attributes.forbidden_error(errors[0] if len(errors) == 1 else f"[{', '.join(errors)}]")
 
 
-def _fill_in(pod: Document, limits: Document) -> None:
+def _apply_default_resources(pod: Document, limits: Document) -> None:
     defaults: dict[str, Amounts] = {"requests": {}, "limits": {}}
     for item in limits.get("spec", {}).get("limits", ()):
         if item.get("type") == "Container":
@@ -62,41 +64,45 @@ def _fill_in(pod: Document, limits: Document) -> None:
         annotations[ANNOTATION] = f"LimitRanger plugin set: {'; '.join(notes)}"
 
 
-def _pod_faults(item: Document, pod: Document, old: Document) -> list[str]:
+def _pod_limit_errors(item: Document, pod: Document, old: Document) -> list[str]:
     spec, before = pod.get("spec", {}), old.get("spec", {})
-    rules: list[tuple[str, _Rule]] = [("min", _below), ("max", _above), ("maxLimitRequestRatio", _too_steep)]
+    rules: list[tuple[str, _Rule]] = [
+        ("min", _min_constraint_error),
+        ("max", _max_constraint_error),
+        ("maxLimitRequestRatio", _limit_request_ratio_error),
+    ]
     errors: list[str] = []
     if item.get("type") == "Pod":
-        amounts = [pod_amounts(spec, part) for part in ("requests", "limits")]
-        was = [pod_amounts(before, part) for part in ("requests", "limits")] if before else None
-        errors += _faults(item, rules, amounts, was)
+        amounts = [pod_requests_or_limits(spec, part) for part in ("requests", "limits")]
+        was = [pod_requests_or_limits(before, part) for part in ("requests", "limits")] if before else None
+        errors += _constraint_errors(item, rules, amounts, was)
     if item.get("type") == "Container":
         for part in ("containers", "initContainers"):
             old_containers = {each.get("name"): each for each in before.get(part, ())}
             for container in spec.get(part, ()):
                 was = (
-                    _resources(old_containers[container.get("name")])
+                    _requests_and_limits(old_containers[container.get("name")])
                     if container.get("name") in old_containers
                     else None
                 )
-                errors += _faults(item, rules, _resources(container), was)
+                errors += _constraint_errors(item, rules, _requests_and_limits(container), was)
     return errors
 
 
-def _claim_faults(item: Document, claim: Document, old: Document) -> list[str]:
+def _claim_limit_errors(item: Document, claim: Document, old: Document) -> list[str]:
     if item.get("type") != "PersistentVolumeClaim":
         return []
-    amounts = [_resources(claim.get("spec", {}))[0], {}]
-    was = [_resources(old["spec"])[0], {}] if old else None
-    return _faults(item, [("min", _below), ("max", _above_request)], amounts, was)
+    amounts = [_requests_and_limits(claim.get("spec", {}))[0], {}]
+    was = [_requests_and_limits(old["spec"])[0], {}] if old else None
+    return _constraint_errors(item, [("min", _min_constraint_error), ("max", _max_request_error)], amounts, was)
 
 
-def _resources(holder: Document) -> list[Amounts]:
+def _requests_and_limits(holder: Document) -> list[Amounts]:
     resources = holder.get("resources", {})
     return [resources.get("requests", {}), resources.get("limits", {})]
 
 
-def _faults(
+def _constraint_errors(
     item: Document, rules: Iterable[tuple[str, _Rule]], amounts: list[Amounts], was: list[Amounts] | None
 ) -> list[str]:
     messages = []
@@ -107,7 +113,9 @@ def _faults(
     return [error for error in messages if error]
 
 
-def _below(kind: str, name: str, bound: str, requests: Mapping[str, str], limits: Mapping[str, str]) -> str:
+def _min_constraint_error(
+    kind: str, name: str, bound: str, requests: Mapping[str, str], limits: Mapping[str, str]
+) -> str:
     rule = f"minimum {name} usage per {kind} is {bound}"
     if name not in requests:
         return f"{rule}.  No request is specified"
@@ -118,7 +126,9 @@ def _below(kind: str, name: str, bound: str, requests: Mapping[str, str], limits
     return ""
 
 
-def _above(kind: str, name: str, bound: str, requests: Mapping[str, str], limits: Mapping[str, str]) -> str:
+def _max_constraint_error(
+    kind: str, name: str, bound: str, requests: Mapping[str, str], limits: Mapping[str, str]
+) -> str:
     rule = f"maximum {name} usage per {kind} is {bound}"
     if name not in limits:
         return f"{rule}.  No limit is specified"
@@ -129,15 +139,17 @@ def _above(kind: str, name: str, bound: str, requests: Mapping[str, str], limits
     return ""
 
 
-def _above_request(kind: str, name: str, bound: str, requests: Mapping[str, str], limits: Mapping[str, str]) -> str:
-    """As `_above`, for claims, which have no limits."""
+def _max_request_error(kind: str, name: str, bound: str, requests: Mapping[str, str], limits: Mapping[str, str]) -> str:
+    """As `_max_constraint_error`, for claims, which have no limits."""
     rule = f"maximum {name} usage per {kind} is {bound}"
     if name not in requests:
         return f"{rule}.  No request is specified"
     return f"{rule}, but request is {requests[name]}" if parse(requests[name]) > parse(bound) else ""
 
 
-def _too_steep(kind: str, name: str, bound: str, requests: Mapping[str, str], limits: Mapping[str, str]) -> str:
+def _limit_request_ratio_error(
+    kind: str, name: str, bound: str, requests: Mapping[str, str], limits: Mapping[str, str]
+) -> str:
     rule = f"{name} max limit to request ratio per {kind} is {bound}"
     request, limit = (parse(amounts.get(name, "0")) for amounts in (requests, limits))
     if not request:

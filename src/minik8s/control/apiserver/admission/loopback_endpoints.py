@@ -10,8 +10,8 @@ from functools import partial
 from minik8s.api import errors
 from minik8s.api.errors import Cause
 from minik8s.api.validation_causes import stop_when_full
-from minik8s.control.apiserver.bodies.background_processing import offload
-from minik8s.control.apiserver.bodies.causes import invalid
+from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
+from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.endpoint_ip import LOOPBACK_WRONG, is_loopback
@@ -24,20 +24,20 @@ class LoopbackEndpoints(AdmissionPlugin):
 
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Raises StatusError Invalid."""
-        validate = partial(stop_when_full, partial(_validate, document, attributes.old))
-        if causes := await offload(attributes.resource, attributes.size_bytes, validate):
+        validate = partial(stop_when_full, partial(_loopback_address_errors, document, attributes.old))
+        if causes := await run_in_thread_if_large(attributes.resource, attributes.size_bytes, validate):
             raise errors.invalid(attributes.resource.kind, attributes.resource.group, attributes.name, causes)
 
 
-def _validate(document: Document, old: Document | None) -> list[Cause]:
+def _loopback_address_errors(document: Document, old: Document | None) -> list[Cause]:
     """Returns errors for loopback addresses. As upstream, an update that does not change the endpoints has none."""
-    bad = [(path, text) for path, text in _addresses(document) if is_loopback(text)]
-    if not bad or (old is not None and dict(_addresses(document)) == dict(_addresses(old))):
+    bad = [(path, text) for path, text in _endpoint_addresses(document) if is_loopback(text)]
+    if not bad or (old is not None and dict(_endpoint_addresses(document)) == dict(_endpoint_addresses(old))):
         return []
     return [invalid(path, text, LOOPBACK_WRONG) for path, text in bad]
 
 
-def _addresses(document: Document) -> Iterator[tuple[str, str]]:
+def _endpoint_addresses(document: Document) -> Iterator[tuple[str, str]]:
     """Returns (field path, address) of all endpoints."""
     if document.get("addressType") != "FQDN":
         for index, endpoint in enumerate(document.get("endpoints", ())):

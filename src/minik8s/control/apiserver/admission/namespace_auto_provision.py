@@ -33,4 +33,4 @@ class NamespaceAutoProvision(AdmissionPlugin):
                 await self._call(Request("create", "", "v1", "namespaces", body=body))
             except StatusError as error:
                 if error.reason != "AlreadyExists":
-                    raise attributes.refuse(error.message) from None
+                    raise attributes.forbidden_error(error.message) from None

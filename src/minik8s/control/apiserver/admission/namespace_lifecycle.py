@@ -28,22 +28,22 @@ class NamespaceLifecycle(AdmissionPlugin):
         """
         if attributes.verb == "delete":
             if attributes.name in IMMORTAL:
-                raise attributes.refuse("this namespace may not be deleted")
+                raise attributes.forbidden_error("this namespace may not be deleted")
             return
         if not attributes.namespace or attributes.resource.plural in _REVIEWS:
             return
         if not attributes.dry_run:
             recent = await attributes.reader.stored("namespaces", "", attributes.namespace)
-            if recent and not (_may_be_going(recent) and _is_going(recent.document())):
+            if recent and not (_may_be_going(recent) and _is_terminating(recent.document())):
                 if not attributes.subresource:
                     attributes.upon.append(recent)
                 return
         namespace = await attributes.reader.get("namespaces", "", attributes.namespace)
         if namespace is None:
             raise not_found("namespaces", "", attributes.namespace)
-        if _is_going(namespace):
+        if _is_terminating(namespace):
             why = f"namespace {attributes.namespace} is being terminated"
-            raise attributes.refuse(
+            raise attributes.forbidden_error(
                 f"unable to create new content in namespace {attributes.namespace} because it is being terminated",
                 [Cause(NAMESPACE_TERMINATING, why, "metadata.namespace")],
             )
@@ -54,7 +54,7 @@ def _may_be_going(namespace: StoredObject) -> bool:
     return b'"Terminating"' in namespace.value or b'"deletionTimestamp"' in namespace.value
 
 
-def _is_going(namespace: Document) -> bool:
+def _is_terminating(namespace: Document) -> bool:
     return bool(
         namespace.get("status", {}).get("phase") == "Terminating" or namespace["metadata"].get("deletionTimestamp")
     )

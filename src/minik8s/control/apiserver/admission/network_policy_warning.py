@@ -1,6 +1,6 @@
 """The admission plugin NetworkPolicyWarning: warns clients in clusters that cannot enforce NetworkPolicies.
 
-`assembly` adds it if pods have loopback addresses: they share the network of their machine, which nothing divides.
+`chain_builder` adds it if pods have loopback addresses: they share the network of their machine, which nothing divides.
 """
 
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin

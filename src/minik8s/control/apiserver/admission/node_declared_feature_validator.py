@@ -23,17 +23,17 @@ class NodeDeclaredFeatureValidator(AdmissionPlugin):
         name = spec.get("nodeName")
         if not name or old is None or spec == old:
             return
-        if needed := [*_needed(spec, old)]:
+        if needed := [*_required_node_features(spec, old)]:
             node = await attributes.reader.cached("nodes", "", name)
             if node is None:
-                raise attributes.refuse(f'node "{name}" not found')
+                raise attributes.forbidden_error(f'node "{name}" not found')
             declared = node.get("status", {}).get("declaredFeatures", ())
             if missing := [feature for feature in needed if feature not in declared]:
                 what = f"features {', '.join(missing)} which are not available"
-                raise attributes.refuse(f'pod update requires {what} on node "{name}"')
+                raise attributes.forbidden_error(f'pod update requires {what} on node "{name}"')
 
 
-def _needed(spec: Document, old: Document) -> Iterator[str]:
+def _required_node_features(spec: Document, old: Document) -> Iterator[str]:
     """Returns the node features that an update needs, sorted by name."""
     if spec.get("resources") != old.get("resources"):
         yield "InPlacePodLevelResourcesVerticalScaling"

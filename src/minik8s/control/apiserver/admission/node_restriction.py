@@ -1,16 +1,16 @@
 """The admission plugin NodeRestriction: a kubelet may only write its own Node, Lease and CSINode, and pods on its node.
 
 As upstream. `authz.node` decides what a kubelet may read, and which kinds it may write. Evictions and token requests
-are not stored; their handlers call `check_eviction` and `check_token`.
+are not stored; their handlers call `check_eviction` and `check_token_request`.
 """
 
 from collections.abc import Sequence
 from typing import Protocol
 
 from minik8s.api import errors
-from minik8s.api.nodes.node_labels import is_reserved
-from minik8s.control.apiserver.authz.node import LEASE_NAMESPACE, node_of
-from minik8s.control.apiserver.authz.node_graph import MIRROR, references
+from minik8s.api.nodes.node_labels import is_forbidden_for_kubelet
+from minik8s.control.apiserver.authz.node import LEASE_NAMESPACE, node_name_of_user
+from minik8s.control.apiserver.authz.node_graph import MIRROR, pod_references
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.resource import Document
@@ -23,7 +23,7 @@ _POD_CLAIMS = {
 }
 
 
-class Objects(Protocol):
+class ObjectGetter(Protocol):
     """Reads pods, volumes and CSI drivers."""
 
     async def get(self, plural: str, namespace: str, name: str) -> Document | None:
@@ -38,48 +38,52 @@ class NodeRestriction(AdmissionPlugin):
 
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Checks what the kubelet sent, before defaults are set. Raises StatusError Forbidden."""
-        node_name = node_of(User(attributes.user_name, tuple(attributes.groups)))
+        node_name = node_name_of_user(User(attributes.user_name, tuple(attributes.groups)))
         if node_name is None:
             return
         if not node_name:
-            raise attributes.refuse(f'could not determine node from user "{attributes.user_name}"')
+            raise attributes.forbidden_error(f'could not determine node from user "{attributes.user_name}"')
         match attributes.resource.plural:
             case "nodes":
-                _node(document, attributes, node_name)
+                _admit_node(document, attributes, node_name)
             case "pods":
-                await _pod(document, attributes, node_name)
+                await _admit_pod(document, attributes, node_name)
             case "persistentvolumeclaims":
-                _claim(document, attributes, node_name)
+                _admit_pvc_status(document, attributes, node_name)
             case "leases":
                 if attributes.namespace != LEASE_NAMESPACE:
-                    raise attributes.refuse(f'can only access leases in the "{LEASE_NAMESPACE}" system namespace')
+                    raise attributes.forbidden_error(
+                        f'can only access leases in the "{LEASE_NAMESPACE}" system namespace'
+                    )
                 if attributes.name != node_name:
-                    raise attributes.refuse("can only access node lease with the same name as the requesting node")
+                    raise attributes.forbidden_error(
+                        "can only access node lease with the same name as the requesting node"
+                    )
             case "csinodes" if attributes.name != node_name:
-                raise attributes.refuse("can only access CSINode with the same name as the requesting node")
+                raise attributes.forbidden_error("can only access CSINode with the same name as the requesting node")
             case "resourceslices":
-                _slice(document, attributes, node_name)
+                _admit_resource_slice(document, attributes, node_name)
 
 
 def check_eviction(user: User, pod: Document) -> None:
     """Raises StatusError Forbidden if a kubelet evicts a pod of another node."""
-    node_name = node_of(user)
+    node_name = node_name_of_user(user)
     if node_name is not None and pod.get("spec", {}).get("nodeName", "") != node_name:
         why = f"node {node_name} can only evict pods with spec.nodeName set to itself"
         raise errors.forbidden("pods", "", pod["metadata"]["name"], why)
 
 
-async def check_token(
+async def check_token_request(
     user: User,
     namespace: str,
     account: str,
     reference: Document | None,
-    objects: Objects,
+    objects: ObjectGetter,
     *,
     audiences: Sequence[str] = (),
 ) -> None:
     """Raises StatusError Forbidden if a kubelet requests a token that no volume of a pod on its node needs."""
-    node_name = node_of(user)
+    node_name = node_name_of_user(user)
     if node_name is None:
         return
     reference = reference or {}
@@ -107,14 +111,14 @@ async def check_token(
         raise errors.forbidden("serviceaccounts", "", account, why)
 
 
-async def _wants_token_for(audience: str, pod: Document, objects: Objects) -> bool:
+async def _wants_token_for(audience: str, pod: Document, objects: ObjectGetter) -> bool:
     """Whether a volume of the pod needs a token for this audience (empty: the API server)."""
     for volume in pod.get("spec", {}).get("volumes") or ():
         sources = (volume.get("projected") or {}).get("sources") or ()
         tokens = [source["serviceAccountToken"] for source in sources if source.get("serviceAccountToken")]
         if any(token.get("audience", "") == audience for token in tokens):
             return True
-        if driver := await _driver_of(volume, pod, objects):
+        if driver := await _csi_driver_name(volume, pod, objects):
             csi_driver = await objects.get("csidrivers", "", driver) or {}
             requests = (csi_driver.get("spec") or {}).get("tokenRequests") or ()
             if any(request.get("audience", "") == audience for request in requests):
@@ -122,7 +126,7 @@ async def _wants_token_for(audience: str, pod: Document, objects: Objects) -> bo
     return False
 
 
-async def _driver_of(volume: Document, pod: Document, objects: Objects) -> str:
+async def _csi_driver_name(volume: Document, pod: Document, objects: ObjectGetter) -> str:
     """Returns the name of the CSI driver of a pod's volume, or ""."""
     source = volume.get("csi") or {}
     claim = (volume.get("persistentVolumeClaim") or {}).get("claimName", "")
@@ -136,102 +140,106 @@ async def _driver_of(volume: Document, pod: Document, objects: Objects) -> str:
     return str(source.get("driver", ""))
 
 
-def _node(document: Document, attributes: AdmissionAttributes, node_name: str) -> None:
+def _admit_node(document: Document, attributes: AdmissionAttributes, node_name: str) -> None:
     if attributes.name != node_name:
-        raise attributes.refuse(f'node "{node_name}" is not allowed to modify node "{attributes.name}"')
+        raise attributes.forbidden_error(f'node "{node_name}" is not allowed to modify node "{attributes.name}"')
     if attributes.operation == "DELETE":
         return
     old = attributes.old
     if old is not None:
         taints, old_taints = ((item.get("spec") or {}).get("taints") or [] for item in (document, old))
         if taints != old_taints:
-            raise attributes.refuse(f'node "{node_name}" is not allowed to modify taints')
+            raise attributes.forbidden_error(f'node "{node_name}" is not allowed to modify taints')
         # The garbage collector could delete the node, which would remove its taints (CVE-2025-5187).
         owners = [item["metadata"].get("ownerReferences") or [] for item in (document, old)]
         if owners[0] != owners[1]:
-            raise attributes.refuse(f'node "{node_name}" is not allowed to modify ownerReferences')
-    forbidden = ", ".join(sorted(filter(is_reserved, _changed(_labels(document), _labels(old or {})))))
+            raise attributes.forbidden_error(f'node "{node_name}" is not allowed to modify ownerReferences')
+    forbidden = ", ".join(
+        sorted(
+            filter(is_forbidden_for_kubelet, _changed_label_keys(_object_labels(document), _object_labels(old or {})))
+        )
+    )
     if forbidden and old is None:
-        raise attributes.refuse(f'node "{node_name}" is not allowed to set the following labels: {forbidden}')
+        raise attributes.forbidden_error(f'node "{node_name}" is not allowed to set the following labels: {forbidden}')
     if forbidden:
-        raise attributes.refuse(f"is not allowed to modify labels: {forbidden}")
+        raise attributes.forbidden_error(f"is not allowed to modify labels: {forbidden}")
 
 
-def _slice(document: Document, attributes: AdmissionAttributes, node_name: str) -> None:
+def _admit_resource_slice(document: Document, attributes: AdmissionAttributes, node_name: str) -> None:
     """Checks the node of a ResourceSlice. For updates, the authorizer does so."""
     verb = {"CREATE": "create", "DELETE": "delete"}.get(attributes.operation)
     content = document if verb == "create" else attributes.old or {}
     if verb and (content.get("spec") or {}).get("nodeName") != node_name:
-        raise attributes.refuse(f"can only {verb} ResourceSlice with the same NodeName as the requesting node")
+        raise attributes.forbidden_error(f"can only {verb} ResourceSlice with the same NodeName as the requesting node")
 
 
-async def _pod(document: Document, attributes: AdmissionAttributes, node_name: str) -> None:
+async def _admit_pod(document: Document, attributes: AdmissionAttributes, node_name: str) -> None:
     node = f'node "{node_name}"'
     bound_to = ((attributes.old or {}).get("spec") or {}).get("nodeName", "")
     match attributes.subresource, attributes.operation:
         case "", "CREATE":
-            await _mirror_pod(document, attributes, node_name)
+            await _admit_mirror_pod(document, attributes, node_name)
         case "", "DELETE":
             if bound_to != node_name:
-                raise attributes.refuse(f"{node} can only delete pods with spec.nodeName set to itself")
+                raise attributes.forbidden_error(f"{node} can only delete pods with spec.nodeName set to itself")
         case "", operation:
             why = f'unexpected operation "{operation}", {node} can only create and delete mirror pods'
-            raise attributes.refuse(why)
+            raise attributes.forbidden_error(why)
         case "status", _:
             if bound_to != node_name:
                 why = "can only update pod status for pods with spec.nodeName set to itself"
-                raise attributes.refuse(f"{node} {why}")
-            if _labels(document) != _labels(attributes.old or {}):
-                raise attributes.refuse(f"{node} cannot update labels through pod status")
+                raise attributes.forbidden_error(f"{node} {why}")
+            if _object_labels(document) != _object_labels(attributes.old or {}):
+                raise attributes.forbidden_error(f"{node} cannot update labels through pod status")
             # A node may read the claims that the status of its pods names.
             status, old_status = document.get("status") or {}, (attributes.old or {}).get("status") or {}
             for field, what in _POD_CLAIMS.items():
                 if (status.get(field) or None) != (old_status.get(field) or None):
-                    raise attributes.refuse(f"{node} cannot update {what}")
+                    raise attributes.forbidden_error(f"{node} cannot update {what}")
         case "eviction", _:
             pass  # `check_eviction` checks the pod's node.
         case subresource, _:
             why = f"""unexpected pod subresource "{subresource}", only 'status' and 'eviction' are allowed"""
-            raise attributes.refuse(why)
+            raise attributes.forbidden_error(why)
 
 
-async def _mirror_pod(pod: Document, attributes: AdmissionAttributes, node_name: str) -> None:
+async def _admit_mirror_pod(pod: Document, attributes: AdmissionAttributes, node_name: str) -> None:
     """Checks a mirror pod: on this node, owned by it, and without references to API objects."""
     node = f'node "{node_name}"'
     metadata, spec = pod["metadata"], pod.get("spec") or {}
     annotations = metadata.get("annotations") or {}
     owners = metadata.get("ownerReferences") or []
     if MIRROR not in annotations:
-        raise attributes.refuse(f'pod does not have "{MIRROR}" annotation, {node} can only create mirror pods')
+        raise attributes.forbidden_error(f'pod does not have "{MIRROR}" annotation, {node} can only create mirror pods')
     if spec.get("nodeName", "") != node_name:
-        raise attributes.refuse(f"{node} can only create pods with spec.nodeName set to itself")
+        raise attributes.forbidden_error(f"{node} can only create pods with spec.nodeName set to itself")
     if len(owners) > 1:
-        raise attributes.refuse(f"{node} can only create pods with a single owner reference set to itself")
+        raise attributes.forbidden_error(f"{node} can only create pods with a single owner reference set to itself")
     owner = owners[0] if owners else {}
     if (owner.get("apiVersion"), owner.get("kind"), owner.get("name")) != ("v1", "Node", node_name):
-        raise attributes.refuse(f"{node} can only create pods with an owner reference set to itself")
+        raise attributes.forbidden_error(f"{node} can only create pods with an owner reference set to itself")
     if not owner.get("controller"):
-        raise attributes.refuse(f"{node} can only create pods with a controller owner reference set to itself")
+        raise attributes.forbidden_error(f"{node} can only create pods with a controller owner reference set to itself")
     if owner.get("blockOwnerDeletion"):
-        raise attributes.refuse(f"{node} must not set blockOwnerDeletion on an owner reference")
+        raise attributes.forbidden_error(f"{node} must not set blockOwnerDeletion on an owner reference")
     node_object = await attributes.reader.get("nodes", "", node_name)
     if node_object is None:
         raise errors.not_found("nodes", "", node_name)
     if node_object["metadata"].get("uid") != owner.get("uid"):
         uid = node_object["metadata"].get("uid", "")
-        raise attributes.refuse(f"node {node_name} UID mismatch: expected {owner.get('uid', '')} got {uid}")
+        raise attributes.forbidden_error(f"node {node_name} UID mismatch: expected {owner.get('uid', '')} got {uid}")
     unmarked = {key: value for key, value in annotations.items() if key != MIRROR}
-    for plural, _ in references(pod | {"metadata": metadata | {"annotations": unmarked}}):
+    for plural, _ in pod_references(pod | {"metadata": metadata | {"annotations": unmarked}}):
         what = "a service account" if plural == "serviceaccounts" else plural
-        raise attributes.refuse(f"{node} can not create pods that reference {what}")
+        raise attributes.forbidden_error(f"{node} can not create pods that reference {what}")
 
 
-def _claim(document: Document, attributes: AdmissionAttributes, node_name: str) -> None:
+def _admit_pvc_status(document: Document, attributes: AdmissionAttributes, node_name: str) -> None:
     if attributes.subresource != "status" or attributes.old is None:
-        raise attributes.refuse("may only update PVC status")
+        raise attributes.forbidden_error("may only update PVC status")
     if _without_claim_status(document) != _without_claim_status(attributes.old):
         what = "fields other than status.capacity and status.conditions"
-        raise attributes.refuse(f'node "{node_name}" is not allowed to update {what}')
+        raise attributes.forbidden_error(f'node "{node_name}" is not allowed to update {what}')
 
 
 def _without_claim_status(claim: Document) -> Document:
@@ -241,10 +249,10 @@ def _without_claim_status(claim: Document) -> Document:
     return claim | {"metadata": metadata, "status": status}
 
 
-def _labels(document: Document) -> dict[str, str]:
+def _object_labels(document: Document) -> dict[str, str]:
     labels: dict[str, str] = document.get("metadata", {}).get("labels") or {}
     return labels
 
 
-def _changed(labels: dict[str, str], old: dict[str, str]) -> set[str]:
+def _changed_label_keys(labels: dict[str, str], old: dict[str, str]) -> set[str]:
     return {key for key in labels.keys() | old.keys() if labels.get(key) != old.get(key)}

@@ -10,11 +10,11 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from minik8s.control.apiserver.reads.coalesced import CoalescedReads
+from minik8s.control.apiserver.reads.read_coalescing import CoalescedReadsByKey
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.storage.registry import Registry
-from minik8s.control.apiserver.storage.stored_object import StoredObject, key_of
+from minik8s.control.apiserver.storage.stored_object import StoredObject, object_key
 
 _decode = msgspec.json.Decoder().decode
 
@@ -27,13 +27,13 @@ class ObjectReader:
 
     def __init__(self, registry: Registry, cache: WatchCache, resources: Sequence[Resource]) -> None:
         self._registry = registry
-        self._joined = CoalescedReads(registry.get)  # Concurrent writes often read the same namespace.
+        self._joined = CoalescedReadsByKey(registry.get)  # Concurrent writes often read the same namespace.
         self._cache = cache
         self._resources = {resource.plural: resource for resource in resources}
 
     async def get(self, plural: str, namespace: str, name: str) -> Document | None:
         """Returns the current state of an object, or None."""
-        stored = await self._joined.get(key_of(self._resources[plural], namespace, name))
+        stored = await self._joined.get(object_key(self._resources[plural], namespace, name))
         return stored.document() if stored else None
 
     async def recent(self, plural: str, namespace: str, name: str) -> Document | None:
@@ -43,22 +43,24 @@ class ObjectReader:
 
     async def stored(self, plural: str, namespace: str, name: str) -> StoredObject | None:
         """As `recent`, with the revision of the object."""
-        return await self._registry.recent(key_of(self._resources[plural], namespace, name))
+        return await self._registry.get_recent(object_key(self._resources[plural], namespace, name))
 
     async def cached(self, plural: str, namespace: str, name: str) -> Document | None:
         """Returns an object from the watch cache, or from the store if the cache does not have it."""
-        entries = self._cache.kind(self._resources[plural]).entries
+        entries = self._cache.kind_cache(self._resources[plural]).entries
         entry = entries.get(f"{namespace}/{name}" if namespace else name)
         return _decode(entry.body) if entry else await self.get(plural, namespace, name)
 
     def labels(self, plural: str, namespace: str, name: str) -> Mapping[str, str]:
         """Returns the labels of an object in the watch cache, or no labels."""
-        entry = self._cache.kind(self._resources[plural]).entries.get(f"{namespace}/{name}" if namespace else name)
+        entry = self._cache.kind_cache(self._resources[plural]).entries.get(
+            f"{namespace}/{name}" if namespace else name
+        )
         return entry.labels if entry else {}
 
     async def list(self, plural: str, namespace: str = "") -> builtins.list[Document]:
         """Returns the objects of a kind in the watch cache, in one namespace or in all."""
-        kind = self._cache.kind(self._resources[plural])
+        kind = self._cache.kind_cache(self._resources[plural])
         if not kind.entries:  # The usual case for kinds that every write lists: quotas, LimitRanges, default classes.
             return []
         return [_decode(entry.body) for entry in kind.select(namespace)]

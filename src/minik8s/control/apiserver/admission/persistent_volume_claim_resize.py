@@ -18,13 +18,13 @@ class PersistentVolumeClaimResize(AdmissionPlugin):
         if old is None or _requested_storage(document) <= _requested_storage(old):
             return
         if old.get("status", {}).get("phase") != "Bound":
-            raise attributes.refuse("Only bound persistent volume claims can be expanded")
-        name = _class(document)
+            raise attributes.forbidden_error("Only bound persistent volume claims can be expanded")
+        name = _storage_class_name(document)
         storage_class = None
-        if name and name == _class(old):
+        if name and name == _storage_class_name(old):
             storage_class = await attributes.reader.cached("storageclasses", "", name)
         if not (storage_class or {}).get("allowVolumeExpansion"):
-            raise attributes.refuse(
+            raise attributes.forbidden_error(
                 "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc "
                 "must support resize"
             )
@@ -35,6 +35,6 @@ def _requested_storage(claim: Document) -> int:
     return int(parse(requests.get("storage", "0")))
 
 
-def _class(claim: Document) -> str:
+def _storage_class_name(claim: Document) -> str:
     annotations = claim["metadata"].get("annotations") or {}
     return annotations.get(_OLD_CLASS) or claim.get("spec", {}).get("storageClassName", "")

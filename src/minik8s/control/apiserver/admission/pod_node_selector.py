@@ -7,7 +7,7 @@ which labels the node selectors of pods may use.
 from collections.abc import Mapping
 
 from minik8s.api.errors import StatusError, not_found
-from minik8s.api.syntax.names import label_key_faults, label_value_faults
+from minik8s.api.syntax.names import label_key_errors, label_value_errors
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.resource import Document
 
@@ -34,9 +34,9 @@ class PodNodeSelector(AdmissionPlugin):
         """Raises StatusError Forbidden."""
         spec = document.get("spec", {})
         await self._namespace_selector(spec, attributes)
-        allowed = _labels(self._selectors.get(attributes.namespace, ""))
+        allowed = _parse_node_selector(self._selectors.get(attributes.namespace, ""))
         if allowed and not spec.get("nodeSelector", {}).items() <= allowed.items():
-            raise attributes.refuse("pod node label selector labels conflict with its namespace whitelist")
+            raise attributes.forbidden_error("pod node label selector labels conflict with its namespace whitelist")
 
     async def _namespace_selector(self, spec: Document, attributes: AdmissionAttributes) -> dict[str, str]:
         """Returns the namespace's node selector. Raises StatusError Forbidden if the pod's selector conflicts with
@@ -46,14 +46,14 @@ class PodNodeSelector(AdmissionPlugin):
         if namespace is None:
             raise not_found("namespaces", "", attributes.namespace)
         annotation = (namespace["metadata"].get("annotations") or {}).get(ANNOTATION)
-        selector = _labels(self._selectors.get(_DEFAULT, "") if annotation is None else annotation)
+        selector = _parse_node_selector(self._selectors.get(_DEFAULT, "") if annotation is None else annotation)
         own = spec.get("nodeSelector", {})
         if any(own.get(key, value) != value for key, value in selector.items()):
-            raise attributes.refuse("pod node label selector conflicts with its namespace node label selector")
+            raise attributes.forbidden_error("pod node label selector conflicts with its namespace node label selector")
         return selector
 
 
-def _labels(text: str) -> dict[str, str]:
+def _parse_node_selector(text: str) -> dict[str, str]:
     """Parses a selector such as `env=test,zone=a`. As upstream, errors are 500 instead of Forbidden."""
     labels = {}
     for pair in (requirement.split("=") for requirement in text.split(",")) if text else ():
@@ -61,8 +61,8 @@ def _labels(text: str) -> dict[str, str]:
             raise StatusError("", f"invalid selector: [{' '.join(pair)}]", code=500)
         key, value = (part.strip() for part in pair)
         for place, content, errors in (
-            ("<nil>", key, label_key_faults(key)),
-            (f"[{key}]", value, label_value_faults(value)),
+            ("<nil>", key, label_key_errors(key)),
+            (f"[{key}]", value, label_value_errors(value)),
         ):
             if errors:
                 raise StatusError("", f'{place}: Invalid value: "{content}": {"; ".join(errors)}', code=500)

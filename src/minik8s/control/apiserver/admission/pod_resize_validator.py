@@ -2,14 +2,14 @@
 
 from collections.abc import Mapping
 
-from minik8s.api.compute_resources.resource_lists import add, pod_amounts
+from minik8s.api.compute_resources.resource_lists import add, pod_requests_or_limits
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.quantity import milli, whole
+from minik8s.api.syntax.quantity import integer_value, milli_value
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.resource import Document
 
 _OS_LABEL = "kubernetes.io/os"
-_COUNTED = {"cpu": milli, "memory": whole}
+_COUNTED = {"cpu": milli_value, "memory": integer_value}
 
 
 class PodResizeValidator(AdmissionPlugin):
@@ -28,19 +28,19 @@ class PodResizeValidator(AdmissionPlugin):
             return
         node = await attributes.reader.cached("nodes", "", name)
         if node is None:
-            raise attributes.refuse(f'node "{name}" not found')
+            raise attributes.forbidden_error(f'node "{name}" not found')
         system = node["metadata"].get("labels", {}).get(_OS_LABEL, "linux")
         if system != "linux":
             why = f'pod resize is only supported on linux nodes, node "{name}" is "{system}"'
-            raise attributes.refuse(why, [Cause("UnsupportedPlatform", "")])
-        if short := _shortage(spec, node.get("status", {}).get("allocatable", {})):
+            raise attributes.forbidden_error(why, [Cause("UnsupportedPlatform", "")])
+        if short := _insufficient_resources(spec, node.get("status", {}).get("allocatable", {})):
             why = f"node didn't have enough allocatable resources: {'; '.join(short)}"
-            raise attributes.refuse(why, [Cause("NodeCapacity", "")])
+            raise attributes.forbidden_error(why, [Cause("NodeCapacity", "")])
 
 
-def _shortage(spec: Document, allocatable: Mapping[str, str]) -> list[str]:
+def _insufficient_resources(spec: Document, allocatable: Mapping[str, str]) -> list[str]:
     """Returns the resources of which a pod requests more than the node can allocate."""
-    requests = add(pod_amounts(spec, "requests"), spec.get("overhead", {}))
+    requests = add(pod_requests_or_limits(spec, "requests"), spec.get("overhead", {}))
     amounts = [
         (name, count(requests.get(name, "0")), count(allocatable.get(name, "0"))) for name, count in _COUNTED.items()
     ]

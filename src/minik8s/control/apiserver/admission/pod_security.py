@@ -15,8 +15,8 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.admission.pod_security_standards import LATEST, findings
-from minik8s.control.apiserver.bodies.causes import invalid
+from minik8s.control.apiserver.admission.pod_security_standards import LATEST, find_pod_violations
+from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.resource import Document
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
@@ -46,7 +46,7 @@ _JUDGED = (
 )
 
 
-class Standard(msgspec.Struct, frozen=True):
+class SecurityStandard(msgspec.Struct, frozen=True):
     """A level of the Pod Security Standards, as defined by one Kubernetes release."""
 
     level: str = "privileged"
@@ -55,16 +55,16 @@ class Standard(msgspec.Struct, frozen=True):
     def __str__(self) -> str:
         return f"{self.level}:{self.version}"
 
-    def findings(self, metadata: Document, spec: Document) -> list[tuple[str, str]]:
+    def find_violations(self, metadata: Document, spec: Document) -> list[tuple[str, str]]:
         """Returns the violations of a pod as (reason, detail)."""
         minor = LATEST if self.version == "latest" else int(self.version.removeprefix("v1."))
-        return findings(self.level, minor, metadata.get("annotations") or {}, spec)
+        return find_pod_violations(self.level, minor, metadata.get("annotations") or {}, spec)
 
 
 class PodSecurityConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """Upstream's PodSecurityConfiguration: the levels of namespaces without labels, and exemptions."""
 
-    defaults: Mapping[str, Standard] = msgspec.field(default_factory=dict)  # by mode
+    defaults: Mapping[str, SecurityStandard] = msgspec.field(default_factory=dict)  # by mode
     exempt_users: Sequence[str] = ()
     exempt_namespaces: Sequence[str] = ()
     exempt_runtime_classes: Sequence[str] = ()
@@ -82,49 +82,51 @@ class PodSecurity(AdmissionPlugin):
         """Raises StatusError Forbidden for a pod, Invalid for a namespace's labels."""
         place = (attributes.resource.group, attributes.resource.plural)
         if place == ("", "namespaces"):
-            await self._namespace(document, attributes)
+            await self._validate_namespace(document, attributes)
         elif place == ("", "pods"):
-            if attributes.old is None or _is_significant(document, attributes.old):
-                await self._pod(document["metadata"], document.get("spec", {}), attributes, is_enforced=True)
+            if attributes.old is None or _is_significant_update(document, attributes.old):
+                await self._validate_pod(document["metadata"], document.get("spec", {}), attributes, is_enforced=True)
         else:
             template: Document = document
             for step in _TEMPLATES[place]:
                 template = template.get(step) or {}
             if template:
-                await self._pod(template.get("metadata", {}), template.get("spec", {}), attributes, is_enforced=False)
+                await self._validate_pod(
+                    template.get("metadata", {}), template.get("spec", {}), attributes, is_enforced=False
+                )
 
-    async def _pod(
+    async def _validate_pod(
         self, metadata: Document, spec: Document, attributes: AdmissionAttributes, *, is_enforced: bool
     ) -> None:
         config = self._config
         if attributes.namespace in config.exempt_namespaces or attributes.user_name in config.exempt_users:
-            attributes.audit["pod-security.kubernetes.io/exempt"] = (
+            attributes.audit_annotations["pod-security.kubernetes.io/exempt"] = (
                 "namespace" if attributes.namespace in config.exempt_namespaces else "user"
             )
             return
         if spec.get("runtimeClassName") in config.exempt_runtime_classes:
-            attributes.audit["pod-security.kubernetes.io/exempt"] = "runtimeClass"
+            attributes.audit_annotations["pod-security.kubernetes.io/exempt"] = "runtimeClass"
             return
         namespace = await attributes.reader.cached("namespaces", "", attributes.namespace)
-        standards, _ = self._standards(namespace or {"metadata": {}})
+        standards, _ = self._namespace_standards(namespace or {"metadata": {}})
         if is_enforced:
             enforced = standards["enforce"]
-            attributes.audit["pod-security.kubernetes.io/enforce-policy"] = str(enforced)
-            if findings := enforced.findings(metadata, spec):
-                raise attributes.refuse(f'violates PodSecurity "{enforced}": {_details(findings)}')
-        if findings := standards["audit"].findings(metadata, spec):
-            violations = f'would violate PodSecurity "{standards["audit"]}": {_details(findings)}'
-            attributes.audit["pod-security.kubernetes.io/audit-violations"] = violations
-        if findings := standards["warn"].findings(metadata, spec):
-            attributes.warn(f'would violate PodSecurity "{standards["warn"]}": {_details(findings)}')
+            attributes.audit_annotations["pod-security.kubernetes.io/enforce-policy"] = str(enforced)
+            if findings := enforced.find_violations(metadata, spec):
+                raise attributes.forbidden_error(f'violates PodSecurity "{enforced}": {_format_violations(findings)}')
+        if findings := standards["audit"].find_violations(metadata, spec):
+            violations = f'would violate PodSecurity "{standards["audit"]}": {_format_violations(findings)}'
+            attributes.audit_annotations["pod-security.kubernetes.io/audit-violations"] = violations
+        if findings := standards["warn"].find_violations(metadata, spec):
+            attributes.warn(f'would violate PodSecurity "{standards["warn"]}": {_format_violations(findings)}')
 
-    async def _namespace(self, document: Document, attributes: AdmissionAttributes) -> None:
-        standards, problems = self._standards(document)
+    async def _validate_namespace(self, document: Document, attributes: AdmissionAttributes) -> None:
+        standards, problems = self._namespace_standards(document)
         if attributes.old is None:
             if problems:
                 raise errors.invalid("Namespace", "", attributes.name, problems)
             return
-        before, old_errors = self._standards(attributes.old)
+        before, old_errors = self._namespace_standards(attributes.old)
         if problems and problems != old_errors:
             raise errors.invalid("Namespace", "", attributes.name, problems)
         new, old = standards["enforce"], before["enforce"]
@@ -132,10 +134,10 @@ class PodSecurity(AdmissionPlugin):
         if new == old or is_relaxed or attributes.name in self._config.exempt_namespaces:
             return
         pods = await attributes.reader.list("pods", attributes.name)
-        for warning in self._warnings(attributes.name, new, pods):
+        for warning in self._existing_pod_warnings(attributes.name, new, pods):
             attributes.warn(warning)
 
-    def _warnings(self, namespace: str, standard: Standard, pods: Sequence[Document]) -> list[str]:
+    def _existing_pod_warnings(self, namespace: str, standard: SecurityStandard, pods: Sequence[Document]) -> list[str]:
         """Returns warnings about existing pods that violate the new level.
 
         Of the pods of one controller, all but the first are checked last, because they are alike.
@@ -153,7 +155,7 @@ class PodSecurity(AdmissionPlugin):
         ordered = [*firsts, *remaining]
         names: dict[str, list[str]] = {}
         for pod in ordered[:_PODS_MAX]:
-            if violations := standard.findings(pod["metadata"], pod.get("spec", {})):
+            if violations := standard.find_violations(pod["metadata"], pod.get("spec", {})):
                 names.setdefault(", ".join(reason for reason, _ in violations), []).append(pod["metadata"]["name"])
         warnings = []
         if len(ordered) > _PODS_MAX:
@@ -165,14 +167,14 @@ class PodSecurity(AdmissionPlugin):
             warnings.append(
                 f'existing pods in namespace "{namespace}" violate the new PodSecurity enforce level "{standard}"'
             )
-        return warnings + sorted(f"{_first_of(pod_names)}: {reason}" for reason, pod_names in names.items())
+        return warnings + sorted(f"{_summarize_pod_names(pod_names)}: {reason}" for reason, pod_names in names.items())
 
-    def _standards(self, namespace: Document) -> tuple[dict[str, Standard], list[Cause]]:
+    def _namespace_standards(self, namespace: Document) -> tuple[dict[str, SecurityStandard], list[Cause]]:
         """Returns the levels of a namespace by mode, and the errors in its labels. As upstream's PolicyToEvaluate."""
         labels = namespace["metadata"].get("labels") or {}
         standards, problems = {}, []
         for mode in _MODES:
-            default = self._config.defaults.get(mode, Standard())
+            default = self._config.defaults.get(mode, SecurityStandard())
             level = labels.get(f"{PREFIX}{mode}", default.level)
             version = labels.get(f"{PREFIX}{mode}-version", default.version)
             if level not in LEVELS:
@@ -180,31 +182,31 @@ class PodSecurity(AdmissionPlugin):
                 problems.append(invalid(f"metadata.labels[{PREFIX}{mode}]", level, why))
                 # An invalid level is enforced as the strictest one, but causes no warnings and audit entries.
                 level = "restricted" if mode == "enforce" else "privileged"
-            if not is_version(version):
+            if not is_valid_version(version):
                 why = 'must be "latest" or "v1.x"'
                 problems.append(invalid(f"metadata.labels[{PREFIX}{mode}-version]", version, why))
                 version = "latest"
-            standards[mode] = Standard(level, version)
+            standards[mode] = SecurityStandard(level, version)
         return standards, problems
 
 
-def is_version(text: str) -> bool:
+def is_valid_version(text: str) -> bool:
     """Whether the text is a version of the standards: `latest` or `v1.N`."""
     return text == "latest" or _VERSION.fullmatch(text) is not None
 
 
-def _details(violations: Sequence[tuple[str, str]]) -> str:
+def _format_violations(violations: Sequence[tuple[str, str]]) -> str:
     return ", ".join(f"{reason} ({detail})" if detail else reason for reason, detail in violations)
 
 
-def _first_of(names: Sequence[str]) -> str:
+def _summarize_pod_names(names: Sequence[str]) -> str:
     more = len(names) - 1
     if not more:
         return names[0]
     return f"{min(names)} (and {more} other pod{'s' if more > 1 else ''})"
 
 
-def _is_significant(new: Document, old: Document) -> bool:
+def _is_significant_update(new: Document, old: Document) -> bool:
     """Whether an update changes fields that the checks read: images, or added containers."""
     specs = [pod.get("spec", {}) for pod in (new, old)]
     parts = ("initContainers", "containers", "ephemeralContainers")

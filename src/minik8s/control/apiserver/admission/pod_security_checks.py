@@ -34,33 +34,35 @@ _PROFILES = ("RuntimeDefault", "Localhost")
 _OLD_PROFILES = ("runtime/default", "docker/default")
 
 
-def _containers(spec: Spec) -> Iterator[Spec]:
+def _all_containers(spec: Spec) -> Iterator[Spec]:
     for part in ("initContainers", "containers", "ephemeralContainers"):
         yield from spec.get(part) or ()
 
 
-def _context(holder: Spec) -> Spec:
+def _security_context(holder: Spec) -> Spec:
     return holder.get("securityContext") or {}
 
 
-def _where(spec: Spec, is_bad: Callable[[Spec], bool]) -> list[str]:
+def _violating_container_names(spec: Spec, is_bad: Callable[[Spec], bool]) -> list[str]:
     """The names of the containers for which `is_bad` is true."""
-    return [container.get("name", "") for container in _containers(spec) if is_bad(container)]
+    return [container.get("name", "") for container in _all_containers(spec) if is_bad(container)]
 
 
-def _quoted(names: Iterable[str]) -> str:
+def _join_quoted(names: Iterable[str]) -> str:
     return ", ".join(json.dumps(name, ensure_ascii=False) for name in names)
 
 
-def _some(singular: str, names: list[str]) -> str:
+def _format_noun_with_names(singular: str, names: list[str]) -> str:
     """`container "a"`, `containers "a", "b"`."""
-    return f"{singular if len(names) == 1 else singular + 's'} {_quoted(names)}"
+    return f"{singular if len(names) == 1 else singular + 's'} {_join_quoted(names)}"
 
 
-def _setters(spec: Spec, is_bad: Callable[[Spec], bool]) -> str:
+def _describe_violating_parts(spec: Spec, is_bad: Callable[[Spec], bool]) -> str:
     """The parts of a pod whose securityContext is bad: `pod and container "a"`, or ""."""
-    containers = _where(spec, lambda container: is_bad(_context(container)))
-    parts = (["pod"] if is_bad(_context(spec)) else []) + ([_some("container", containers)] if containers else [])
+    containers = _violating_container_names(spec, lambda container: is_bad(_security_context(container)))
+    parts = (["pod"] if is_bad(_security_context(spec)) else []) + (
+        [_format_noun_with_names("container", containers)] if containers else []
+    )
     return " and ".join(parts)
 
 
@@ -73,29 +75,29 @@ def as_user_of_its_own(run: Run) -> Run:
     return lambda annotations, spec: None if spec.get("hostUsers") is False else run(annotations, spec)
 
 
-def not_windows(run: Run) -> Run:
+def skip_for_windows_pods(run: Run) -> Run:
     """Returns a check that ignores Windows pods."""
     return lambda annotations, spec: None if _is_windows(spec) else run(annotations, spec)
 
 
-def _values(contexts: Iterable[Spec], field: str) -> set[str]:
+def _profile_types(contexts: Iterable[Spec], field: str) -> set[str]:
     return {(context.get(field) or {}).get("type", "") for context in contexts if context.get(field) is not None}
 
 
-def apparmor(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_apparmor_profile(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """AppArmor profiles must be those of the runtime or the node, set by field or by annotation."""
 
     def is_bad(context: Spec) -> bool:
         return context.get("appArmorProfile") is not None and context["appArmorProfile"].get("type") not in _PROFILES
 
-    contexts = [_context(spec), *map(_context, _containers(spec))]
-    values = sorted(_values(filter(is_bad, contexts), "appArmorProfile"))
+    contexts = [_security_context(spec), *map(_security_context, _all_containers(spec))]
+    values = sorted(_profile_types(filter(is_bad, contexts), "appArmorProfile"))
     annotated = sorted(
         f"{key}={json.dumps(value)}"
         for key, value in annotations.items()
         if key.startswith(_APPARMOR) and value not in ("", "runtime/default") and not value.startswith("localhost/")
     )
-    setters = [each for each in [_setters(spec, is_bad)] if each]
+    setters = [each for each in [_describe_violating_parts(spec, is_bad)] if each]
     if annotated:
         setters.append("annotation" if len(annotated) == 1 else "annotations")
     if not setters:
@@ -106,65 +108,74 @@ def apparmor(annotations: Mapping[str, str], spec: Spec) -> Finding:
     return reason, f"{' and '.join(setters)} must not set AppArmor profile type to {listed}"
 
 
-def _added(container: Spec) -> list[str]:
-    return (_context(container).get("capabilities") or {}).get("add") or []
+def _added_capabilities(container: Spec) -> list[str]:
+    return (_security_context(container).get("capabilities") or {}).get("add") or []
 
 
-def _adding(spec: Spec, allowed: Iterable[str]) -> str:
+def _forbidden_capability_detail(spec: Spec, allowed: Iterable[str]) -> str:
     """Returns the containers that add capabilities that are not allowed, or ""."""
-    bad = [name for container in _containers(spec) for name in _added(container) if name not in allowed]
+    bad = [
+        name for container in _all_containers(spec) for name in _added_capabilities(container) if name not in allowed
+    ]
     if not bad:
         return ""
-    who = _where(spec, lambda container: any(name in bad for name in _added(container)))
-    return f"{_some('container', who)} must not include {_quoted(sorted(set(bad)))} in securityContext.capabilities.add"
+    who = _violating_container_names(
+        spec, lambda container: any(name in bad for name in _added_capabilities(container))
+    )
+    return (
+        f"{_format_noun_with_names('container', who)} must not include {_join_quoted(sorted(set(bad)))} in "
+        "securityContext.capabilities.add"
+    )
 
 
-def capabilities_baseline(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_baseline_capabilities(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Containers may only add the default capabilities of container runtimes."""
-    detail = _adding(spec, _DEFAULT_CAPABILITIES)
+    detail = _forbidden_capability_detail(spec, _DEFAULT_CAPABILITIES)
     return ("non-default capabilities", detail) if detail else None
 
 
-def capabilities_restricted(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_restricted_capabilities(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Containers must drop all capabilities, and may only add NET_BIND_SERVICE."""
 
     def keeps(container: Spec) -> bool:
-        return "ALL" not in ((_context(container).get("capabilities") or {}).get("drop") or ())
+        return "ALL" not in ((_security_context(container).get("capabilities") or {}).get("drop") or ())
 
     details = []
-    if who := _where(spec, keeps):
-        details.append(f'{_some("container", who)} must set securityContext.capabilities.drop=["ALL"]')
-    if adding := _adding(spec, ("NET_BIND_SERVICE",)):
+    if who := _violating_container_names(spec, keeps):
+        details.append(
+            f'{_format_noun_with_names("container", who)} must set securityContext.capabilities.drop=["ALL"]'
+        )
+    if adding := _forbidden_capability_detail(spec, ("NET_BIND_SERVICE",)):
         details.append(adding)
     return ("unrestricted capabilities", "; ".join(details)) if details else None
 
 
-def host_namespaces(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_host_namespaces(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Pods must not share the namespaces of the host."""
     shared = [f"{field}=true" for field in ("hostNetwork", "hostPID", "hostIPC") if spec.get(field)]
     return ("host namespaces", ", ".join(shared)) if shared else None
 
 
-def host_path(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_host_path_volumes(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Pods must not use hostPath volumes."""
     bad = [volume.get("name", "") for volume in spec.get("volumes") or () if volume.get("hostPath") is not None]
-    return ("hostPath volumes", _some("volume", bad)) if bad else None
+    return ("hostPath volumes", _format_noun_with_names("volume", bad)) if bad else None
 
 
-def host_ports(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_host_ports(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Containers must not use host ports."""
 
     def ports(container: Spec) -> set[str]:
         return {str(port["hostPort"]) for port in container.get("ports") or () if port.get("hostPort")}
 
-    if not (who := _where(spec, lambda container: bool(ports(container)))):
+    if not (who := _violating_container_names(spec, lambda container: bool(ports(container)))):
         return None
-    used = sorted(set().union(*map(ports, _containers(spec))))
+    used = sorted(set().union(*map(ports, _all_containers(spec))))
     verb, noun = "uses" if len(who) == 1 else "use", "hostPort" if len(used) == 1 else "hostPorts"
-    return "hostPort", f"{_some('container', who)} {verb} {noun} {', '.join(used)}"
+    return "hostPort", f"{_format_noun_with_names('container', who)} {verb} {noun} {', '.join(used)}"
 
 
-def probe_hosts(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_probe_hosts(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Probes and lifecycle hooks must not set a host, so that they only connect to the pod."""
 
     def hosts(container: Spec) -> set[str]:
@@ -174,32 +185,39 @@ def probe_hosts(annotations: Mapping[str, str], spec: Spec) -> Finding:
         values = ((each.get(way) or {}).get("host") for each in handlers for way in ("httpGet", "tcpSocket"))
         return {host for host in values if host}
 
-    if not (who := sorted(set(_where(spec, lambda container: bool(hosts(container)))))):
+    if not (who := sorted(set(_violating_container_names(spec, lambda container: bool(hosts(container)))))):
         return None
-    used = sorted(set().union(*map(hosts, _containers(spec))))
+    used = sorted(set().union(*map(hosts, _all_containers(spec))))
     verb, what = "uses" if len(who) == 1 else "use", "probe or lifecycle host"
-    return what, f"{_some('container', who)} {verb} {_some(what, used)}"
+    return what, f"{_format_noun_with_names('container', who)} {verb} {_format_noun_with_names(what, used)}"
 
 
-def privileged(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_privileged(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Containers must not be privileged."""
-    who = _where(spec, lambda container: _context(container).get("privileged") is True)
-    return ("privileged", f"{_some('container', who)} must not set securityContext.privileged=true") if who else None
+    who = _violating_container_names(spec, lambda container: _security_context(container).get("privileged") is True)
+    return (
+        ("privileged", f"{_format_noun_with_names('container', who)} must not set securityContext.privileged=true")
+        if who
+        else None
+    )
 
 
-def proc_mount(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_proc_mount(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Containers must keep the default masking of /proc."""
 
     def is_bad(container: Spec) -> bool:
-        return _context(container).get("procMount") not in (None, "Default")
+        return _security_context(container).get("procMount") not in (None, "Default")
 
-    if not (who := _where(spec, is_bad)):
+    if not (who := _violating_container_names(spec, is_bad)):
         return None
-    values = sorted({_context(container)["procMount"] for container in filter(is_bad, _containers(spec))})
-    return "procMount", f"{_some('container', who)} must not set securityContext.procMount to {_quoted(values)}"
+    values = sorted({_security_context(container)["procMount"] for container in filter(is_bad, _all_containers(spec))})
+    return (
+        "procMount",
+        f"{_format_noun_with_names('container', who)} must not set securityContext.procMount to {_join_quoted(values)}",
+    )
 
 
-def selinux(minor: int) -> Run:
+def make_selinux_check(minor: int) -> Run:
     """Pods must use SELinux types for containers, and must not set the SELinux user or role."""
     allowed = {"", *(name for since, names in SELINUX_TYPES.items() if since <= minor for name in names.split())}
 
@@ -209,12 +227,12 @@ def selinux(minor: int) -> Run:
         return set_fields + ([] if options.get("type", "") in allowed else [options["type"]])
 
     def run(annotations: Mapping[str, str], spec: Spec) -> Finding:
-        if not (setters := _setters(spec, lambda context: bool(errors(context)))):
+        if not (setters := _describe_violating_parts(spec, lambda context: bool(errors(context)))):
             return None
-        contexts = [_context(spec), *map(_context, _containers(spec))]
+        contexts = [_security_context(spec), *map(_security_context, _all_containers(spec))]
         options = [context.get("seLinuxOptions") or {} for context in contexts]
         types = sorted({each.get("type", "") for each in options} - allowed)
-        bad = [_some("type", types)] if types else []
+        bad = [_format_noun_with_names("type", types)] if types else []
         bad += [f"{field} may not be set" for field in ("user", "role") if any(each.get(field) for each in options)]
         return "seLinuxOptions", f"{setters} set forbidden securityContext.seLinuxOptions: {'; '.join(bad)}"
 
@@ -225,9 +243,9 @@ def _is_bad_seccomp(context: Spec) -> bool:
     return context.get("seccompProfile") is not None and context["seccompProfile"].get("type") not in _PROFILES
 
 
-def seccomp_annotations(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_seccomp_annotations(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Annotations must not disable seccomp. For releases before 1.19."""
-    names = [_SECCOMP_POD, *(f"{_SECCOMP}{container.get('name', '')}" for container in _containers(spec))]
+    names = [_SECCOMP_POD, *(f"{_SECCOMP}{container.get('name', '')}" for container in _all_containers(spec))]
     bad = sorted(
         f"{name}={json.dumps(annotations[name])}"
         for name in names
@@ -239,78 +257,86 @@ def seccomp_annotations(annotations: Mapping[str, str], spec: Spec) -> Finding:
     return ("seccompProfile", f"forbidden {noun} {', '.join(bad)}") if bad else None
 
 
-def seccomp_baseline(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_baseline_seccomp(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Pods must not disable seccomp."""
-    if not (setters := _setters(spec, _is_bad_seccomp)):
+    if not (setters := _describe_violating_parts(spec, _is_bad_seccomp)):
         return None
-    contexts = [_context(spec), *map(_context, _containers(spec))]
-    values = sorted(_values(filter(_is_bad_seccomp, contexts), "seccompProfile"))
-    return "seccompProfile", f"{setters} must not set securityContext.seccompProfile.type to {_quoted(values)}"
+    contexts = [_security_context(spec), *map(_security_context, _all_containers(spec))]
+    values = sorted(_profile_types(filter(_is_bad_seccomp, contexts), "seccompProfile"))
+    return "seccompProfile", f"{setters} must not set securityContext.seccompProfile.type to {_join_quoted(values)}"
 
 
-def seccomp_restricted(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_restricted_seccomp(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Pods must set a seccomp profile."""
-    if finding := seccomp_baseline(annotations, spec):
+    if finding := check_baseline_seccomp(annotations, spec):
         return finding
-    if _context(spec).get("seccompProfile") is not None:
+    if _security_context(spec).get("seccompProfile") is not None:
         return None
-    who = _where(spec, lambda container: _context(container).get("seccompProfile") is None)
+    who = _violating_container_names(spec, lambda container: _security_context(container).get("seccompProfile") is None)
     what = 'must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost"'
-    return ("seccompProfile", f"pod or {_some('container', who)} {what}") if who else None
+    return ("seccompProfile", f"pod or {_format_noun_with_names('container', who)} {what}") if who else None
 
 
-def sysctls(minor: int) -> Run:
+def make_sysctls_check(minor: int) -> Run:
     """Pods may only set sysctls that are isolated by namespaces."""
     allowed = {name for since, names in SYSCTLS.items() if since <= minor for name in names.split()}
 
     def run(annotations: Mapping[str, str], spec: Spec) -> Finding:
-        names = (each.get("name", "") for each in _context(spec).get("sysctls") or ())
+        names = (each.get("name", "") for each in _security_context(spec).get("sysctls") or ())
         bad = [name for name in names if name not in allowed]
         return ("forbidden sysctls", ", ".join(bad)) if bad else None
 
     return run
 
 
-def host_process(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_host_process(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Windows containers must not be HostProcess containers."""
-    setters = _setters(spec, lambda context: bool((context.get("windowsOptions") or {}).get("hostProcess")))
+    setters = _describe_violating_parts(
+        spec, lambda context: bool((context.get("windowsOptions") or {}).get("hostProcess"))
+    )
     return (
         ("hostProcess", f"{setters} must not set securityContext.windowsOptions.hostProcess=true") if setters else None
     )
 
 
-def escalation(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_privilege_escalation(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Containers must not allow privilege escalation."""
-    who = _where(spec, lambda container: _context(container).get("allowPrivilegeEscalation") is not False)
-    detail = f"{_some('container', who)} must set securityContext.allowPrivilegeEscalation=false"
+    who = _violating_container_names(
+        spec, lambda container: _security_context(container).get("allowPrivilegeEscalation") is not False
+    )
+    detail = f"{_format_noun_with_names('container', who)} must set securityContext.allowPrivilegeEscalation=false"
     return ("allowPrivilegeEscalation != false", detail) if who else None
 
 
-def volumes(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_volume_types(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Pods may only use volume types without access to the host."""
     bad = [volume for volume in spec.get("volumes") or () if not any(volume.get(kind) is not None for kind in _VOLUMES)]
     if not bad:
         return None
     kinds = sorted({next((kind for kind in volume if kind != "name"), "unknown") for volume in bad})
-    who = _some("volume", [volume.get("name", "") for volume in bad])
+    who = _format_noun_with_names("volume", [volume.get("name", "") for volume in bad])
     return (
         "restricted volume types",
-        f"{who} {'uses' if len(bad) == 1 else 'use'} {_some('restricted volume type', kinds)}",
+        f"{who} {'uses' if len(bad) == 1 else 'use'} {_format_noun_with_names('restricted volume type', kinds)}",
     )
 
 
-def non_root(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_run_as_non_root(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Containers must set runAsNonRoot."""
     reason = "runAsNonRoot != true"
-    if setters := _setters(spec, lambda context: context.get("runAsNonRoot") is False):
+    if setters := _describe_violating_parts(spec, lambda context: context.get("runAsNonRoot") is False):
         return reason, f"{setters} must not set securityContext.runAsNonRoot=false"
-    if _context(spec).get("runAsNonRoot"):
+    if _security_context(spec).get("runAsNonRoot"):
         return None
-    who = _where(spec, lambda container: _context(container).get("runAsNonRoot") is None)
-    return (reason, f"pod or {_some('container', who)} must set securityContext.runAsNonRoot=true") if who else None
+    who = _violating_container_names(spec, lambda container: _security_context(container).get("runAsNonRoot") is None)
+    return (
+        (reason, f"pod or {_format_noun_with_names('container', who)} must set securityContext.runAsNonRoot=true")
+        if who
+        else None
+    )
 
 
-def root_user(annotations: Mapping[str, str], spec: Spec) -> Finding:
+def check_run_as_user(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Containers must not set runAsUser to 0."""
-    setters = _setters(spec, lambda context: context.get("runAsUser") == 0)
+    setters = _describe_violating_parts(spec, lambda context: context.get("runAsUser") == 0)
     return ("runAsUser=0", f"{setters} must not set runAsUser=0") if setters else None

@@ -13,7 +13,7 @@ from minik8s.control.apiserver.admission.pod_security_checks import Run, Spec
 LATEST = 36  # the newest minor release with standards here
 
 
-class Check(msgspec.Struct, frozen=True):
+class VersionedCheck(msgspec.Struct, frozen=True):
     """One version of one check, with its level and the release that introduced it."""
 
     id: str
@@ -23,11 +23,11 @@ class Check(msgspec.Struct, frozen=True):
     overrides: str = ""  # the baseline check that it includes
 
 
-def findings(level: str, minor: int, annotations: Mapping[str, str], spec: Spec) -> list[tuple[str, str]]:
+def find_pod_violations(level: str, minor: int, annotations: Mapping[str, str], spec: Spec) -> list[tuple[str, str]]:
     """Returns the violations of a pod for a level, as defined by a minor release."""
     if level == "privileged":
         return []
-    chosen: dict[str, Check] = {}
+    chosen: dict[str, VersionedCheck] = {}
     for check in CHECKS:  # sorted by version: the newest applicable one remains
         if check.since <= min(minor, LATEST) and (level == "restricted" or check.level == "baseline"):
             chosen[check.id] = check
@@ -38,36 +38,44 @@ def findings(level: str, minor: int, annotations: Mapping[str, str], spec: Spec)
 
 
 _B, _R = "baseline", "restricted"
-CHECKS: tuple[Check, ...] = (
-    Check("appArmorProfile", _B, 0, checks.apparmor),
-    Check("capabilities_baseline", _B, 0, checks.capabilities_baseline),
-    Check("hostNamespaces", _B, 0, checks.host_namespaces),
-    Check("hostPathVolumes", _B, 0, checks.host_path),
-    Check("hostPorts", _B, 0, checks.host_ports),
-    Check("hostProbesAndHostLifecycle", _B, 34, checks.probe_hosts),
-    Check("privileged", _B, 0, checks.privileged),
-    Check("procMount_baseline", _B, 0, checks.proc_mount),
-    Check("procMount_baseline", _B, 35, checks.as_user_of_its_own(checks.proc_mount)),
-    *(Check("seLinuxOptions", _B, since, checks.selinux(since)) for since in checks.SELINUX_TYPES),
-    Check("seccompProfile_baseline", _B, 0, checks.seccomp_annotations),
-    Check("seccompProfile_baseline", _B, 19, checks.seccomp_baseline),
-    *(Check("sysctls", _B, since, checks.sysctls(since)) for since in checks.SYSCTLS),
-    Check("windowsHostProcess", _B, 0, checks.host_process),
-    Check("allowPrivilegeEscalation", _R, 8, checks.escalation),
-    Check("allowPrivilegeEscalation", _R, 25, checks.not_windows(checks.escalation)),
-    Check("capabilities_restricted", _R, 22, checks.capabilities_restricted, "capabilities_baseline"),
-    Check(
-        "capabilities_restricted", _R, 25, checks.not_windows(checks.capabilities_restricted), "capabilities_baseline"
+CHECKS: tuple[VersionedCheck, ...] = (
+    VersionedCheck("appArmorProfile", _B, 0, checks.check_apparmor_profile),
+    VersionedCheck("capabilities_baseline", _B, 0, checks.check_baseline_capabilities),
+    VersionedCheck("hostNamespaces", _B, 0, checks.check_host_namespaces),
+    VersionedCheck("hostPathVolumes", _B, 0, checks.check_host_path_volumes),
+    VersionedCheck("hostPorts", _B, 0, checks.check_host_ports),
+    VersionedCheck("hostProbesAndHostLifecycle", _B, 34, checks.check_probe_hosts),
+    VersionedCheck("privileged", _B, 0, checks.check_privileged),
+    VersionedCheck("procMount_baseline", _B, 0, checks.check_proc_mount),
+    VersionedCheck("procMount_baseline", _B, 35, checks.as_user_of_its_own(checks.check_proc_mount)),
+    *(VersionedCheck("seLinuxOptions", _B, since, checks.make_selinux_check(since)) for since in checks.SELINUX_TYPES),
+    VersionedCheck("seccompProfile_baseline", _B, 0, checks.check_seccomp_annotations),
+    VersionedCheck("seccompProfile_baseline", _B, 19, checks.check_baseline_seccomp),
+    *(VersionedCheck("sysctls", _B, since, checks.make_sysctls_check(since)) for since in checks.SYSCTLS),
+    VersionedCheck("windowsHostProcess", _B, 0, checks.check_host_process),
+    VersionedCheck("allowPrivilegeEscalation", _R, 8, checks.check_privilege_escalation),
+    VersionedCheck("allowPrivilegeEscalation", _R, 25, checks.skip_for_windows_pods(checks.check_privilege_escalation)),
+    VersionedCheck("capabilities_restricted", _R, 22, checks.check_restricted_capabilities, "capabilities_baseline"),
+    VersionedCheck(
+        "capabilities_restricted",
+        _R,
+        25,
+        checks.skip_for_windows_pods(checks.check_restricted_capabilities),
+        "capabilities_baseline",
     ),
-    Check("procMount_restricted", _R, 35, checks.proc_mount, "procMount_baseline"),
-    Check("restrictedVolumes", _R, 0, checks.volumes, "hostPathVolumes"),
-    Check("runAsNonRoot", _R, 0, checks.non_root),
-    Check("runAsNonRoot", _R, 35, checks.as_user_of_its_own(checks.non_root)),
-    Check("runAsUser", _R, 23, checks.root_user),
-    Check("runAsUser", _R, 35, checks.as_user_of_its_own(checks.root_user)),
-    Check("seccompProfile_restricted", _R, 19, checks.seccomp_restricted, "seccompProfile_baseline"),
-    Check(
-        "seccompProfile_restricted", _R, 25, checks.not_windows(checks.seccomp_restricted), "seccompProfile_baseline"
+    VersionedCheck("procMount_restricted", _R, 35, checks.check_proc_mount, "procMount_baseline"),
+    VersionedCheck("restrictedVolumes", _R, 0, checks.check_volume_types, "hostPathVolumes"),
+    VersionedCheck("runAsNonRoot", _R, 0, checks.check_run_as_non_root),
+    VersionedCheck("runAsNonRoot", _R, 35, checks.as_user_of_its_own(checks.check_run_as_non_root)),
+    VersionedCheck("runAsUser", _R, 23, checks.check_run_as_user),
+    VersionedCheck("runAsUser", _R, 35, checks.as_user_of_its_own(checks.check_run_as_user)),
+    VersionedCheck("seccompProfile_restricted", _R, 19, checks.check_restricted_seccomp, "seccompProfile_baseline"),
+    VersionedCheck(
+        "seccompProfile_restricted",
+        _R,
+        25,
+        checks.skip_for_windows_pods(checks.check_restricted_seccomp),
+        "seccompProfile_baseline",
     ),
 )
 """All versions of all checks; the versions of one check are adjacent, and sorted."""

@@ -30,7 +30,7 @@ class Toleration(msgspec.Struct, frozen=True, omit_defaults=True):
     tolerationSeconds: int | None = None
 
 
-def documents(tolerations: Iterable[Toleration] | None) -> list[Document]:
+def tolerations_to_documents(tolerations: Iterable[Toleration] | None) -> list[Document]:
     """Converts tolerations to the form that pods have."""
     return [msgspec.to_builtins(toleration) for toleration in tolerations or ()]
 
@@ -57,13 +57,13 @@ class PodTolerationRestriction(AdmissionPlugin):
         """Adds the default tolerations to new pods, and one for memory pressure to pods with resource requests."""
         more: list[Document] = []
         if attributes.operation == "CREATE":
-            own = await _annotated(attributes, DEFAULTS)
+            own = await _namespace_tolerations(attributes, DEFAULTS)
             more += self._rules.defaults if own is None else own
         spec = document.setdefault("spec", {})
         if (document.get("status", {}).get("qosClass") or qos_class(spec)) != "BestEffort":
             more.append(_MEMORY)
         if more:
-            spec["tolerations"] = merged([*(spec.get("tolerations") or ()), *more])
+            spec["tolerations"] = merge_tolerations([*(spec.get("tolerations") or ()), *more])
         await self.validate(document, attributes)
 
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
@@ -71,25 +71,27 @@ class PodTolerationRestriction(AdmissionPlugin):
         tolerations = document.get("spec", {}).get("tolerations")
         if not tolerations:
             return
-        allowed, whose = await _annotated(attributes, ALLOWED), "namespace"
+        allowed, whose = await _namespace_tolerations(attributes, ALLOWED), "namespace"
         if allowed is None:
             allowed, whose = [*self._rules.allowed], "cluster"
-        if allowed and not all(any(covers(wide, toleration) for wide in allowed) for toleration in tolerations):
+        if allowed and not all(
+            any(toleration_covers(wide, toleration) for wide in allowed) for toleration in tolerations
+        ):
             what = "pod tolerations (possibly merged with namespace default tolerations)"
             raise StatusError("", f"{what} conflict with its {whose} whitelist", code=500)
 
 
-def merged(tolerations: list[Document]) -> list[Document]:
+def merge_tolerations(tolerations: list[Document]) -> list[Document]:
     """Removes tolerations that another one covers. Of equal ones, the first remains."""
     kept: list[Document] = []
     for index, toleration in enumerate(tolerations):
         later = (other for other in tolerations[index + 1 :] if other != toleration)
-        if not any(covers(other, toleration) for other in (*kept, *later)):
+        if not any(toleration_covers(other, toleration) for other in (*kept, *later)):
             kept.append(toleration)
     return kept
 
 
-def covers(wide: Document, narrow: Document) -> bool:
+def toleration_covers(wide: Document, narrow: Document) -> bool:
     """Whether one toleration includes another.
 
     A missing operator means Equal. As upstream, this only applies to `wide`.
@@ -114,7 +116,7 @@ def covers(wide: Document, narrow: Document) -> bool:
     )
 
 
-async def _annotated(attributes: AdmissionAttributes, annotation: str) -> list[Document] | None:
+async def _namespace_tolerations(attributes: AdmissionAttributes, annotation: str) -> list[Document] | None:
     """Returns the tolerations in an annotation of the namespace, or None without the annotation. Raises StatusError."""
     namespace = await attributes.reader.cached("namespaces", "", attributes.namespace)
     if namespace is None:
@@ -123,6 +125,6 @@ async def _annotated(attributes: AdmissionAttributes, annotation: str) -> list[D
     if text is None:
         return None
     try:
-        return documents(_read(text or "[]"))
+        return tolerations_to_documents(_read(text or "[]"))
     except msgspec.DecodeError as error:
         raise StatusError("", f"{annotation}: {error}", code=500) from None

@@ -27,20 +27,20 @@ class Priority(AdmissionPlugin):
             spec.update({field: before[field] for field in _RESOLVED if field in before and field not in spec})
             return
         name = spec.get("priorityClassName", "")
-        if not name and (default := await _default_class(attributes)):
+        if not name and (default := await _default_priority_class(attributes)):
             name = spec["priorityClassName"] = default["metadata"]["name"]
-        priority_class = await self._class(name, attributes) if name else _NO_CLASS
+        priority_class = await self._get_priority_class(name, attributes) if name else _NO_CLASS
         if priority_class is None:
-            raise attributes.refuse(f"no PriorityClass with name {name} was found")
+            raise attributes.forbidden_error(f"no PriorityClass with name {name} was found")
         priority = priority_class.get("value", 0)
         if spec.get("priority", priority) != priority:
-            raise attributes.refuse(
+            raise attributes.forbidden_error(
                 f"the integer value of priority ({spec['priority']}) must not be provided in pod spec; "
                 f"priority admission controller computed {priority} from the given PriorityClass name"
             )
         policy = priority_class.get("preemptionPolicy", _PREEMPTS)
         if spec.get("preemptionPolicy", policy) != policy:
-            raise attributes.refuse(
+            raise attributes.forbidden_error(
                 f"the string value of PreemptionPolicy ({spec['preemptionPolicy']}) must not be provided in pod spec; "
                 f"priority admission controller computed {policy} from the given PriorityClass name"
             )
@@ -50,18 +50,20 @@ class Priority(AdmissionPlugin):
         """Rejects a second PriorityClass with globalDefault."""
         if attributes.resource.plural != "priorityclasses" or not document.get("globalDefault"):
             return
-        default = await _default_class(attributes)
+        default = await _default_priority_class(attributes)
         if default and (attributes.old is None or default["metadata"]["name"] != attributes.name):
             name = default["metadata"]["name"]
-            raise attributes.refuse(f"PriorityClass {name} is already marked as default. Only one default can exist")
+            raise attributes.forbidden_error(
+                f"PriorityClass {name} is already marked as default. Only one default can exist"
+            )
 
-    async def _class(self, name: str, attributes: AdmissionAttributes) -> Document | None:
+    async def _get_priority_class(self, name: str, attributes: AdmissionAttributes) -> Document | None:
         if name in SYSTEM_CLASSES:
             return {"value": SYSTEM_CLASSES[name]}
         return await attributes.reader.get("priorityclasses", "", name)
 
 
-async def _default_class(attributes: AdmissionAttributes) -> Document | None:
+async def _default_priority_class(attributes: AdmissionAttributes) -> Document | None:
     """Returns the default class. If concurrent writes created several, the one with the lowest value."""
     classes = [each for each in await attributes.reader.list("priorityclasses") if each.get("globalDefault")]
     return min(classes, key=lambda each: each["value"], default=None)

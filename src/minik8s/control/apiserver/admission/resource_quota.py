@@ -7,7 +7,7 @@ controller recalculates the usage after deletions.
 
 In namespaces with quotas, writes run one at a time in each API server, because they would only conflict. Usually, a
 write needs one transaction: the state of the quotas is known from the last one, unless another API server changed them.
-The write pipeline calls `charge`; `quota_updates` is pure.
+The write pipeline calls `reserve_quota`; `quota_updates` is pure.
 """
 
 import asyncio
@@ -15,7 +15,7 @@ import contextlib
 from collections.abc import AsyncIterator, Iterable, Sequence
 
 from minik8s.api.compute_resources import device_quota, quota_usage, resource_lists
-from minik8s.api.compute_resources.device_quota import ClaimRelations
+from minik8s.api.compute_resources.device_quota import ClaimUsageInputs
 from minik8s.api.compute_resources.resource_lists import Amounts
 from minik8s.api.errors import StatusError
 from minik8s.api.syntax.quantity import parse
@@ -24,8 +24,8 @@ from minik8s.control.apiserver.admission.limited_resources import LimitedResourc
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.resourcequota import RESOURCEQUOTAS
-from minik8s.control.apiserver.storage.registry import Rewrite
-from minik8s.control.apiserver.storage.stored_object import key_of
+from minik8s.control.apiserver.storage.registry import RelatedObjectWrite
+from minik8s.control.apiserver.storage.stored_object import object_key
 from minik8s.kit.time.clock import Clock
 
 
@@ -38,27 +38,31 @@ class ResourceQuota:
         self._turns: dict[str, asyncio.Lock] = {}  # by namespace, for those with quotas
 
     @contextlib.asynccontextmanager
-    async def charge(self, document: Document, attributes: AdmissionAttributes) -> AsyncIterator[Sequence[Rewrite]]:
+    async def reserve_quota(
+        self, document: Document, attributes: AdmissionAttributes
+    ) -> AsyncIterator[Sequence[RelatedObjectWrite]]:
         """Returns the quota updates to write together with the object, within the block. Raises StatusError
         Forbidden.
         """
-        is_charged = _is_charged(document, attributes)
+        is_charged = _can_increase_usage(document, attributes)
         quotas = await attributes.reader.list("resourcequotas", attributes.namespace) if is_charged else []
         if is_charged and self._limits:
-            limited_resources.check(self._limits, quotas, document, attributes, now_s=self._clock.now_s())
+            limited_resources.check_limited_resources(
+                self._limits, quotas, document, attributes, now_s=self._clock.now_s()
+            )
         if not quotas:
             yield ()
             return
         names = [quota["metadata"]["name"] for quota in quotas]
         async with self._turns.setdefault(attributes.namespace, asyncio.Lock()):
-            charges = await self._charges(names, document, attributes, is_newest=False)
+            charges = await self._compute_quota_updates(names, document, attributes, is_newest=False)
             if charges is None:
-                charges = await self._charges(names, document, attributes, is_newest=True)
+                charges = await self._compute_quota_updates(names, document, attributes, is_newest=True)
             yield charges or ()
 
-    async def _charges(
+    async def _compute_quota_updates(
         self, names: Sequence[str], document: Document, attributes: AdmissionAttributes, *, is_newest: bool
-    ) -> list[Rewrite] | None:
+    ) -> list[RelatedObjectWrite] | None:
         """Returns the quota updates, or None if they must be calculated again with the newest quotas.
 
         Raises StatusError Forbidden. Each update is guarded by the quota's revision. A quota that does not apply to the
@@ -67,7 +71,7 @@ class ResourceQuota:
         read = attributes.reader.get if is_newest else attributes.reader.recent
         quotas = [await read("resourcequotas", attributes.namespace, name) for name in names]
         is_claim = (attributes.resource.plural, attributes.resource.group) == ("resourceclaims", "resource.k8s.io")
-        relations = await _relations(document, attributes) if is_claim else None
+        relations = await _read_claim_relations(document, attributes) if is_claim else None
         try:
             charges = quota_updates(
                 [quota for quota in quotas if quota],
@@ -89,62 +93,70 @@ def quota_updates(
     attributes: AdmissionAttributes,
     *,
     now_s: float,
-    relations: ClaimRelations | None = None,
-) -> list[Rewrite]:
+    relations: ClaimUsageInputs | None = None,
+) -> list[RelatedObjectWrite]:
     """Returns the quota updates of one write. Raises StatusError Forbidden, as upstream's CheckRequest."""
     plural, group, old = attributes.resource.plural, attributes.resource.group, attributes.old
-    usage = quota_usage.usage(plural, group, document, now_s=now_s, relations=relations)
+    usage = quota_usage.object_usage(plural, group, document, now_s=now_s, relations=relations)
     if negative := sorted(name for name, amount in usage.items() if parse(amount) < 0):
-        raise attributes.refuse(f"quota usage is negative for resource(s): {','.join(negative)}")
+        raise attributes.forbidden_error(f"quota usage is negative for resource(s): {','.join(negative)}")
     charges = []
     for quota in quotas:
         status = quota.get("status", {})
         hard, used = status.get("hard", {}), status.get("used", {})
-        limited = [name for name in hard if quota_usage.is_about(plural, group, name)]
-        if not limited or not quota_usage.in_scope(quota, plural, group, document):
+        limited = [name for name in hard if quota_usage.limit_applies_to_kind(plural, group, name)]
+        if not limited or not quota_usage.matches_all_scopes(quota, plural, group, document):
             continue
         name = quota["metadata"]["name"]
         if (plural, group) == ("pods", "") and (names := quota_usage.missing_resources(document, limited)):
-            raise attributes.refuse(f"failed quota: {name}: must specify {names}")
+            raise attributes.forbidden_error(f"failed quota: {name}: must specify {names}")
         if not all(each in used for each in limited):
-            raise attributes.refuse(f"status unknown for quota: {name}, resources: {','.join(sorted(limited))}")
+            raise attributes.forbidden_error(
+                f"status unknown for quota: {name}, resources: {','.join(sorted(limited))}"
+            )
         more = usage
-        if old is not None and quota_usage.in_scope(quota, plural, group, old):
-            more = resource_lists.subtract(usage, quota_usage.usage(plural, group, old, now_s=now_s))
-        more = {each: amount for each, amount in resource_lists.only(more, limited).items() if parse(amount)}
+        if old is not None and quota_usage.matches_all_scopes(quota, plural, group, old):
+            more = resource_lists.subtract(usage, quota_usage.object_usage(plural, group, old, now_s=now_s))
+        more = {each: amount for each, amount in resource_lists.filter_by_names(more, limited).items() if parse(amount)}
         if not more:
             continue
         after = resource_lists.add(used, more)
         if attributes.subresource != "status":
-            _refuse_excess(attributes, name, more, used, after, hard)
-        key, revision = key_of(RESOURCEQUOTAS, attributes.namespace, name), int(quota["metadata"]["resourceVersion"])
-        charges.append(Rewrite(key, revision, quota | {"status": status | {"used": after}}))
+            _reject_if_quota_exceeded(attributes, name, more, used, after, hard)
+        key, revision = (
+            object_key(RESOURCEQUOTAS, attributes.namespace, name),
+            int(quota["metadata"]["resourceVersion"]),
+        )
+        charges.append(RelatedObjectWrite(key, revision, quota | {"status": status | {"used": after}}))
     return charges
 
 
-async def _relations(claim: Document, attributes: AdmissionAttributes) -> ClaimRelations:
+async def _read_claim_relations(claim: Document, attributes: AdmissionAttributes) -> ClaimUsageInputs:
     """Reads the objects on which the usage of a new ResourceClaim depends."""
     reader, namespace = attributes.reader, attributes.namespace
-    names = device_quota.resource_names(await reader.list("deviceclasses"))
-    owner = device_quota.owner_of(claim)
+    names = device_quota.extended_resource_names(await reader.list("deviceclasses"))
+    owner = device_quota.owner_pod_reference(claim)
     pod = await reader.get("pods", namespace, owner["name"]) if owner else None
     if pod is None or not device_quota.is_claim_of(pod, claim, await reader.list("resourceclaims", namespace)):
-        return ClaimRelations(names)
-    return ClaimRelations(names, pod)
+        return ClaimUsageInputs(names)
+    return ClaimUsageInputs(names, pod)
 
 
-def _refuse_excess(
+def _reject_if_quota_exceeded(
     attributes: AdmissionAttributes, name: str, more: Amounts, used: Amounts, after: Amounts, hard: Amounts
 ) -> None:
     exceeded = [each for each in more if parse(after[each]) > parse(hard[each])]
     if exceeded:
         requested, had, limit = (
-            resource_lists.shown(resource_lists.only(each, exceeded)) for each in (more, used, hard)
+            resource_lists.format_resource_list(resource_lists.filter_by_names(each, exceeded))
+            for each in (more, used, hard)
         )
-        raise attributes.refuse(f"exceeded quota: {name}, requested: {requested}, used: {had}, limited: {limit}")
+        raise attributes.forbidden_error(
+            f"exceeded quota: {name}, requested: {requested}, used: {had}, limited: {limit}"
+        )
 
 
-def _is_charged(document: Document, attributes: AdmissionAttributes) -> bool:
+def _can_increase_usage(document: Document, attributes: AdmissionAttributes) -> bool:
     """Whether a request can use more of a quota. As upstream: creates, and some updates."""
     resource, subresource = attributes.resource, attributes.subresource
     if not attributes.namespace or attributes.verb == "delete":
@@ -154,7 +166,10 @@ def _is_charged(document: Document, attributes: AdmissionAttributes) -> bool:
     match resource.group, resource.plural:
         case "", "pods":
             # A pod that gets a deadline moves to the quotas of the scope Terminating.
-            return subresource == "resize" or (not subresource and _ends(document) != _ends(attributes.old or document))
+            return subresource == "resize" or (
+                not subresource
+                and _is_in_terminating_scope(document) != _is_in_terminating_scope(attributes.old or document)
+            )
         case "", "services":
             return not subresource
         case "", "persistentvolumeclaims":
@@ -162,5 +177,5 @@ def _is_charged(document: Document, attributes: AdmissionAttributes) -> bool:
     return False
 
 
-def _ends(pod: Document) -> bool:
-    return quota_usage.is_in({"scopeName": "Terminating"}, "pods", "", pod)
+def _is_in_terminating_scope(pod: Document) -> bool:
+    return quota_usage.matches_scope({"scopeName": "Terminating"}, "pods", "", pod)

@@ -14,17 +14,17 @@ class RuntimeClass(AdmissionPlugin):
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Raises StatusError Forbidden if the class does not exist, or conflicts with the pod."""
         spec = document.setdefault("spec", {})
-        runtime_class = await _class_of(spec, attributes)
+        runtime_class = await _get_runtime_class(spec, attributes)
         overhead = (runtime_class.get("overhead") or {}).get("podFixed")
         if overhead is not None:
             if spec.get("overhead", overhead) != overhead:
-                raise attributes.refuse(_MISMATCH)
+                raise attributes.forbidden_error(_MISMATCH)
             spec["overhead"] = dict(overhead)
         scheduling = runtime_class.get("scheduling") or {}
         own = spec.get("nodeSelector", {})
         for key, value in scheduling.get("nodeSelector", {}).items():
             if own.get(key, value) != value:
-                raise attributes.refuse(
+                raise attributes.forbidden_error(
                     f"conflict: runtimeClass.scheduling.nodeSelector[{key}] = {value}; "
                     f"pod.spec.nodeSelector[{key}] = {own[key]}"
                 )
@@ -36,20 +36,20 @@ class RuntimeClass(AdmissionPlugin):
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Checks that no other plugin or webhook has changed the overhead."""
         spec = document.get("spec", {})
-        overhead = ((await _class_of(spec, attributes)).get("overhead") or {}).get("podFixed")
+        overhead = ((await _get_runtime_class(spec, attributes)).get("overhead") or {}).get("podFixed")
         if overhead is not None and spec.get("overhead") != overhead:
-            raise attributes.refuse(_MISMATCH)
+            raise attributes.forbidden_error(_MISMATCH)
         if overhead is None and "overhead" in spec:
-            raise attributes.refuse(
+            raise attributes.forbidden_error(
                 "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead"
             )
 
 
-async def _class_of(spec: Document, attributes: AdmissionAttributes) -> Document:
+async def _get_runtime_class(spec: Document, attributes: AdmissionAttributes) -> Document:
     name = spec.get("runtimeClassName")
     if not name:
         return {}
     runtime_class = await attributes.reader.cached("runtimeclasses", "", name)
     if runtime_class is None:
-        raise attributes.refuse(f'pod rejected: RuntimeClass "{name}" not found')
+        raise attributes.forbidden_error(f'pod rejected: RuntimeClass "{name}" not found')
     return runtime_class

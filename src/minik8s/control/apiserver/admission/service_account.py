@@ -31,17 +31,17 @@ class ServiceAccount(AdmissionPlugin):
 
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Raises StatusError Forbidden if the service account does not exist."""
-        if _is_mirror(document) or attributes.operation != "CREATE":
+        if _is_mirror_pod(document) or attributes.operation != "CREATE":
             return
         spec = document["spec"]
         name = spec.get("serviceAccountName") or DEFAULT
         spec["serviceAccountName"] = spec["serviceAccount"] = name  # The deprecated field is kept for old clients.
-        account = await _find(name, attributes)
+        account = await _find_service_account(name, attributes)
         if account is None:
-            raise _missing(name, attributes)
+            raise _account_not_found_error(name, attributes)
         wants_token = spec.get("automountServiceAccountToken", account.get("automountServiceAccountToken", True))
         if wants_token:
-            _mount(spec, _VOLUME_PREFIX + _suffix(name))
+            _mount_token_volume(spec, _VOLUME_PREFIX + _token_volume_suffix(name))
         if not spec.get("imagePullSecrets") and account.get("imagePullSecrets"):
             spec["imagePullSecrets"] = [dict(secret) for secret in account["imagePullSecrets"]]
 
@@ -50,36 +50,36 @@ class ServiceAccount(AdmissionPlugin):
 
         That is checked only for accounts that request it. Mirror pods may use neither accounts nor Secrets.
         """
-        if not _is_mirror(document):
-            await _check_secrets(document, attributes)
+        if not _is_mirror_pod(document):
+            await _check_mountable_secrets(document, attributes)
             return
         spec = document["spec"]
         if spec.get("serviceAccountName"):
-            raise attributes.refuse("a mirror pod may not reference service accounts")
+            raise attributes.forbidden_error("a mirror pod may not reference service accounts")
         for volume in spec.get("volumes", ()):
             if "secret" in volume:
-                raise attributes.refuse("a mirror pod may not reference secrets")
+                raise attributes.forbidden_error("a mirror pod may not reference secrets")
             if any("serviceAccountToken" in source for source in volume.get("projected", {}).get("sources", ())):
-                raise attributes.refuse("a mirror pod may not use ServiceAccountToken volume projections")
+                raise attributes.forbidden_error("a mirror pod may not use ServiceAccountToken volume projections")
 
 
-async def _check_secrets(pod: Document, attributes: AdmissionAttributes) -> None:
+async def _check_mountable_secrets(pod: Document, attributes: AdmissionAttributes) -> None:
     name = pod["spec"].get("serviceAccountName") or DEFAULT
-    account = await _find(name, attributes)
+    account = await _find_service_account(name, attributes)
     if account is None:
-        raise _missing(name, attributes)
+        raise _account_not_found_error(name, attributes)
     only_ephemeral = attributes.subresource == "ephemeralcontainers"
-    if why := mountable_secrets.refusal(pod["spec"], account, only_ephemeral=only_ephemeral):
-        raise attributes.refuse(why)
+    if why := mountable_secrets.unmountable_secret_error(pod["spec"], account, only_ephemeral=only_ephemeral):
+        raise attributes.forbidden_error(why)
 
 
-def _missing(name: str, attributes: AdmissionAttributes) -> StatusError:
-    return attributes.refuse(
+def _account_not_found_error(name: str, attributes: AdmissionAttributes) -> StatusError:
+    return attributes.forbidden_error(
         f'error looking up service account {attributes.namespace}/{name}: serviceaccount "{name}" not found'
     )
 
 
-async def _find(name: str, attributes: AdmissionAttributes) -> Document | None:
+async def _find_service_account(name: str, attributes: AdmissionAttributes) -> Document | None:
     for attempt in range(_ATTEMPTS if name == DEFAULT else 1):
         if attempt:
             await sleep(_RETRY_S)
@@ -88,7 +88,7 @@ async def _find(name: str, attributes: AdmissionAttributes) -> Document | None:
     return None
 
 
-def _mount(spec: Document, name: str) -> None:
+def _mount_token_volume(spec: Document, name: str) -> None:
     """Mounts the token into every container that has no other volume at its path."""
     volumes = spec.get("volumes") or []
     # A manifest that was exported from a cluster already has the volume.
@@ -103,10 +103,10 @@ def _mount(spec: Document, name: str) -> None:
         mount = {"name": token_volume or name, "readOnly": True, "mountPath": MOUNT_PATH}
         container["volumeMounts"] = [*mounts, mount]
     if lacking and not token_volume:
-        spec["volumes"] = [*volumes, {"name": name, "projected": _projected()}]
+        spec["volumes"] = [*volumes, {"name": name, "projected": _projected_token_source()}]
 
 
-def _projected() -> Document:
+def _projected_token_source() -> Document:
     field = {"apiVersion": "v1", "fieldPath": "metadata.namespace"}
     return {
         "sources": [
@@ -119,11 +119,11 @@ def _projected() -> Document:
 
 
 @lru_cache(maxsize=1024)
-def _suffix(account: str) -> str:
+def _token_volume_suffix(account: str) -> str:
     """A name suffix like generated ones, but equal for all pods of an account, so that validation can be cached."""
     digest = hashlib.sha256(account.encode()).digest()
     return "".join(_SUFFIX_ALPHABET[byte % len(_SUFFIX_ALPHABET)] for byte in digest[:5])
 
 
-def _is_mirror(pod: Document) -> bool:
+def _is_mirror_pod(pod: Document) -> bool:
     return _MIRROR in (pod.get("metadata", {}).get("annotations") or {})

@@ -21,15 +21,15 @@ from minik8s.control.apiserver.aggregation.default_backends import DefaultBacken
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.resource_registry import version_order
-from minik8s.control.apiserver.resources.apiservice import APISERVICES, condition
-from minik8s.control.apiserver.streams.forwarding import UNSAID, passed_on
+from minik8s.control.apiserver.resource_registry import version_sort_key
+from minik8s.control.apiserver.resources.apiservice import APISERVICES, find_available_condition
+from minik8s.control.apiserver.streams.forwarded_headers import UNSAID, forwarded_request_headers
 from minik8s.control.apiserver.webhooks.webhook_client import (
     PodsNotRunning,
     ServiceReader,
     WebhookFailed,
-    endpoint_of,
-    trust,
+    resolve_service_endpoint,
+    tls_context_for_bundle,
 )
 from minik8s.kit.crypto import tls
 from minik8s.kit.net import upgrade
@@ -51,7 +51,7 @@ class BackendNotRunning(BackendUnavailable):
     """The pods of the aggregated API server run no containers, so it has no resources to discover."""
 
 
-class RemoteApi(msgspec.Struct, frozen=True):
+class AggregatedApi(msgspec.Struct, frozen=True):
     """A group and version that an aggregated API server serves, from an APIService."""
 
     name: str
@@ -90,31 +90,31 @@ class Aggregator:
         self._stand_ins = stand_ins
         self._has_running_pods = has_running_pods
         self._session: aiohttp.ClientSession | None = None
-        self._parsed: dict[str, tuple[int, RemoteApi | None]] = {}  # by name: (revision, parsed APIService)
+        self._parsed: dict[str, tuple[int, AggregatedApi | None]] = {}  # by name: (revision, parsed APIService)
 
-    def find(self, group: str, version: str) -> RemoteApi | None:
+    def find_remote_api(self, group: str, version: str) -> AggregatedApi | None:
         """Returns the aggregated API server of a group and version, or None."""
-        entry = self._cache.kind(APISERVICES).entries.get(f"{version}.{group}")
+        entry = self._cache.kind_cache(APISERVICES).entries.get(f"{version}.{group}")
         if entry is None:
-            return _undeclared(group, version) if f"{version}.{group}" in self._stand_ins else None
+            return _default_backend_api(group, version) if f"{version}.{group}" in self._stand_ins else None
         cached = self._parsed.get(entry.name)
         if cached is None or cached[0] != entry.revision:
-            cached = self._parsed[entry.name] = entry.revision, _remote(msgspec.json.decode(entry.body))
+            cached = self._parsed[entry.name] = entry.revision, _parse_api_service(msgspec.json.decode(entry.body))
         return cached[1]
 
-    def all(self) -> list[RemoteApi]:
+    def list_remote_apis(self) -> list[AggregatedApi]:
         """Returns all aggregated groups and versions, by group, the preferred version first."""
-        entries = list(self._cache.kind(APISERVICES).entries.values())
+        entries = list(self._cache.kind_cache(APISERVICES).entries.values())
         names = [name.partition(".") for name in dict.fromkeys([*(entry.name for entry in entries), *self._stand_ins])]
-        remotes = [self.find(group, version) for version, _, group in names]
+        remotes = [self.find_remote_api(group, version) for version, _, group in names]
         return sorted(
             (each for each in remotes if each),
-            key=lambda each: (each.group, -each.priority, version_order(each.version)),
+            key=lambda each: (each.group, -each.priority, version_sort_key(each.version)),
         )
 
-    async def ask(
+    async def forward_request(
         self,
-        remote: RemoteApi,
+        remote: AggregatedApi,
         user: User,
         *,
         method: str,
@@ -125,13 +125,13 @@ class Aggregator:
         timeout_s: float | None = None,
     ) -> aiohttp.ClientResponse:
         """Forwards a request. Returns the response, whose body is not read yet. Raises BackendUnavailable."""
-        url, name, context = await self._find(remote, target)
+        url, name, context = await self._resolve_backend(remote, target)
         timeout = aiohttp.ClientTimeout(total=timeout_s, sock_connect=CONNECT_TIMEOUT_S)
         try:
-            response = await self._open().request(
+            response = await self._ensure_http_session().request(
                 method,
                 url,
-                headers=[("Host", name), *_headers(headers, user, client)],
+                headers=[("Host", name), *_forwarded_headers(headers, user, client)],
                 data=body,
                 skip_auto_headers=UNSAID,
                 ssl=context,
@@ -140,15 +140,15 @@ class Aggregator:
                 timeout=timeout,
             )
         except (aiohttp.ClientError, OSError, WebhookFailed) as error:
-            raise _unreachable(error) from error
+            raise _unreachable_error(error) from error
         if 300 <= response.status < 400 and response.headers.get("Location"):
             response.close()
             raise BackendUnavailable("the backend attempted to redirect this request, which is not permitted", 502)
         return response
 
-    async def switch(
+    async def forward_upgrade_request(
         self,
-        remote: RemoteApi,
+        remote: AggregatedApi,
         user: User,
         protocol: str,
         *,
@@ -161,9 +161,9 @@ class Aggregator:
 
         Raises BackendUnavailable, or Refused if the server does not upgrade.
         """
-        url, name, context = await self._find(remote, target)
+        url, name, context = await self._resolve_backend(remote, target)
         try:
-            return await upgrade.ask(
+            return await upgrade.request_upgrade(
                 url.host or "",
                 url.port or 0,
                 url.raw_path_qs,
@@ -171,23 +171,23 @@ class Aggregator:
                 tls=context,
                 server_name=name,
                 method=method,
-                headers=_headers(headers, user, client),
+                headers=_forwarded_headers(headers, user, client),
             )
         except (OSError, WebhookFailed) as error:
-            raise _unreachable(error) from error
+            raise _unreachable_error(error) from error
 
-    def has_stand_in(self, remote: RemoteApi) -> bool:
+    def has_stand_in(self, remote: AggregatedApi) -> bool:
         """Whether there is a default backend for the group and version."""
         return remote.name in self._stand_ins
 
-    async def _find(self, remote: RemoteApi, target: URL) -> tuple[URL, str, ssl.SSLContext]:
+    async def _resolve_backend(self, remote: AggregatedApi, target: URL) -> tuple[URL, str, ssl.SSLContext]:
         """Returns the URL, the TLS server name and the TLS context for a request. Raises BackendUnavailable."""
         if any(step in (".", "..") for step in target.path.split("/")):
             raise BackendUnavailable("the path of the request must not contain . or ..", 400)
         try:
             name = f"{remote.service.get('name')}.{remote.service.get('namespace')}.svc"
-            host, port = await self._endpoint(remote)
-            context = _context(remote.ca_bundle, remote.skips_verification, self.identity)
+            host, port = await self._ready_endpoint(remote)
+            context = _build_tls_context(remote.ca_bundle, remote.skips_verification, self.identity)
         except WebhookFailed as error:
             stand_in = self._stand_ins.get(remote.name)
             if stand_in is None:
@@ -195,16 +195,18 @@ class Aggregator:
                     raise BackendNotRunning(str(error)) from error
                 raise BackendUnavailable("service unavailable") from error
             host, port, name = stand_in.host, stand_in.port, stand_in.server_name
-            context = _context_of(stand_in, self.identity)
+            context = _default_backend_tls_context(stand_in, self.identity)
         query = target.raw_query_string
         url = URL.build(scheme="https", host=host, port=port, path=target.raw_path, query_string=query, encoded=True)
         return url, name, context
 
-    async def _endpoint(self, remote: RemoteApi) -> tuple[str, int]:
+    async def _ready_endpoint(self, remote: AggregatedApi) -> tuple[str, int]:
         """Returns a ready endpoint of the Service. Raises WebhookFailed."""
         if not remote.is_declared:
             raise WebhookFailed("there is no APIService for it")
-        return await endpoint_of(self._looks, remote.service, self._choose, has_running_pods=self._has_running_pods)
+        return await resolve_service_endpoint(
+            self._looks, remote.service, self._choose, has_running_pods=self._has_running_pods
+        )
 
     async def close(self) -> None:
         """Closes the connections."""
@@ -212,7 +214,7 @@ class Aggregator:
             await self._session.close()
             self._session = None
 
-    def _open(self) -> aiohttp.ClientSession:
+    def _ensure_http_session(self) -> aiohttp.ClientSession:
         if self._session is None:
             connector = aiohttp.TCPConnector(limit=0)  # No limit, because watches keep their connections open.
             self._session = open_session(connector, auto_decompress=False, middlewares=(send_writes_once,))
@@ -226,28 +228,30 @@ def identity_headers(user: User) -> list[tuple[str, str]]:
         headers.append(("X-Remote-Uid", user.uid))
     headers += [("X-Remote-Group", group) for group in user.groups]
     # As upstream, keys are escaped, because header names allow fewer characters.
-    headers += [(f"X-Remote-Extra-{_key(key)}", value) for key, values in user.extra.items() for value in values]
+    headers += [
+        (f"X-Remote-Extra-{_escape_header_key(key)}", value) for key, values in user.extra.items() for value in values
+    ]
     return headers
 
 
-def _headers(headers: Iterable[tuple[str, str]], user: User, client: str) -> list[tuple[str, str]]:
-    return [*passed_on(headers, client).items(), *identity_headers(user)]
+def _forwarded_headers(headers: Iterable[tuple[str, str]], user: User, client: str) -> list[tuple[str, str]]:
+    return [*forwarded_request_headers(headers, client).items(), *identity_headers(user)]
 
 
-def _unreachable(error: Exception) -> BackendUnavailable:
+def _unreachable_error(error: Exception) -> BackendUnavailable:
     return BackendUnavailable(f"error trying to reach service: {str(error) or type(error).__name__}")
 
 
-def _key(text: str) -> str:
+def _escape_header_key(text: str) -> str:
     return quote(text, safe="")
 
 
-def _remote(document: Document) -> RemoteApi | None:
+def _parse_api_service(document: Document) -> AggregatedApi | None:
     spec = document.get("spec", {})
     if not spec.get("service") or not spec.get("group"):
         return None  # Served locally, as is the core group.
-    availability = condition(document)
-    return RemoteApi(
+    availability = find_available_condition(document)
+    return AggregatedApi(
         name=document["metadata"]["name"],
         group=spec["group"],
         version=spec["version"],
@@ -259,8 +263,8 @@ def _remote(document: Document) -> RemoteApi | None:
     )
 
 
-def _undeclared(group: str, version: str) -> RemoteApi:
-    return RemoteApi(
+def _default_backend_api(group: str, version: str) -> AggregatedApi:
+    return AggregatedApi(
         name=f"{version}.{group}",
         group=group,
         version=version,
@@ -274,20 +278,20 @@ def _undeclared(group: str, version: str) -> RemoteApi:
 
 
 @lru_cache(maxsize=64)
-def _context_of(stand_in: DefaultBackend, identity: tls.Identity | None) -> ssl.SSLContext:
-    context = stand_in.trust()
+def _default_backend_tls_context(stand_in: DefaultBackend, identity: tls.Identity | None) -> ssl.SSLContext:
+    context = stand_in.build_tls_context()
     if identity is not None:
-        tls.present(context, identity)
+        tls.set_reloading_certificate(context, identity)
     return context
 
 
 @lru_cache(maxsize=64)
-def _context(ca_bundle: str, skips_verification: bool, identity: tls.Identity | None) -> ssl.SSLContext:
+def _build_tls_context(ca_bundle: str, skips_verification: bool, identity: tls.Identity | None) -> ssl.SSLContext:
     """Returns the TLS context for one server. Raises WebhookFailed for an invalid bundle, OSError for our own files."""
-    context = trust(ca_bundle)
+    context = tls_context_for_bundle(ca_bundle)
     if skips_verification:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
     if identity is not None:
-        tls.present(context, identity)
+        tls.set_reloading_certificate(context, identity)
     return context

@@ -1,8 +1,8 @@
 """The controller of APIServices: registers local API groups, and checks the availability of aggregated API servers.
 
 Runs in every API server, as kube-aggregator's controllers do. The check reads the resource list of the group version,
-which discovery also shows (`remotes`). The condition Available is written when it changes, guarded by the revision of
-the APIService.
+which discovery also shows (`aggregated_discovery`). The condition Available is written when it changes, guarded by the
+revision of the APIService.
 """
 
 import asyncio
@@ -18,20 +18,20 @@ from yarl import URL
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, MERGE_PATCH, Request
+from minik8s.control.apiserver.aggregation.aggregated_discovery import AggregatedDiscovery, AggregatedGroupVersion
 from minik8s.control.apiserver.aggregation.aggregator import (
+    AggregatedApi,
     Aggregator,
     BackendNotRunning,
     BackendUnavailable,
-    RemoteApi,
 )
-from minik8s.control.apiserver.aggregation.remotes import RemoteResources, RemoteVersion
-from minik8s.control.apiserver.extensions.naming import set_condition
-from minik8s.control.apiserver.handler import Handler
+from minik8s.control.apiserver.extensions.crd_name_status import set_condition
+from minik8s.control.apiserver.handler import UserRequestHandler
 from minik8s.control.apiserver.request.users import SERVER
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.resource_registry import ServedResources, version_order
-from minik8s.control.apiserver.resources.apiservice import APISERVICES, AVAILABLE, condition
-from minik8s.control.apiserver.webhooks.webhook_client import ServiceReader, WebhookFailed, bounded
+from minik8s.control.apiserver.resource_registry import ServedResources, version_sort_key
+from minik8s.control.apiserver.resources.apiservice import APISERVICES, AVAILABLE, find_available_condition
+from minik8s.control.apiserver.webhooks.webhook_client import ServiceReader, WebhookFailed, read_bounded_body
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock, timestamp
@@ -67,8 +67,8 @@ class ApiServiceController:
         self,
         served: ServedResources,
         aggregator: Aggregator,
-        remotes: RemoteResources,
-        handler: Handler,
+        remotes: AggregatedDiscovery,
+        handler: UserRequestHandler,
         looks: ServiceReader,
         *,
         authentication: Mapping[str, str] | None = None,
@@ -89,10 +89,10 @@ class ApiServiceController:
     async def run(self) -> None:
         """Runs the controller until cancelled."""
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._follow())
+            group.create_task(self._watch_api_services())
             await self._look_for_ever()
 
-    async def _follow(self) -> None:
+    async def _watch_api_services(self) -> None:
         """Triggers a check when an APIService changes."""
         backoff = Backoff(self._rng, max_s=2.0)
         while True:
@@ -102,7 +102,7 @@ class ApiServiceController:
                 async for _ in watcher:
                     backoff.reset()
                     self.changed.set()
-            await sleep(backoff.next_s())
+            await sleep(backoff.next_delay_s())
 
     async def _look_for_ever(self) -> None:
         backoff = Backoff(self._rng, first_s=0.2, max_s=2.0)
@@ -112,65 +112,67 @@ class ApiServiceController:
             is_well = True
             try:
                 if self._authentication:
-                    await self._write_authentication()
+                    await self._write_auth_configmap()
                     self._authentication = {}
                 if generation != self._served.generation:
                     generation = self._served.generation
-                    await self._register()
-                remotes = self._aggregator.all()
+                    await self._sync_local_api_services()
+                remotes = self._aggregator.list_remote_apis()
                 for remote in remotes:
-                    is_well = await self._check(remote) and is_well
-                self._remotes.keep([remote.name for remote in remotes])
+                    is_well = await self._check_availability(remote) and is_well
+                self._remotes.retain_only([remote.name for remote in remotes])
             except StatusError as error:
                 log.info("cannot check APIServices yet; retrying", error=error.message)
                 is_well = False
             if is_well:
                 backoff.reset()
-            pause_s = CHECK_INTERVAL_S if is_well else backoff.next_s()
+            pause_s = CHECK_INTERVAL_S if is_well else backoff.next_delay_s()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(pause_s):
                     await self.changed.wait()
 
-    async def _write_authentication(self) -> None:
+    async def _write_auth_configmap(self) -> None:
         """Writes the ConfigMap by which aggregated API servers authenticate clients and this server, as upstream."""
         place = ("", "v1", "configmaps", "kube-system")
         name = "extension-apiserver-authentication"
         document = {"metadata": {"name": name}, "data": self._authentication}
-        await self._write(Request("create", *place, body=msgspec.json.encode(document)))
+        await self._write_ignoring_conflict(Request("create", *place, body=msgspec.json.encode(document)))
         body = msgspec.json.encode({"data": self._authentication})
-        await self._write(Request("patch", *place, name, body=body, content_type=MERGE_PATCH))
+        await self._write_ignoring_conflict(Request("patch", *place, name, body=body, content_type=MERGE_PATCH))
 
-    async def _register(self) -> None:
+    async def _sync_local_api_services(self) -> None:
         """Creates missing APIServices of local groups, and deletes those of removed custom resources."""
         listed = await self._handler.call(Request("list", *_PLACE))
         existing = {item["metadata"]["name"]: item for item in msgspec.json.decode(listed.body)["items"]}
-        desired = local_services(self._served)
+        desired = local_api_services(self._served)
         for name, document in desired.items():
             if name not in existing:
-                created = await self._write(Request("create", *_PLACE, body=msgspec.json.encode(document)))
+                created = await self._write_ignoring_conflict(
+                    Request("create", *_PLACE, body=msgspec.json.encode(document))
+                )
                 if created is not None:
-                    await self._judge(created, *_LOCAL)
+                    await self._write_available_condition(created, *_LOCAL)
         for name, item in existing.items():
             is_ours = (item["metadata"].get("labels") or {}).get(MANAGED) == "true"
             if is_ours and name not in desired:
-                await self._write(Request("delete", *_PLACE, name=name))
+                await self._write_ignoring_conflict(Request("delete", *_PLACE, name=name))
 
-    async def _check(self, remote: RemoteApi) -> bool:
+    async def _check_availability(self, remote: AggregatedApi) -> bool:
         """Checks one aggregated API server and writes the result. Returns whether it is available."""
-        problem = None if self._aggregator.has_stand_in(remote) else await self._service_fault(remote)
-        version = RemoteVersion(remote.group, remote.version, None)
+        problem = None if self._aggregator.has_stand_in(remote) else await self._backing_service_error(remote)
+        version = AggregatedGroupVersion(remote.group, remote.version, None)
         verdict = "all checks passed"
         if problem is None:
             try:
-                resources = await self._discover(remote)
-                version = replace(version, resources=resources, openapi_url=await self._find_openapi(remote))
+                resources = await self._discover_resources(remote)
+                version = replace(version, resources=resources, openapi_url=await self._find_openapi_url(remote))
             except BackendNotRunning as error:  # Stale discovery would block the deletion of namespaces.
                 version = replace(version, resources=())
                 verdict = f"not checked: {error}"
             except _FAILURES as error:
                 where = f"https://{remote.service.get('name')}.{remote.service.get('namespace')}.svc{remote.path}"
                 problem = "FailedDiscoveryCheck", f"failing or missing response from {where}: {error}"
-        self._remotes.put(remote.name, version)
+        self._remotes.store_check_result(remote.name, version)
         if not remote.is_declared:
             return problem is None
         if problem:
@@ -179,16 +181,16 @@ class ApiServiceController:
             await self._set_available(remote.name, "True", "Passed", verdict)
         return problem is None
 
-    async def _service_fault(self, remote: RemoteApi) -> tuple[str, str] | None:
-        return service_fault(
+    async def _backing_service_error(self, remote: AggregatedApi) -> tuple[str, str] | None:
+        return service_endpoints_error(
             remote.service,
             await self._looks.cached("services", remote.service["namespace"], remote.service["name"]),
             await self._looks.list("endpointslices", remote.service["namespace"]),
         )
 
-    async def _discover(self, remote: RemoteApi) -> Sequence[Document]:
+    async def _discover_resources(self, remote: AggregatedApi) -> Sequence[Document]:
         """Returns the resources of a group version from its server. Raises one of _FAILURES."""
-        status, document = await self._read(remote, remote.path)
+        status, document = await self._fetch_remote_document(remote, remote.path)
         if status != 200:
             raise ValueError(f"unexpected status {status}")
         resources = document.get("resources")
@@ -196,10 +198,10 @@ class ApiServiceController:
             raise ValueError("the response is not an APIResourceList")
         return [each for each in resources if isinstance(each, dict) and isinstance(each.get("name"), str)]
 
-    async def _find_openapi(self, remote: RemoteApi) -> str:
+    async def _find_openapi_url(self, remote: AggregatedApi) -> str:
         """Returns the URL of a group version's OpenAPI document, or "" if its server does not have one."""
         try:
-            status, index = await self._read(remote, "/openapi/v3")
+            status, index = await self._fetch_remote_document(remote, "/openapi/v3")
         except _FAILURES as error:
             log.info(
                 "cannot read the OpenAPI index of an aggregated API server", apiservice=remote.name, error=str(error)
@@ -211,9 +213,9 @@ class ApiServiceController:
         # Only requests below this path are forwarded to the server.
         return url if isinstance(url, str) and url.partition("?")[0] == f"/openapi/v3{remote.path}" else ""
 
-    async def _read(self, remote: RemoteApi, path: str) -> tuple[int, Document]:
+    async def _fetch_remote_document(self, remote: AggregatedApi, path: str) -> tuple[int, Document]:
         """Returns (status, document) for a path of another server; the document may be {}. Raises one of _FAILURES."""
-        response = await self._aggregator.ask(
+        response = await self._aggregator.forward_request(
             remote,
             SERVER,
             method="GET",
@@ -222,25 +224,25 @@ class ApiServiceController:
             timeout_s=CHECK_TIMEOUT_S,
         )
         async with response:
-            body = await bounded(response)
+            body = await read_bounded_body(response)
         document = msgspec.json.decode(body) if response.status == 200 else None
         return response.status, document if isinstance(document, dict) else {}
 
     async def _set_available(self, name: str, status: str, reason: str, message: str) -> None:
         response = await self._handler.call(Request("get", *_PLACE, name=name))
         document: Document = msgspec.json.decode(response.body)
-        await self._judge(document, status, reason, message)
+        await self._write_available_condition(document, status, reason, message)
 
-    async def _judge(self, document: Document, status: str, reason: str, message: str) -> None:
+    async def _write_available_condition(self, document: Document, status: str, reason: str, message: str) -> None:
         """Writes the condition Available, if it has changed."""
-        before = condition(document)
+        before = find_available_condition(document)
         if before and (before["status"], before.get("reason"), before.get("message")) == (status, reason, message):
             return
         set_condition(document, AVAILABLE, status, reason, message, timestamp(self._clock))
         name, body = document["metadata"]["name"], msgspec.json.encode(document)
-        await self._write(Request("update", *_PLACE, name=name, subresource="status", body=body))
+        await self._write_ignoring_conflict(Request("update", *_PLACE, name=name, subresource="status", body=body))
 
-    async def _write(self, request: Request) -> Document | None:
+    async def _write_ignoring_conflict(self, request: Request) -> Document | None:
         """Returns the written object, or None if another API server was faster."""
         try:
             written: Document = msgspec.json.decode((await self._handler.call(request)).body)
@@ -251,14 +253,14 @@ class ApiServiceController:
         return written
 
 
-def local_condition(now: str) -> Document:
+def local_available_condition(now: str) -> Document:
     """Returns the condition Available of the APIService of a local API group."""
     document: Document = {}
     set_condition(document, AVAILABLE, *_LOCAL, now)
-    return condition(document) or {}
+    return find_available_condition(document) or {}
 
 
-def local_services(served: ServedResources) -> dict[str, Document]:
+def local_api_services(served: ServedResources) -> dict[str, Document]:
     """Returns the APIServices of the local API groups, by name. Built-in groups have the highest priorities."""
     services: dict[str, Document] = {}
     places = list(dict.fromkeys((each.group, each.version, each.custom is not None) for each in served.all))
@@ -268,7 +270,9 @@ def local_services(served: ServedResources) -> dict[str, Document]:
         if not is_custom:
             group_priority = _BUILTIN_FIRST - _BUILTIN_STEP * groups.index(group)
             versions = sorted(
-                (other_version for each, other_version, _ in places if each == group), key=version_order, reverse=True
+                (other_version for each, other_version, _ in places if each == group),
+                key=version_sort_key,
+                reverse=True,
             )
             version_priority = 15 * (versions.index(version) + 1)
         name = f"{version}.{group}"
@@ -280,7 +284,9 @@ def local_services(served: ServedResources) -> dict[str, Document]:
     return services
 
 
-def service_fault(reference: Document, service: Document | None, slices: Sequence[Document]) -> tuple[str, str] | None:
+def service_endpoints_error(
+    reference: Document, service: Document | None, slices: Sequence[Document]
+) -> tuple[str, str] | None:
     """Returns (reason, message) if a Service has no ready endpoint, as upstream's availability controller. Pure."""
     namespace, name, number = reference["namespace"], reference["name"], reference.get("port", 443)
     where = f'service/{name} in "{namespace}"'

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.kit.crypto.tls import trusting
+from minik8s.kit.crypto.tls import context_trusting_ca
 
 
 class DefaultBackend(msgspec.Struct, frozen=True):
@@ -20,6 +20,6 @@ class DefaultBackend(msgspec.Struct, frozen=True):
     server_name: str  # in its certificate
     ca_file: Path
 
-    def trust(self) -> ssl.SSLContext:
+    def build_tls_context(self) -> ssl.SSLContext:
         """Returns a TLS context that only trusts this CA. Raises OSError."""
-        return trusting(cafile=str(self.ca_file))
+        return context_trusting_ca(cafile=str(self.ca_file))

@@ -8,31 +8,31 @@ from yarl import URL
 from minik8s.api import errors
 from minik8s.api.request import JSON, Request, Response
 from minik8s.api.syntax.names import path_segment_name
-from minik8s.control.apiserver.aggregation.aggregator import Aggregator, BackendUnavailable, RemoteApi
+from minik8s.control.apiserver.aggregation.aggregator import AggregatedApi, Aggregator, BackendUnavailable
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.resource_registry import ServedResources
-from minik8s.control.apiserver.webhooks.webhook_client import WebhookFailed, bounded
+from minik8s.control.apiserver.webhooks.webhook_client import WebhookFailed, read_bounded_body
 
 _READS = frozenset({"get", "list"})
 
 
-class RemoteReads:
+class AggregatedApiReader:
     """Handles get and list requests for resources of aggregated API servers."""
 
     def __init__(self, aggregator: Aggregator, served: ServedResources) -> None:
         self._aggregator = aggregator
         self._served = served
 
-    def find(self, request: Request) -> RemoteApi | None:
+    def find_server(self, request: Request) -> AggregatedApi | None:
         """Returns the aggregated API server for a request, or None. Local resources take precedence."""
         if not request.group or request.verb not in _READS:
             return None
-        if self._served.serves(f"{request.group}/{request.version}"):
+        if self._served.serves_group_version(f"{request.group}/{request.version}"):
             return None
-        return self._aggregator.find(request.group, request.version)
+        return self._aggregator.find_remote_api(request.group, request.version)
 
-    async def read(self, remote: RemoteApi, user: User, request: Request) -> Response:
-        """Returns the server's response. Raises StatusError: the server's error, ServiceUnavailable or BadRequest.
+    async def read(self, remote: AggregatedApi, user: User, request: Request) -> Response:
+        """Returns the server's response. Raises StatusError: the server's error, ServiceUnavailable or InvalidCsr.
 
         Authorization has checked verb and names, so a request whose path would mean something else is rejected.
         """
@@ -41,9 +41,11 @@ class RemoteReads:
             raise errors.bad_request(f"cannot {request.verb} {request.resource} named {request.name!r}")
         target = URL.build(path=request.path, query=dict(request.query))
         try:
-            response = await self._aggregator.ask(remote, user, method="GET", target=target, headers=[("Accept", JSON)])
+            response = await self._aggregator.forward_request(
+                remote, user, method="GET", target=target, headers=[("Accept", JSON)]
+            )
             async with response:
-                body = await bounded(response)
+                body = await read_bounded_body(response)
         except (BackendUnavailable, WebhookFailed) as error:
             raise errors.service_unavailable(str(error)) from error
         if response.status >= 400:

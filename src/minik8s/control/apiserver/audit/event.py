@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.encoding import yaml_body
-from minik8s.api.fault_injection.request_filter import name_in
+from minik8s.api.fault_injection.request_filter import object_name_from_body
 from minik8s.api.request import JSON
 from minik8s.control.apiserver.audit.policy import LEVEL_NAMES, AuditDecision, AuditLevel
 from minik8s.control.apiserver.request.authorization import Attributes
@@ -20,7 +20,7 @@ _encode = msgspec.json.Encoder().encode
 _decode = msgspec.json.Decoder().decode
 
 
-class Origin(msgspec.Struct, frozen=True):
+class RequestOrigin(msgspec.Struct, frozen=True):
     """The URI, client addresses and user agent of a request."""
 
     uri: str
@@ -35,7 +35,7 @@ class AuditedRequest(msgspec.Struct, frozen=True):
     stage: str
     ruling: AuditDecision
     intent: Attributes
-    origin: Origin
+    origin: RequestOrigin
     received: str  # both as metav1.MicroTime
     now: str
     code: int = 0  # 0: no response yet
@@ -51,7 +51,7 @@ class AuditedRequest(msgspec.Struct, frozen=True):
         return 1000 + len(self.request_body) + len(self.response_body)
 
 
-def encode(note: AuditedRequest) -> bytes:
+def encode_audit_event(note: AuditedRequest) -> bytes:
     """Returns the event as a line of JSON."""
     intent, level = note.intent, note.ruling.level
     caller = intent.user.impersonator or intent.user
@@ -63,21 +63,21 @@ def encode(note: AuditedRequest) -> bytes:
         "stage": note.stage,
         "requestURI": note.origin.uri,
         "verb": intent.verb,
-        "user": _user(caller),
+        "user": _user_info(caller),
     }
     if caller is not intent.user:
-        document["impersonatedUser"] = _user(intent.user)
+        document["impersonatedUser"] = _user_info(intent.user)
     document["sourceIPs"] = list(note.origin.source_ips)
     if note.origin.user_agent:
         document["userAgent"] = note.origin.user_agent
-    if intent.is_resource:
-        document["objectRef"] = _reference(note)
+    if intent.is_resource_request:
+        document["objectRef"] = _object_reference(note)
     if note.code:
         status = {key: note.status[key] for key in ("status", "message", "reason", "details") if key in note.status}
         document["responseStatus"] = {"metadata": {}} | status | {"code": note.code}
-    if level >= AuditLevel.REQUEST and (body := _body(note.request_body, note.content_type, note.ruling)):
+    if level >= AuditLevel.REQUEST and (body := _decode_body(note.request_body, note.content_type, note.ruling)):
         document["requestObject"] = body
-    if level >= AuditLevel.REQUEST_RESPONSE and (body := _body(note.response_body, JSON, note.ruling)):
+    if level >= AuditLevel.REQUEST_RESPONSE and (body := _decode_body(note.response_body, JSON, note.ruling)):
         document["responseObject"] = body
     document["requestReceivedTimestamp"] = note.received
     document["stageTimestamp"] = note.now
@@ -86,10 +86,10 @@ def encode(note: AuditedRequest) -> bytes:
     try:
         return _encode(document) + b"\n"
     except UnicodeEncodeError:  # Headers or paths with invalid UTF-8 are logged too.
-        return _encode(_as_text(document)) + b"\n"
+        return _encode(_replace_unencodable(document)) + b"\n"
 
 
-def _user(user: User) -> dict[str, Any]:
+def _user_info(user: User) -> dict[str, Any]:
     document: dict[str, Any] = {"username": user.name}
     if user.uid:
         document["uid"] = user.uid
@@ -99,10 +99,10 @@ def _user(user: User) -> dict[str, Any]:
     return document
 
 
-def _reference(note: AuditedRequest) -> dict[str, str]:
+def _object_reference(note: AuditedRequest) -> dict[str, str]:
     intent, name = note.intent, note.intent.name
     if intent.verb == "create" and not name:  # As upstream: from the object that was sent.
-        name = name_in(note.request_body, note.content_type)
+        name = object_name_from_body(note.request_body, note.content_type)
     pairs = {
         "resource": intent.resource,
         "namespace": intent.namespace,
@@ -114,13 +114,13 @@ def _reference(note: AuditedRequest) -> dict[str, str]:
     return {key: value for key, value in pairs.items() if value}
 
 
-def _body(body: bytes, content_type: str, ruling: AuditDecision) -> Any:
+def _decode_body(body: bytes, content_type: str, ruling: AuditDecision) -> Any:
     """Returns a body as a JSON value, or None if it is empty or invalid."""
     if not body:
         return None
     try:
         if "yaml" in content_type:
-            document = yaml_body.load(body)
+            document = yaml_body.decode_yaml(body)
         elif not ruling.omit_managed_fields and b"\n" not in body:
             return msgspec.json.decode(body, type=msgspec.Raw)
         else:
@@ -134,12 +134,12 @@ def _body(body: bytes, content_type: str, ruling: AuditDecision) -> Any:
     return document
 
 
-def _as_text(value: Any) -> Any:
+def _replace_unencodable(value: Any) -> Any:
     """Replaces characters that cannot be encoded by `?`."""
     if isinstance(value, str):
         return value.encode(errors="replace").decode()
     if isinstance(value, Mapping):
-        return {_as_text(key): _as_text(each) for key, each in value.items()}
+        return {_replace_unencodable(key): _replace_unencodable(each) for key, each in value.items()}
     if isinstance(value, list | tuple):
-        return [_as_text(each) for each in value]
+        return [_replace_unencodable(each) for each in value]
     return value

@@ -19,7 +19,7 @@ _MEBIBYTE = 1024 * 1024
 _STAMP = "%Y-%m-%dT%H-%M-%S"
 
 
-class FileConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class AuditFileConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """The path of the audit log, and the limits for rotation. As kube-apiserver's flags; 0 is no limit."""
 
     path: str  # "-" is standard output, which is not rotated
@@ -31,7 +31,7 @@ class FileConfig(DataclassCompatible, msgspec.Struct, frozen=True):
 class AuditFile:
     """Writes, rotates and deletes the audit log files. All methods raise OSError."""
 
-    def __init__(self, config: FileConfig) -> None:
+    def __init__(self, config: AuditFileConfig) -> None:
         self._config = config
         self._path = Path(config.path)
         self._descriptor = -1
@@ -53,7 +53,7 @@ class AuditFile:
             self.open()
         limit = self._config.size_mb_max * _MEBIBYTE
         if limit and self._size_bytes and self._size_bytes + len(lines) > limit and self._config.path != "-":
-            self._turn_over(now_s)
+            self._rotate_file(now_s)
         view = memoryview(lines)
         while view:
             written = os.write(self._descriptor, view)
@@ -66,17 +66,17 @@ class AuditFile:
             os.close(self._descriptor)
         self._descriptor = -1
 
-    def _turn_over(self, now_s: float) -> None:
+    def _rotate_file(self, now_s: float) -> None:
         self.close()
         now = datetime.fromtimestamp(now_s, UTC)
         stamp = f"{now.strftime(_STAMP)}.{now.microsecond // 1000:03d}"
         self._path.rename(self._path.with_name(f"{self._path.stem}-{stamp}{self._path.suffix}"))
         self.open()
-        for old in self._superfluous(now):
+        for old in self._expired_backups(now):
             with suppress(FileNotFoundError):
                 old.unlink()
 
-    def _superfluous(self, now: datetime) -> list[Path]:
+    def _expired_backups(self, now: datetime) -> list[Path]:
         """Returns the rotated files beyond the limits on number and age."""
         name = re.compile(rf"{re.escape(self._path.stem)}-(\d{{4}}-\d\d-\d\dT\d\d-\d\d-\d\d)\.\d{{3}}")
         rotated = []

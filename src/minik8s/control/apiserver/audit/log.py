@@ -1,8 +1,9 @@
 """The audit log: applies the audit policy to requests, queues their events, and writes them in the background.
 
 Called by `request_lifecycle` around every request. The queue holds `notes_max` events or `bytes_max` bytes. When it is
-full, new requests wait (`room`), as in kube-apiserver's blocking mode. If the file cannot be written (disk full),
-events are dropped, counted and logged, and requests proceed. `webhook` gets the same events in its own buffer.
+full, new requests wait (`wait_for_queue_space`), as in kube-apiserver's blocking mode. If the file cannot be written
+(disk full), events are dropped, counted and logged, and requests proceed. `webhook` gets the same events in its own
+buffer.
 """
 
 import asyncio
@@ -15,8 +16,8 @@ from dataclasses import dataclass, field
 import msgspec
 from prometheus_client import CollectorRegistry, Counter
 
-from minik8s.control.apiserver.audit.event import AuditedRequest, Origin, encode
-from minik8s.control.apiserver.audit.file import AuditFile, FileConfig
+from minik8s.control.apiserver.audit.event import AuditedRequest, RequestOrigin, encode_audit_event
+from minik8s.control.apiserver.audit.file import AuditFile, AuditFileConfig
 from minik8s.control.apiserver.audit.policy import LEVEL_NAMES, AuditDecision, AuditLevel, AuditPolicy
 from minik8s.control.apiserver.audit.webhook import AuditWebhook
 from minik8s.control.apiserver.request.authorization import Attributes
@@ -36,7 +37,7 @@ class AuditConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """The configuration of the audit log: policy, file, webhook and queue limits."""
 
     policy: AuditPolicy
-    file: FileConfig | None
+    file: AuditFileConfig | None
     notes_max: int = 10_000
     bytes_max: int = 64 * 1024 * 1024
     webhook: WebhookConfig | None = None
@@ -49,7 +50,7 @@ class RequestAudit:
     audit_id: str
     ruling: AuditDecision
     intent: Attributes
-    origin: Origin
+    origin: RequestOrigin
     received: str
     request_body: bytes = b""
     content_type: str = ""
@@ -58,12 +59,12 @@ class RequestAudit:
     annotations: Mapping[str, str] = field(default_factory=dict)  # shared with the request
 
     @property
-    def wants_request(self) -> bool:
+    def logs_request_body(self) -> bool:
         """Whether the request body is logged."""
         return self.ruling.level >= AuditLevel.REQUEST
 
     @property
-    def wants_response(self) -> bool:
+    def logs_response_body(self) -> bool:
         """Whether the response body is logged."""
         return self.ruling.level >= AuditLevel.REQUEST_RESPONSE
 
@@ -93,19 +94,19 @@ class AuditLog:
             "apiserver_audit_error_total", "Events that could not be written.", ("plugin",), registry=registry
         )
 
-    def begin(self, intent: Attributes, origin: Origin, audit_id: str) -> RequestAudit | None:
+    def begin_request_audit(self, intent: Attributes, origin: RequestOrigin, audit_id: str) -> RequestAudit | None:
         """Starts the audit of a request. Returns None if the policy does not log it."""
-        ruling = self._config.policy.decide(intent)
+        ruling = self._config.policy.evaluate_request(intent)
         self._levels.labels(LEVEL_NAMES[ruling.level]).inc()
         if ruling.level is AuditLevel.NONE:
             return None
         return RequestAudit(audit_id, ruling, intent, origin, micro_timestamp(self._clock))
 
-    async def room(self) -> None:
+    async def wait_for_queue_space(self) -> None:
         """Waits until the queue has room for the events of another request."""
         await self._has_room.wait()
 
-    def note(self, trail: RequestAudit, stage: str, code: int = 0) -> None:
+    def record_stage(self, trail: RequestAudit, stage: str, code: int = 0) -> None:
         """Queues the event for one stage of a request."""
         if stage in trail.ruling.omit_stages:
             return
@@ -132,7 +133,7 @@ class AuditLog:
             self._has_room.clear()
 
     @contextlib.asynccontextmanager
-    async def writing(self) -> AsyncIterator[None]:
+    async def run_background_writer(self) -> AsyncIterator[None]:
         """Writes events within the block, and the remaining ones at its end.
 
         Raises StartError if the file cannot be opened.
@@ -142,11 +143,11 @@ class AuditLog:
                 try:
                     await asyncio.to_thread(self._file.open)
                 except OSError as error:
-                    raise StartError(f"cannot write the audit log {self._path}: {error.strerror}") from error
+                    raise StartError(f"cannot write the audit log {self._log_file_path}: {error.strerror}") from error
                 stack.callback(self._file.close)
             if self._webhook:
-                await stack.enter_async_context(self._webhook.sending())
-            writer = asyncio.ensure_future(self._write())
+                await stack.enter_async_context(self._webhook.run_background_sender())
+            writer = asyncio.ensure_future(self._run_write_loop())
             try:
                 yield
             finally:
@@ -155,10 +156,10 @@ class AuditLog:
                 await writer
 
     @property
-    def _path(self) -> str:
+    def _log_file_path(self) -> str:
         return self._config.file.path if self._config.file else ""
 
-    async def _write(self) -> None:
+    async def _run_write_loop(self) -> None:
         while not self._ends or self._queue:
             await self._filled.wait()
             await self._write_batch()
@@ -173,7 +174,7 @@ class AuditLog:
         lines: list[bytes] = []
 
         def write() -> None:
-            lines.extend(map(encode, batch))
+            lines.extend(map(encode_audit_event, batch))
             if self._file:
                 self._file.write(b"".join(lines), now_s)
 
@@ -185,11 +186,11 @@ class AuditLog:
             log.error(
                 "cannot write audit events; dropping them",
                 count=len(batch),
-                path=self._path,
+                path=self._log_file_path,
                 error=str(error),
             )
         finally:
             self._bytes -= sum(note.size_bytes for note in batch)
             self._has_room.set()
         if self._webhook:
-            self._webhook.add(lines)
+            self._webhook.buffer_events(lines)

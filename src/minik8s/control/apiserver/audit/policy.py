@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.encoding import config_files
-from minik8s.api.syntax.names import dns_subdomain_faults
+from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.control.apiserver.request.authorization import Attributes
 
 STAGES = ("RequestReceived", "ResponseStarted", "ResponseComplete", "Panic")
@@ -35,7 +35,7 @@ _LEVELS = {
 LEVEL_NAMES = {level: name for name, level in _LEVELS.items()}
 
 
-class _GivenResources(msgspec.Struct, frozen=True):
+class _FileGroupResources(msgspec.Struct, frozen=True):
     """The resources of one API group, in a rule of the policy file."""
 
     group: str = ""
@@ -43,27 +43,27 @@ class _GivenResources(msgspec.Struct, frozen=True):
     resourceNames: tuple[str, ...] = ()
 
 
-class _GivenRule(msgspec.Struct, frozen=True):
+class _FilePolicyRule(msgspec.Struct, frozen=True):
     """One rule of the policy file."""
 
     level: str = ""
     users: tuple[str, ...] = ()
     userGroups: tuple[str, ...] = ()
     verbs: tuple[str, ...] = ()
-    resources: tuple[_GivenResources, ...] = ()
+    resources: tuple[_FileGroupResources, ...] = ()
     namespaces: tuple[str, ...] = ()
     nonResourceURLs: tuple[str, ...] = ()
     omitStages: tuple[str, ...] = ()
     omitManagedFields: bool | None = None
 
 
-class _File(msgspec.Struct, frozen=True):
+class _PolicyFile(msgspec.Struct, frozen=True):
     """The content of an audit policy file."""
 
     apiVersion: str
     kind: str
     metadata: dict[str, Any] = {}
-    rules: tuple[_GivenRule, ...] = ()
+    rules: tuple[_FilePolicyRule, ...] = ()
     omitStages: tuple[str, ...] = ()
     omitManagedFields: bool = False
 
@@ -116,14 +116,16 @@ class AuditRule(msgspec.Struct, frozen=True):
         user = intent.user
         if self.users and user.name not in self.users:
             return False
-        if self.groups and not any(user.is_in(group) for group in self.groups):
+        if self.groups and not any(user.is_in_group(group) for group in self.groups):
             return False
         if self.verbs and intent.verb not in self.verbs:
             return False
         if self.namespaces or self.resources:
-            return intent.is_resource and self._matches_resource(intent)
+            return intent.is_resource_request and self._matches_resource(intent)
         if self.paths:
-            return not intent.is_resource and any(_covers(path, intent.path) for path in self.paths)
+            return not intent.is_resource_request and any(
+                _url_pattern_matches(path, intent.path) for path in self.paths
+            )
         return True
 
     def _matches_resource(self, intent: Attributes) -> bool:
@@ -137,7 +139,7 @@ class AuditPolicy(msgspec.Struct, frozen=True):
 
     rules: tuple[AuditRule, ...]
 
-    def decide(self, intent: Attributes) -> AuditDecision:
+    def evaluate_request(self, intent: Attributes) -> AuditDecision:
         """Returns the decision about a request."""
         return next((rule.ruling for rule in self.rules if rule.matches(intent)), AuditDecision(AuditLevel.NONE))
 
@@ -145,41 +147,42 @@ class AuditPolicy(msgspec.Struct, frozen=True):
 def parse(document: Any) -> AuditPolicy:
     """Returns the policy in a document. Raises ValueError with the path and the error.
 
-    As upstream, the kind may be missing, and unknown fields are ignored: see `unknown`.
+    As upstream, the kind may be missing, and unknown fields are ignored: see `unknown_field_paths`.
     """
     if isinstance(document, dict) and document.get("apiVersion") and not document.get("kind"):
         document = document | {"kind": "Policy"}
     config_files.check_kind(document, "audit.k8s.io/v1 Policy")
-    file = config_files.convert(document, _File)
+    file = config_files.convert_to_model(document, _PolicyFile)
     if not file.rules:
         raise ValueError("rules: Required value: a policy without rules writes nothing")
-    omit_stages = _stages(file.omitStages, "omitStages")
+    omit_stages = _parse_stages(file.omitStages, "omitStages")
     return AuditPolicy(
         tuple(
-            _rule(rule, f"rules[{index}]", omit_stages, file.omitManagedFields) for index, rule in enumerate(file.rules)
+            _parse_rule(rule, f"rules[{index}]", omit_stages, file.omitManagedFields)
+            for index, rule in enumerate(file.rules)
         )
     )
 
 
-def unknown(document: Mapping[str, Any]) -> list[str]:
+def unknown_field_paths(document: Mapping[str, Any]) -> list[str]:
     """Returns the paths of unknown fields, which may be misspelled conditions."""
     rules = document.get("rules") or ()
-    places: list[tuple[str, Any, type[msgspec.Struct]]] = [("", document, _File)]
+    places: list[tuple[str, Any, type[msgspec.Struct]]] = [("", document, _PolicyFile)]
     for at, rule in enumerate(rules):
-        places.append((f"rules[{at}].", rule, _GivenRule))
+        places.append((f"rules[{at}].", rule, _FilePolicyRule))
         places += [
-            (f"rules[{at}].resources[{index}].", entry, _GivenResources)
+            (f"rules[{at}].resources[{index}].", entry, _FileGroupResources)
             for index, entry in enumerate(rule.get("resources") or ())
         ]
     return [f"{path}{name}" for path, fields, type_ in places for name in fields if name not in type_.__struct_fields__]
 
 
-def _rule(rule: _GivenRule, where: str, omit_stages: frozenset[str], omit_managed_fields: bool) -> AuditRule:
+def _parse_rule(rule: _FilePolicyRule, where: str, omit_stages: frozenset[str], omit_managed_fields: bool) -> AuditRule:
     level = _LEVELS.get(rule.level)
     if level is None:
         raise ValueError(f"{where}.level: Unsupported value: {rule.level!r}: one of {', '.join(_LEVELS)}")
     for each in rule.resources:
-        if each.group not in ("", "*") and (errors := dns_subdomain_faults(each.group)):
+        if each.group not in ("", "*") and (errors := dns_subdomain_errors(each.group)):
             raise ValueError(f"{where}.resources.group: Invalid value: {each.group!r}: {','.join(errors)}")
         if each.resourceNames and not each.resources:
             raise ValueError(f"{where}.resources.resourceNames: using resourceNames requires at least one resource")
@@ -192,7 +195,7 @@ def _rule(rule: _GivenRule, where: str, omit_stages: frozenset[str], omit_manage
         raise ValueError(f"{where}: rules cannot apply to both regular resources and non-resource URLs")
     is_omitted = omit_managed_fields if rule.omitManagedFields is None else rule.omitManagedFields
     return AuditRule(
-        AuditDecision(level, omit_stages | _stages(rule.omitStages, f"{where}.omitStages"), is_omitted),
+        AuditDecision(level, omit_stages | _parse_stages(rule.omitStages, f"{where}.omitStages"), is_omitted),
         users=rule.users,
         groups=rule.userGroups,
         verbs=rule.verbs,
@@ -202,12 +205,12 @@ def _rule(rule: _GivenRule, where: str, omit_stages: frozenset[str], omit_manage
     )
 
 
-def _stages(stages: tuple[str, ...], where: str) -> frozenset[str]:
+def _parse_stages(stages: tuple[str, ...], where: str) -> frozenset[str]:
     for stage in stages:
         if stage not in STAGES:
             raise ValueError(f"{where}: Unsupported value: {stage!r}: one of {', '.join(STAGES)}")
     return frozenset(stages)
 
 
-def _covers(pattern: str, path: str) -> bool:
+def _url_pattern_matches(pattern: str, path: str) -> bool:
     return pattern in ("*", path) or (pattern.endswith("*") and path.startswith(pattern[:-1]))

@@ -32,20 +32,20 @@ class AuditWebhook:
         self._filled = asyncio.Event()
         self._ending = asyncio.Event()
 
-    def add(self, events: Sequence[bytes]) -> None:
+    def buffer_events(self, events: Sequence[bytes]) -> None:
         """Buffers events, each of which is a JSON object."""
         for index, event in enumerate(events):
             if len(self._buffer) >= BUFFER_EVENTS_MAX or self._bytes >= _BUFFER_BYTES_MAX:
-                self._drop(len(events) - index, "the buffer is full")
+                self._report_dropped_events(len(events) - index, "the buffer is full")
                 break
             self._buffer.append(event)
             self._bytes += len(event)
         self._filled.set()
 
     @contextlib.asynccontextmanager
-    async def sending(self) -> AsyncIterator[None]:
+    async def run_background_sender(self) -> AsyncIterator[None]:
         """Sends events within the block, and the remaining ones at its end."""
-        sender = asyncio.ensure_future(self._send())
+        sender = asyncio.ensure_future(self._run_send_loop())
         try:
             yield
         finally:
@@ -59,7 +59,7 @@ class AuditWebhook:
             finally:
                 await self._webhook.close()
 
-    async def _send(self) -> None:
+    async def _run_send_loop(self) -> None:
         while self._buffer or not self._ending.is_set():
             await self._filled.wait()
             if len(self._buffer) < _BATCH_EVENTS_MAX:
@@ -76,10 +76,10 @@ class AuditWebhook:
     async def _send_batch(self, batch: Sequence[bytes]) -> None:
         head = b'{"kind":"EventList","apiVersion":"audit.k8s.io/v1","metadata":{},"items":['
         try:
-            await self._webhook.notify(head + b",".join(event.rstrip() for event in batch) + b"]}")
+            await self._webhook.post_document(head + b",".join(event.rstrip() for event in batch) + b"]}")
         except WebhookUnavailable as error:
-            self._drop(len(batch), str(error))
+            self._report_dropped_events(len(batch), str(error))
 
-    def _drop(self, count: int, why: str) -> None:
+    def _report_dropped_events(self, count: int, why: str) -> None:
         self._on_drop(count)
         log.error("cannot send audit events to the webhook; dropping them", count=count, error=why)

@@ -26,7 +26,7 @@ class VerifiedToken(msgspec.Struct, frozen=True):
 class TokenAuthenticator(Protocol):
     """Authenticates one type of bearer token."""
 
-    async def read(self, token: str, audiences: Sequence[str], /) -> VerifiedToken | None:
+    async def authenticate(self, token: str, audiences: Sequence[str], /) -> VerifiedToken | None:
         """Returns the user of a token for any of `audiences`, or None for other token types. Raises
         InvalidCredentials.
         """
@@ -36,6 +36,6 @@ class TokenAuthenticator(Protocol):
 class RequestAuthenticator(Protocol):
     """Authenticates a request by other means than a token, such as a client certificate."""
 
-    def read(self, credentials: RequestCredentials, /) -> User | None:
+    def authenticate(self, credentials: RequestCredentials, /) -> User | None:
         """Returns the user, or None if the request has no such credentials. Raises InvalidCredentials."""
         ...

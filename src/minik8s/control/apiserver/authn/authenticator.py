@@ -46,8 +46,8 @@ class Authenticator(msgspec.Struct, frozen=True):
     closing: Sequence[Callable[[], Awaitable[None]]] = ()  # called when the API server stops
 
     async def authenticate(self, credentials: RequestCredentials) -> User:
-        """Returns the user of a request. Raises StatusError Unauthorized; for impersonation Forbidden, BadRequest."""
-        user = await self._caller(credentials)
+        """Returns the user of a request. Raises StatusError Unauthorized; for impersonation Forbidden, InvalidCsr."""
+        user = await self._identify_caller(credentials)
         return await self.impersonation.apply(user, credentials) if self.impersonation else user
 
     async def close(self) -> None:
@@ -55,33 +55,33 @@ class Authenticator(msgspec.Struct, frozen=True):
         for close in self.closing:
             await close()
 
-    async def review(self, token: str, audiences: Sequence[str] = ()) -> VerifiedToken:
+    async def review_token(self, token: str, audiences: Sequence[str] = ()) -> VerifiedToken:
         """Returns the user of a token for any of `audiences`, by default those of this API. Raises
         InvalidCredentials.
         """
         reasons = []
         for reader in self.tokens:
             try:
-                verified = await reader.read(token, tuple(audiences) or self.audiences)
+                verified = await reader.authenticate(token, tuple(audiences) or self.audiences)
             except InvalidCredentials as refused:
                 reasons.append(str(refused))
                 continue
             if verified:
-                return VerifiedToken(verified.user.authenticated(), verified.audiences)
+                return VerifiedToken(verified.user.with_authenticated_group(), verified.audiences)
         raise InvalidCredentials(", ".join(reasons))  # Without reasons, no reader recognized the token.
 
-    async def _caller(self, credentials: RequestCredentials) -> User:
+    async def _identify_caller(self, credentials: RequestCredentials) -> User:
         reasons = []
         for reader in (self.front_proxy, self.certificates):
             try:
-                if reader and (user := reader.read(credentials)):
-                    return user.authenticated()
+                if reader and (user := reader.authenticate(credentials)):
+                    return user.with_authenticated_group()
             except InvalidCredentials as refused:  # As upstream: other credentials of the request may be valid.
                 reasons.append(str(refused))
         token = bearer_token(credentials)
         if token is not None:
             try:
-                return (await self.review(token)).user
+                return (await self.review_token(token)).user
             except InvalidCredentials as refused:
                 reasons.append(str(refused))
         if reasons:

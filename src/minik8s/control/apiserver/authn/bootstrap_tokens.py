@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 import msgspec
 
 from minik8s.control.apiserver.authn.authentication_methods import InvalidCredentials, VerifiedToken
-from minik8s.control.apiserver.authn.service_account_tokens import Objects
+from minik8s.control.apiserver.authn.service_account_tokens import ObjectGetter
 from minik8s.control.apiserver.request.users import User
 from minik8s.kit.time.clock import Clock
 
@@ -24,13 +24,13 @@ _GROUP = "system:bootstrappers"
 _EXTRA_GROUP = re.compile(r"system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]")
 
 
-class BootstrapTokens(msgspec.Struct, frozen=True):
+class BootstrapTokenAuthenticator(msgspec.Struct, frozen=True):
     """Authenticates bootstrap tokens by their Secrets."""
 
-    objects: Objects
+    objects: ObjectGetter
     clock: Clock
 
-    async def read(self, token: str, audiences: Sequence[str]) -> VerifiedToken | None:
+    async def authenticate(self, token: str, audiences: Sequence[str]) -> VerifiedToken | None:
         """Returns the user `system:bootstrap:ID`, or None for other token types. Raises InvalidCredentials,
         StatusError.
         """
@@ -41,7 +41,7 @@ class BootstrapTokens(msgspec.Struct, frozen=True):
         secret = await self.objects.cached("secrets", "kube-system", f"bootstrap-token-{identifier}")
         if secret is None or secret.get("type") != BOOTSTRAP_TYPE or "deletionTimestamp" in secret["metadata"]:
             raise InvalidCredentials("no such bootstrap token")
-        data = {name: _text(value) for name, value in secret.get("data", {}).items()}
+        data = {name: _decode_base64(value) for name, value in secret.get("data", {}).items()}
         is_same = hmac.compare_digest(data.get("token-secret", "").encode(), secret_part.encode())
         if not is_same or data.get("token-id") != identifier:
             raise InvalidCredentials("no such bootstrap token")
@@ -66,7 +66,7 @@ def _has_expired(expiration: str, now_s: float) -> bool:
     return (time if time.tzinfo else time.replace(tzinfo=UTC)).timestamp() <= now_s
 
 
-def _text(encoded: object) -> str:
+def _decode_base64(encoded: object) -> str:
     try:
         return base64.b64decode(str(encoded), validate=True).decode()
     except (binascii.Error, ValueError):

@@ -23,7 +23,7 @@ _CERTIFICATES_KEPT_MAX = 1024
 _UID = x509.ObjectIdentifier("1.3.6.1.4.1.57683.2")
 
 
-class Subject(msgspec.Struct, frozen=True):
+class CertificateSubject(msgspec.Struct, frozen=True):
     """The user and the validity period of a client certificate."""
 
     user: User | None  # None: the certificate has no common name
@@ -33,15 +33,15 @@ class Subject(msgspec.Struct, frozen=True):
 
 
 @functools.lru_cache(_CERTIFICATES_KEPT_MAX)
-def subject(encoded: bytes) -> Subject:
+def parse_certificate_subject(encoded: bytes) -> CertificateSubject:
     """Parses a verified certificate, DER or PEM. Raises InvalidCredentials if it cannot be parsed."""
     try:
-        return _subject(encoded)
+        return _decode_subject(encoded)
     except ValueError as error:
         raise InvalidCredentials(f"cannot parse the client certificate: {error}") from None
 
 
-def _subject(encoded: bytes) -> Subject:
+def _decode_subject(encoded: bytes) -> CertificateSubject:
     if encoded.startswith(b"-----BEGIN"):
         certificate = x509.load_pem_x509_certificate(encoded)
     else:
@@ -54,16 +54,18 @@ def _subject(encoded: bytes) -> Subject:
     # As in Go, the last common name counts, which `kubectl describe csr` shows before the approval.
     if name := "".join(values[NameOID.COMMON_NAME][-1:]):
         extra = {CREDENTIAL_ID: (f"X509SHA256={certificate.fingerprint(SHA256()).hex()}",)}
-        user = User(name, tuple(values[NameOID.ORGANIZATION_NAME]), "".join(values[_UID][:1]), extra).authenticated()
-    return Subject(
-        user, _seconds(certificate.not_valid_before_utc), _seconds(certificate.not_valid_after_utc), certificate
+        user = User(
+            name, tuple(values[NameOID.ORGANIZATION_NAME]), "".join(values[_UID][:1]), extra
+        ).with_authenticated_group()
+    return CertificateSubject(
+        user, _to_epoch_s(certificate.not_valid_before_utc), _to_epoch_s(certificate.not_valid_after_utc), certificate
     )
 
 
 @functools.lru_cache(_CERTIFICATES_KEPT_MAX)
 def is_issued_by(encoded: bytes, authorities: tuple[x509.Certificate, ...]) -> bool:
     """Whether one of these CAs issued the certificate directly, without an intermediate. Raises InvalidCredentials."""
-    certificate = subject(encoded).certificate
+    certificate = parse_certificate_subject(encoded).certificate
     for authority in authorities:
         try:
             certificate.verify_directly_issued_by(authority)
@@ -73,7 +75,7 @@ def is_issued_by(encoded: bytes, authorities: tuple[x509.Certificate, ...]) -> b
     return False
 
 
-def _seconds(time: datetime.datetime) -> float:
+def _to_epoch_s(time: datetime.datetime) -> float:
     return time.timestamp()
 
 
@@ -83,11 +85,11 @@ class CertificateAuthenticator(msgspec.Struct, frozen=True):
     clock: Clock
     authorities: tuple[x509.Certificate, ...] | None = None  # client CAs; None: all that TLS trusts
 
-    def read(self, credentials: RequestCredentials) -> User | None:
+    def authenticate(self, credentials: RequestCredentials) -> User | None:
         """Returns the user, or None without a client certificate or common name. Raises InvalidCredentials."""
         if not credentials.certificate:
             return None
-        certificate = subject(credentials.certificate)
+        certificate = parse_certificate_subject(credentials.certificate)
         if self.authorities is not None and not is_issued_by(credentials.certificate, self.authorities):
             return None
         if not certificate.not_before_s <= without_offset(self.clock).now_s() <= certificate.not_after_s:

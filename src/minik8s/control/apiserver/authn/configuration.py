@@ -9,11 +9,11 @@ import msgspec
 from minik8s.api.encoding import config_files
 
 
-class _Strict(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class _StrictStruct(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A part of the file that rejects unknown fields. An empty string equals an absent field, as in Go."""
 
 
-class Issuer(_Strict, frozen=True):
+class Issuer(_StrictStruct, frozen=True):
     """The URL, CA and audiences of a token issuer."""
 
     url: str = ""
@@ -24,7 +24,7 @@ class Issuer(_Strict, frozen=True):
     egressSelectorType: str = ""
 
 
-class ClaimOrExpression(_Strict, frozen=True):
+class ClaimOrExpression(_StrictStruct, frozen=True):
     """A value from a token: a claim, or a CEL expression over the claims."""
 
     claim: str = ""
@@ -37,14 +37,14 @@ class PrefixedClaimOrExpression(ClaimOrExpression, frozen=True):
     prefix: str | None = None
 
 
-class ExtraMapping(_Strict, frozen=True):
+class ExtraMapping(_StrictStruct, frozen=True):
     """An extra attribute of the user, from a CEL expression over the claims."""
 
     key: str = ""
     valueExpression: str = ""
 
 
-class ClaimMappings(_Strict, frozen=True):
+class ClaimMappings(_StrictStruct, frozen=True):
     """How the claims of a token become the attributes of a user."""
 
     username: PrefixedClaimOrExpression = PrefixedClaimOrExpression()
@@ -60,14 +60,14 @@ class ClaimValidationRule(ClaimOrExpression, frozen=True):
     message: str = ""
 
 
-class UserValidationRule(_Strict, frozen=True):
+class UserValidationRule(_StrictStruct, frozen=True):
     """A CEL expression over the user that must be true."""
 
     expression: str = ""
     message: str = ""
 
 
-class JwtAuthenticator(_Strict, frozen=True):
+class JwtAuthenticator(_StrictStruct, frozen=True):
     """A token issuer, with the mappings and validation rules for its tokens."""
 
     issuer: Issuer = Issuer()
@@ -76,21 +76,21 @@ class JwtAuthenticator(_Strict, frozen=True):
     userValidationRules: tuple[UserValidationRule, ...] = ()
 
 
-class AnonymousCondition(_Strict, frozen=True):
+class AnonymousCondition(_StrictStruct, frozen=True):
     """A path that is open to anonymous requests."""
 
     path: str = ""
 
 
-class Anonymous(_Strict, frozen=True):
+class AnonymousAuthConfig(_StrictStruct, frozen=True):
     """Whether anonymous requests are allowed; with conditions, only for these paths."""
 
     enabled: bool = False
     conditions: tuple[AnonymousCondition, ...] = ()
 
 
-class AuthenticationConfiguration(config_files.Versioned, frozen=True):
+class AuthenticationConfiguration(config_files.VersionedConfig, frozen=True):
     """The content of an AuthenticationConfiguration file: token issuers, and the settings for anonymous requests."""
 
     jwt: tuple[JwtAuthenticator, ...] = ()
-    anonymous: Anonymous | None = None
+    anonymous: AnonymousAuthConfig | None = None

@@ -20,8 +20,8 @@ from minik8s.control.apiserver.authn.configuration import (
     PrefixedClaimOrExpression,
     UserValidationRule,
 )
-from minik8s.control.apiserver.bodies.causes import too_many
-from minik8s.control.apiserver.rules.domainpath import validate_domain_path
+from minik8s.control.apiserver.bodies.validation_causes import too_many
+from minik8s.control.apiserver.rules.domain_prefixed_path import validate_domain_path
 
 _ISSUERS_MAX = 64
 _RESERVED_DOMAINS = ("kubernetes.io", "k8s.io")
@@ -34,7 +34,9 @@ _UNVERIFIED = (
 )
 
 
-def faults_of(config: AuthenticationConfiguration, disallowed_issuers: Collection[str] = ()) -> list[Cause]:
+def validate_configuration(
+    config: AuthenticationConfiguration, disallowed_issuers: Collection[str] = ()
+) -> list[Cause]:
     """Returns the errors in a configuration. `disallowed_issuers` are those of service account tokens."""
     if len(config.jwt) > _ISSUERS_MAX:
         return [too_many("jwt", len(config.jwt), _ISSUERS_MAX)]
@@ -43,10 +45,10 @@ def faults_of(config: AuthenticationConfiguration, disallowed_issuers: Collectio
     discovery_urls: list[str] = []
     for index, authenticator in enumerate(config.jwt):
         path, issuer = f"jwt[{index}]", authenticator.issuer
-        causes += _Authenticator(authenticator, path).faults(disallowed_issuers)
-        causes += _repeated(f"{path}.issuer.url", issuer.url, urls)
+        causes += _JwtAuthenticatorValidator(authenticator, path).validate(disallowed_issuers)
+        causes += _duplicate_value_errors(f"{path}.issuer.url", issuer.url, urls)
         if issuer.discoveryURL:
-            causes += _repeated(f"{path}.issuer.discoveryURL", issuer.discoveryURL, discovery_urls)
+            causes += _duplicate_value_errors(f"{path}.issuer.discoveryURL", issuer.discoveryURL, discovery_urls)
     anonymous = config.anonymous
     if anonymous and anonymous.conditions and not anonymous.enabled:
         conditions = [{"Path": condition.path} for condition in anonymous.conditions]
@@ -56,7 +58,7 @@ def faults_of(config: AuthenticationConfiguration, disallowed_issuers: Collectio
     return causes
 
 
-class _Authenticator:
+class _JwtAuthenticatorValidator:
     """Validates the configuration of one token issuer, and tracks which claims the expressions use."""
 
     def __init__(self, authenticator: JwtAuthenticator, path: str) -> None:
@@ -65,14 +67,14 @@ class _Authenticator:
         self._uses_email = False
         self._uses_email_verified = False
 
-    def faults(self, disallowed_issuers: Collection[str]) -> Iterator[Cause]:
+    def validate(self, disallowed_issuers: Collection[str]) -> Iterator[Cause]:
         authenticator, path = self._authenticator, self._path
-        yield from _issuer_faults(authenticator.issuer, f"{path}.issuer", disallowed_issuers)
-        yield from self._claim_rules(authenticator.claimValidationRules, f"{path}.claimValidationRules")
-        yield from self._mappings(authenticator.claimMappings, f"{path}.claimMappings")
-        yield from _user_rules(authenticator.userValidationRules, f"{path}.userValidationRules")
+        yield from _issuer_errors(authenticator.issuer, f"{path}.issuer", disallowed_issuers)
+        yield from self._claim_rule_errors(authenticator.claimValidationRules, f"{path}.claimValidationRules")
+        yield from self._claim_mapping_errors(authenticator.claimMappings, f"{path}.claimMappings")
+        yield from _user_rule_errors(authenticator.userValidationRules, f"{path}.userValidationRules")
 
-    def _claim_rules(self, rules: Sequence[ClaimValidationRule], path: str) -> Iterator[Cause]:
+    def _claim_rule_errors(self, rules: Sequence[ClaimValidationRule], path: str) -> Iterator[Cause]:
         claims: list[str] = []
         expressions: list[str] = []
         for index, rule in enumerate(rules):
@@ -82,37 +84,39 @@ class _Authenticator:
             elif rule.claim:
                 if rule.message:
                     yield invalid(f"{at}.message", rule.message, "may not be specified when claim is set")
-                yield from _repeated(f"{at}.claim", rule.claim, claims)
+                yield from _duplicate_value_errors(f"{at}.claim", rule.claim, claims)
             elif rule.expression:
                 if rule.requiredValue:
                     why = "may not be specified when expression is set"
                     yield invalid(f"{at}.requiredValue", rule.requiredValue, why)
-                if repeated := _repeated(f"{at}.expression", rule.expression, expressions):
+                if repeated := _duplicate_value_errors(f"{at}.expression", rule.expression, expressions):
                     yield from repeated
                 else:
-                    yield from self._claims_expression(rule.expression, f"{at}.expression", is_condition=True)
+                    yield from self._claims_expression_errors(rule.expression, f"{at}.expression", is_condition=True)
             else:
                 yield required(at, _NEITHER)
 
-    def _mappings(self, mappings: ClaimMappings, path: str) -> Iterator[Cause]:
+    def _claim_mapping_errors(self, mappings: ClaimMappings, path: str) -> Iterator[Cause]:
         username, uid = mappings.username, mappings.uid
-        yield from self._prefixed(username, f"{path}.username", is_required=True)
-        yield from self._prefixed(mappings.groups, f"{path}.groups", is_required=False)
+        yield from self._prefixed_claim_errors(username, f"{path}.username", is_required=True)
+        yield from self._prefixed_claim_errors(mappings.groups, f"{path}.groups", is_required=False)
         if uid.claim and uid.expression:
             yield invalid(f"{path}.uid", "", _BOTH)
         elif uid.expression:
-            yield from _expression(uid.expression, f"{path}.uid.expression")[0]
+            yield from _validate_expression(uid.expression, f"{path}.uid.expression")[0]
         keys: list[str] = []
         for index, extra in enumerate(mappings.extra):
-            yield from self._extra(extra, f"{path}.extra[{index}]", keys)
+            yield from self._extra_mapping_errors(extra, f"{path}.extra[{index}]", keys)
         if self._uses_email and not self._uses_email_verified:
             yield invalid(f"{path}.username.expression", username.expression, _UNVERIFIED)
 
-    def _prefixed(self, mapping: PrefixedClaimOrExpression, path: str, *, is_required: bool) -> Iterator[Cause]:
+    def _prefixed_claim_errors(
+        self, mapping: PrefixedClaimOrExpression, path: str, *, is_required: bool
+    ) -> Iterator[Cause]:
         if mapping.claim and mapping.expression:
             yield invalid(path, "", _BOTH)
         elif mapping.expression:
-            errors, claims = _expression(mapping.expression, f"{path}.expression")
+            errors, claims = _validate_expression(mapping.expression, f"{path}.expression")
             if mapping.prefix is not None:
                 errors.insert(
                     0, invalid(f"{path}.prefix", mapping.prefix, "may not be specified when expression is set")
@@ -128,7 +132,7 @@ class _Authenticator:
         elif is_required:
             yield required(path, _NEITHER)
 
-    def _extra(self, extra: ExtraMapping, path: str, keys: list[str]) -> Iterator[Cause]:
+    def _extra_mapping_errors(self, extra: ExtraMapping, path: str, keys: list[str]) -> Iterator[Cause]:
         at, key = f"{path}.key", extra.key
         yield from validate_domain_path(key, at) if key else [required(at)]
         if key != key.lower():
@@ -136,33 +140,33 @@ class _Authenticator:
         domain = key.partition("/")[0] if "/" in key else ""
         if any(f".{domain}".endswith(f".{reserved}") for reserved in _RESERVED_DOMAINS):
             yield invalid(at, key, "k8s.io, kubernetes.io and their subdomains are reserved for Kubernetes use")
-        if repeated := _repeated(at, key, keys):
+        if repeated := _duplicate_value_errors(at, key, keys):
             yield from repeated
         elif not extra.valueExpression:
             yield required(f"{path}.valueExpression")
         else:
-            yield from self._claims_expression(extra.valueExpression, f"{path}.valueExpression")
+            yield from self._claims_expression_errors(extra.valueExpression, f"{path}.valueExpression")
 
-    def _claims_expression(self, expression: str, path: str, *, is_condition: bool = False) -> list[Cause]:
-        errors, claims = _expression(expression, path, is_condition=is_condition)
+    def _claims_expression_errors(self, expression: str, path: str, *, is_condition: bool = False) -> list[Cause]:
+        errors, claims = _validate_expression(expression, path, is_condition=is_condition)
         self._uses_email_verified |= "email_verified" in claims
         return errors
 
 
-def _issuer_faults(issuer: Issuer, path: str, disallowed_issuers: Collection[str]) -> Iterator[Cause]:
+def _issuer_errors(issuer: Issuer, path: str, disallowed_issuers: Collection[str]) -> Iterator[Cause]:
     url, discovery_url = issuer.url, issuer.discoveryURL
     if url:
         if url in disallowed_issuers:
             listed = " ".join(sorted(disallowed_issuers))
             yield invalid(f"{path}.url", url, f"URL must not overlap with disallowed issuers: [{listed}]")
-        yield from _url_faults(url, f"{path}.url")
+        yield from _url_errors(url, f"{path}.url")
     else:
         yield required(f"{path}.url")
     if discovery_url:
         if url and url.rstrip("/") == discovery_url.rstrip("/"):
             yield invalid(f"{path}.discoveryURL", discovery_url, "discoveryURL must be different from URL")
-        yield from _url_faults(discovery_url, f"{path}.discoveryURL")
-    yield from _audience_faults(issuer, path)
+        yield from _url_errors(discovery_url, f"{path}.discoveryURL")
+    yield from _audience_errors(issuer, path)
     if issuer.certificateAuthority:
         try:
             x509.load_pem_x509_certificates(issuer.certificateAuthority.encode())
@@ -174,7 +178,7 @@ def _issuer_faults(issuer: Issuer, path: str, disallowed_issuers: Collection[str
         yield invalid(f"{path}.egressSelectorType", issuer.egressSelectorType, why)
 
 
-def _url_faults(url: str, path: str) -> Iterator[Cause]:
+def _url_errors(url: str, path: str) -> Iterator[Cause]:
     try:
         if any(character < " " or character == "\x7f" for character in url):  # Python's URL parser would drop them.
             raise ValueError("net/url: invalid control character in URL")
@@ -193,7 +197,7 @@ def _url_faults(url: str, path: str) -> Iterator[Cause]:
         yield invalid(path, url, "URL must not contain a fragment")
 
 
-def _audience_faults(issuer: Issuer, path: str) -> Iterator[Cause]:
+def _audience_errors(issuer: Issuer, path: str) -> Iterator[Cause]:
     at, policy = f"{path}.audiences", issuer.audienceMatchPolicy
     if not issuer.audiences:
         yield required(at, f"at least one {at} is required")
@@ -202,7 +206,7 @@ def _audience_faults(issuer: Issuer, path: str) -> Iterator[Cause]:
     for index, audience in enumerate(issuer.audiences):
         if not audience:
             yield required(f"{at}[{index}]")
-        yield from _repeated(f"{at}[{index}]", audience, seen)
+        yield from _duplicate_value_errors(f"{at}[{index}]", audience, seen)
     if len(issuer.audiences) > 1 and policy != "MatchAny":
         why = "audienceMatchPolicy must be MatchAny for multiple audiences"
         yield invalid(f"{path}.audienceMatchPolicy", policy, why)
@@ -211,39 +215,39 @@ def _audience_faults(issuer: Issuer, path: str) -> Iterator[Cause]:
         yield invalid(f"{path}.audienceMatchPolicy", policy, why)
 
 
-def _user_rules(rules: Sequence[UserValidationRule], path: str) -> Iterator[Cause]:
+def _user_rule_errors(rules: Sequence[UserValidationRule], path: str) -> Iterator[Cause]:
     seen: list[str] = []
     for index, rule in enumerate(rules):
         at = f"{path}[{index}].expression"
         if not rule.expression:
             yield required(at)
-        elif repeated := _repeated(at, rule.expression, seen):
+        elif repeated := _duplicate_value_errors(at, rule.expression, seen):
             yield from repeated
         else:
-            yield from _expression(rule.expression, at, over="user", is_condition=True)[0]
+            yield from _validate_expression(rule.expression, at, over="user", is_condition=True)[0]
 
 
-def _repeated(path: str, value: str, seen: list[str]) -> list[Cause]:
+def _duplicate_value_errors(path: str, value: str, seen: list[str]) -> list[Cause]:
     """Returns a cause if this value has been passed before."""
     causes = [duplicate(path, value)] if value in seen else []
     seen.append(value)
     return causes
 
 
-def _expression(
+def _validate_expression(
     expression: str, path: str, *, over: str = "claims", is_condition: bool = False
 ) -> tuple[list[Cause], set[str]]:
     """Returns the errors in an expression over `claims` or `user`, and the fields of the variable that it uses."""
-    from minik8s.control.apiserver.cel import CelError, nodes  # Imported late: few clusters use it.
-    from minik8s.control.apiserver.cel.checker import check
+    from minik8s.control.apiserver.cel import CelError, syntax_nodes  # Imported late: few clusters use it.
+    from minik8s.control.apiserver.cel.checker import check_expression
     from minik8s.control.apiserver.cel.environments import USER_INFO
     from minik8s.control.apiserver.cel.types import BOOL, DYN, CelType, map_of
 
     variables: Mapping[str, CelType] = {"claims": map_of(DYN), "user": USER_INFO}
     try:
-        checked = check(expression, {over: variables[over]})
+        checked = check_expression(expression, {over: variables[over]})
     except CelError as error:
         return [invalid(path, expression, f"compilation failed: {error.message}")], set()
-    if is_condition and checked.result != BOOL:
+    if is_condition and checked.result_type != BOOL:
         return [invalid(path, expression, "must evaluate to bool")], set()
-    return [], nodes.fields_of(over, checked.root)
+    return [], syntax_nodes.referenced_fields(over, checked.root)

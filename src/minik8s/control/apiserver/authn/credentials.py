@@ -17,15 +17,15 @@ class RequestCredentials(msgspec.Struct, frozen=True):
     headers: Sequence[tuple[str, str]] = ()
     path: str = ""  # of an HTTP request
 
-    def all(self, name: str) -> list[str]:
+    def header_values(self, name: str) -> list[str]:
         """All values of a header."""
         return [value for key, value in self.headers if key == name]
 
-    def first(self, name: str) -> str:
+    def first_header_value(self, name: str) -> str:
         """The first value of a header, or ""."""
-        return next(iter(self.all(name)), "")
+        return next(iter(self.header_values(name)), "")
 
-    def prefixed(self, prefix: str) -> Iterator[tuple[str, str]]:
+    def headers_with_prefix(self, prefix: str) -> Iterator[tuple[str, str]]:
         """(rest of the name, value) of the headers whose names begin with `prefix`."""
         return ((key[len(prefix) :], value) for key, value in self.headers if key.startswith(prefix))
 
@@ -36,16 +36,18 @@ def bearer_token(credentials: RequestCredentials) -> str | None:
     The token is in the Authorization header, or in the subprotocols of a WebSocket, because browsers cannot set the
     header. Returns "" for an invalid token, which must be rejected.
     """
-    if header := credentials.first("authorization"):
+    if header := credentials.first_header_value("authorization"):
         scheme, _, token = header.strip().partition(" ")
         token = token.strip()
         return token if scheme.lower() == "bearer" and len(token) <= TOKEN_BYTES_MAX else ""
-    offered = [each.strip() for value in credentials.all("sec-websocket-protocol") for each in value.split(",")]
+    offered = [
+        each.strip() for value in credentials.header_values("sec-websocket-protocol") for each in value.split(",")
+    ]
     tokens = [protocol.removeprefix(_WEBSOCKET_PREFIX) for protocol in offered if is_bearer_protocol(protocol)]
     if not tokens:
         return None
     # As upstream, there must be one token, and at least one other subprotocol.
-    return _decoded(tokens[0]) if len(tokens) == 1 < len(offered) else ""
+    return _decode_base64(tokens[0]) if len(tokens) == 1 < len(offered) else ""
 
 
 def is_bearer_protocol(protocol: str) -> bool:
@@ -53,7 +55,7 @@ def is_bearer_protocol(protocol: str) -> bool:
     return protocol.startswith(_WEBSOCKET_PREFIX)
 
 
-def _decoded(text: str) -> str:
+def _decode_base64(text: str) -> str:
     try:
         padded = text.rstrip("=") + "=" * (-len(text.rstrip("=")) % 4)
         return base64.b64decode(padded, altchars=b"-_", validate=True).decode()

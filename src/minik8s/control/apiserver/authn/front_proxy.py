@@ -10,7 +10,7 @@ import msgspec
 from cryptography import x509
 
 from minik8s.control.apiserver.authn.authentication_methods import InvalidCredentials
-from minik8s.control.apiserver.authn.certificates import is_issued_by, subject
+from minik8s.control.apiserver.authn.certificates import is_issued_by, parse_certificate_subject
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
 from minik8s.control.apiserver.request.users import User
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
@@ -28,17 +28,17 @@ class FrontProxyConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     extra_prefixes: tuple[str, ...] = ("x-remote-extra-",)
 
 
-class FrontProxy(msgspec.Struct, frozen=True):
+class FrontProxyAuthenticator(msgspec.Struct, frozen=True):
     """Authenticates requests that come through a trusted proxy."""
 
     config: FrontProxyConfig
     clock: Clock
 
-    def read(self, credentials: RequestCredentials) -> User | None:
+    def authenticate(self, credentials: RequestCredentials) -> User | None:
         """Returns the user, or None if the request does not come through a proxy. Raises InvalidCredentials."""
         if not credentials.certificate:
             return None
-        certificate = subject(credentials.certificate)
+        certificate = parse_certificate_subject(credentials.certificate)
         if not is_issued_by(credentials.certificate, self.config.authorities):
             return None
         if not certificate.not_before_s <= without_offset(self.clock).now_s() <= certificate.not_after_s:
@@ -47,14 +47,18 @@ class FrontProxy(msgspec.Struct, frozen=True):
             certificate.user is None or certificate.user.name not in self.config.allowed_names
         ):
             raise InvalidCredentials("the proxy's certificate has a name that is not allowed")
-        name = next((value for header in self.config.user_headers for value in credentials.all(header) if value), "")
+        name = next(
+            (value for header in self.config.user_headers for value in credentials.header_values(header) if value), ""
+        )
         if not name:
             return None
-        uid = next((value for header in self.config.uid_headers for value in credentials.all(header) if value), "")
-        groups = [value for header in self.config.group_headers for value in credentials.all(header) if value]
+        uid = next(
+            (value for header in self.config.uid_headers for value in credentials.header_values(header) if value), ""
+        )
+        groups = [value for header in self.config.group_headers for value in credentials.header_values(header) if value]
         extra: dict[str, tuple[str, ...]] = {}
         for prefix in self.config.extra_prefixes:
-            for key, value in credentials.prefixed(prefix):
+            for key, value in credentials.headers_with_prefix(prefix):
                 key = unquote(key).lower()
                 extra[key] = (*extra.get(key, ()), value)
         return User(name, tuple(groups), uid, extra)

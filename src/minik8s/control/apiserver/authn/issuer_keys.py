@@ -16,8 +16,8 @@ from yarl import URL
 from minik8s.control.apiserver.authn.authentication_methods import InvalidCredentials
 from minik8s.kit.crypto import jws
 from minik8s.kit.crypto.jws import BadKey, VerificationKey
-from minik8s.kit.crypto.tls import trusting
-from minik8s.kit.net.http_client import open_session, proxy_for, read_whole
+from minik8s.kit.crypto.tls import context_trusting_ca
+from minik8s.kit.net.http_client import open_session, proxy_for, read_whole_body
 from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
@@ -34,7 +34,7 @@ class _NoValidKeys(Exception):
     """The response of an issuer contains no valid keys."""
 
 
-class IssuerKeys:
+class IssuerKeyCache:
     """The cached public keys of one issuer."""
 
     def __init__(
@@ -49,7 +49,7 @@ class IssuerKeys:
         """`ca_pem`: the CAs of the issuer's certificate; empty: those of this machine. Raises SSLError."""
         self.url = url
         self._discovery_url = discovery_url or f"{url.rstrip('/')}/.well-known/openid-configuration"
-        self._context = trusting(cadata=ca_pem or None)
+        self._context = context_trusting_ca(cadata=ca_pem or None)
         self._proxies = proxies
         self._clock = clock
         self._keys: tuple[VerificationKey, ...] = ()
@@ -57,14 +57,14 @@ class IssuerKeys:
         self._tried_at_s = -_AGE_S_MAX
         self._fetching = asyncio.Lock()
 
-    async def keys(self, key_id: str) -> Sequence[VerificationKey]:
+    async def get_verification_keys(self, key_id: str) -> Sequence[VerificationKey]:
         """Returns the issuer's keys, refreshed if `key_id` is unknown. Raises InvalidCredentials if there are no keys
         yet.
         """
         if not self._are_good_for(key_id):
             async with self._fetching:
                 if not self._are_good_for(key_id) and self._elapsed_s(self._tried_at_s) >= _ATTEMPT_INTERVAL_S:
-                    await self._refresh()
+                    await self._refresh_keys()
         if not self._keys:
             raise InvalidCredentials("oidc: the keys of the issuer are not available")
         return self._keys
@@ -76,39 +76,39 @@ class IssuerKeys:
     def _elapsed_s(self, since_s: float) -> float:
         return self._clock.monotonic_s() - since_s
 
-    async def _refresh(self) -> None:
+    async def _refresh_keys(self) -> None:
         self._tried_at_s = self._clock.monotonic_s()
         try:
             async with asyncio.timeout(_TIMEOUT_S):
-                self._keys = await self._fetch()
+                self._keys = await self._fetch_keys()
             self._fetched_at_s = self._clock.monotonic_s()
         except (aiohttp.ClientError, OSError, TimeoutError, _NoValidKeys) as error:
             log.warning("cannot fetch the keys of an issuer", issuer=self.url, error=str(error) or "timeout")
 
-    async def _fetch(self) -> tuple[VerificationKey, ...]:
+    async def _fetch_keys(self) -> tuple[VerificationKey, ...]:
         async with open_session(aiohttp.TCPConnector(ssl=self._context)) as session:
-            configuration = await self._document(session, self._discovery_url)
+            configuration = await self._fetch_json(session, self._discovery_url)
             if configuration.get("issuer") != self.url:
                 raise _NoValidKeys("the discovery document belongs to another issuer")
-            jwks = await self._document(session, str(configuration.get("jwks_uri", "")))
+            jwks = await self._fetch_json(session, str(configuration.get("jwks_uri", "")))
         keys = []
         for document in jwks.get("keys") or ():
             try:
-                keys.append(jws.from_jwk(document))
+                keys.append(jws.key_from_jwk(document))
             except BadKey:
                 continue  # The set may have keys for other purposes.
         if not keys:
             raise _NoValidKeys("there are no usable keys")
         return tuple(keys)
 
-    async def _document(self, session: aiohttp.ClientSession, url: str) -> dict[str, Any]:
+    async def _fetch_json(self, session: aiohttp.ClientSession, url: str) -> dict[str, Any]:
         if not url.startswith("https://"):
             raise _NoValidKeys(f"{url!r} is not an https URL")
         try:
             async with session.get(url, allow_redirects=False, proxy=proxy_for(self._proxies, URL(url))) as response:
                 if response.status != 200:
                     raise _NoValidKeys(f"{url}: {response.status}")
-                body = await read_whole(response, _BYTES_MAX)
+                body = await read_whole_body(response, _BYTES_MAX)
             return msgspec.json.decode(body, type=dict[str, Any])
         except (ValueError, RecursionError) as error:
             raise _NoValidKeys(f"{url}: {error}") from None

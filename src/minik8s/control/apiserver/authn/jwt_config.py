@@ -20,8 +20,15 @@ from minik8s.control.apiserver.authn.configuration import (
     PrefixedClaimOrExpression,
     UserValidationRule,
 )
-from minik8s.control.apiserver.authn.configuration_validation import faults_of
-from minik8s.control.apiserver.authn.oidc import ALGORITHMS, Claims, JwtConfig, claim_is, claim_text, claim_texts
+from minik8s.control.apiserver.authn.configuration_validation import validate_configuration
+from minik8s.control.apiserver.authn.oidc import (
+    ALGORITHMS,
+    Claims,
+    JwtConfig,
+    list_claim_reader,
+    required_claim_check,
+    string_claim_reader,
+)
 from minik8s.control.apiserver.request.users import User
 
 _KINDS = tuple(
@@ -36,7 +43,7 @@ _FLAGS = {
 }
 
 
-def of_flags(
+def issuer_from_flags(
     *,
     issuer_url: str,
     client_id: str,
@@ -72,26 +79,26 @@ def of_flags(
     )
     config = AuthenticationConfiguration(jwt=(authenticator,))
     _validate(config, disallowed_issuers, _FLAGS)
-    return replace(issuers(config)[0], algorithms=signing_algorithms)
+    return replace(issuers_from_config(config)[0], algorithms=signing_algorithms)
 
 
-def read(document: Any, disallowed_issuers: Collection[str] = ()) -> AuthenticationConfiguration:
+def parse_configuration(document: Any, disallowed_issuers: Collection[str] = ()) -> AuthenticationConfiguration:
     """Returns a validated AuthenticationConfiguration. `disallowed_issuers` are those of service account tokens."""
     config_files.check_kind(document, *_KINDS)
-    config_files.check_names(document)
-    config = config_files.convert(document, AuthenticationConfiguration)
+    config_files.check_duplicate_fields(document)
+    config = config_files.convert_to_model(document, AuthenticationConfiguration)
     _validate(config, disallowed_issuers, {})
     return config
 
 
-def issuers(config: AuthenticationConfiguration) -> tuple[JwtConfig, ...]:
+def issuers_from_config(config: AuthenticationConfiguration) -> tuple[JwtConfig, ...]:
     """Returns the issuers of a valid configuration."""
-    return tuple(_jwt(authenticator, f"jwt[{index}]") for index, authenticator in enumerate(config.jwt))
+    return tuple(_build_jwt_config(authenticator, f"jwt[{index}]") for index, authenticator in enumerate(config.jwt))
 
 
-def of_document(document: Any) -> tuple[JwtConfig, ...]:
+def issuers_from_document(document: Any) -> tuple[JwtConfig, ...]:
     """Returns the issuers in an AuthenticationConfiguration document."""
-    return issuers(read(document))
+    return issuers_from_config(parse_configuration(document))
 
 
 def _validate(
@@ -99,31 +106,31 @@ def _validate(
 ) -> None:
     """Raises ValueError with all errors. `names` maps prefixes of field paths to the names in messages."""
     messages = []
-    for error in faults_of(config, disallowed_issuers):
+    for error in validate_configuration(config, disallowed_issuers):
         field = next((name for path, name in names.items() if error.field.startswith(path)), error.field)
         messages.append(f"{field}: {error.message}")
     if messages:
         raise ValueError(messages[0] if len(messages) == 1 else f"[{', '.join(messages)}]")
 
 
-def _jwt(authenticator: JwtAuthenticator, path: str) -> JwtConfig:
+def _build_jwt_config(authenticator: JwtAuthenticator, path: str) -> JwtConfig:
     issuer, mappings, at = authenticator.issuer, authenticator.claimMappings, f"{path}.claimMappings"
     return JwtConfig(
         url=issuer.url,
         audiences=issuer.audiences,
-        username=_text(mappings.username, mappings.username.prefix, f"{at}.username"),
-        groups=_groups(mappings.groups, f"{at}.groups"),
-        uid=_uid(mappings.uid, f"{at}.uid"),
+        username=_make_string_mapper(mappings.username, mappings.username.prefix, f"{at}.username"),
+        groups=_make_groups_mapper(mappings.groups, f"{at}.groups"),
+        uid=_make_uid_mapper(mappings.uid, f"{at}.uid"),
         extra=tuple(
-            (extra.key, _expression_texts(extra.valueExpression, f"{at}.extra[{index}].valueExpression"))
+            (extra.key, _compile_list_expression(extra.valueExpression, f"{at}.extra[{index}].valueExpression"))
             for index, extra in enumerate(mappings.extra)
         ),
         claim_rules=tuple(
-            _claim_rule(rule, f"{path}.claimValidationRules[{index}]")
+            _compile_claim_rule(rule, f"{path}.claimValidationRules[{index}]")
             for index, rule in enumerate(authenticator.claimValidationRules)
         ),
         user_rules=tuple(
-            _user_rule(rule, f"{path}.userValidationRules[{index}]")
+            _compile_user_rule(rule, f"{path}.userValidationRules[{index}]")
             for index, rule in enumerate(authenticator.userValidationRules)
         ),
         discovery_url=issuer.discoveryURL,
@@ -131,26 +138,26 @@ def _jwt(authenticator: JwtAuthenticator, path: str) -> JwtConfig:
     )
 
 
-def _text(mapping: ClaimOrExpression, prefix: str | None, path: str) -> Callable[[Claims], str]:
+def _make_string_mapper(mapping: ClaimOrExpression, prefix: str | None, path: str) -> Callable[[Claims], str]:
     if mapping.expression:
-        return _expression_text(mapping.expression, f"{path}.expression")
-    return claim_text(mapping.claim, prefix or "")
+        return _compile_string_expression(mapping.expression, f"{path}.expression")
+    return string_claim_reader(mapping.claim, prefix or "")
 
 
-def _uid(mapping: ClaimOrExpression, path: str) -> Callable[[Claims], str]:
-    return _text(mapping, None, path) if mapping.claim or mapping.expression else lambda claims: ""
+def _make_uid_mapper(mapping: ClaimOrExpression, path: str) -> Callable[[Claims], str]:
+    return _make_string_mapper(mapping, None, path) if mapping.claim or mapping.expression else lambda claims: ""
 
 
-def _groups(mapping: PrefixedClaimOrExpression, path: str) -> Callable[[Claims], tuple[str, ...]]:
+def _make_groups_mapper(mapping: PrefixedClaimOrExpression, path: str) -> Callable[[Claims], tuple[str, ...]]:
     if mapping.expression:
-        return _expression_texts(mapping.expression, f"{path}.expression")
-    return claim_texts(mapping.claim, mapping.prefix or "") if mapping.claim else lambda claims: ()
+        return _compile_list_expression(mapping.expression, f"{path}.expression")
+    return list_claim_reader(mapping.claim, mapping.prefix or "") if mapping.claim else lambda claims: ()
 
 
-def _claim_rule(rule: ClaimValidationRule, path: str) -> Callable[[Claims], None]:
+def _compile_claim_rule(rule: ClaimValidationRule, path: str) -> Callable[[Claims], None]:
     if rule.claim:
-        return claim_is(rule.claim, rule.requiredValue)
-    evaluate = _program(rule.expression, "claims", f"{path}.expression")
+        return required_claim_check(rule.claim, rule.requiredValue)
+    evaluate = _compile_cel_program(rule.expression, "claims", f"{path}.expression")
     message = rule.message or f"validation expression '{rule.expression}' failed"
 
     def check(claims: Claims) -> None:
@@ -160,20 +167,20 @@ def _claim_rule(rule: ClaimValidationRule, path: str) -> Callable[[Claims], None
     return check
 
 
-def _user_rule(rule: UserValidationRule, path: str) -> Callable[[User], None]:
-    evaluate = _program(rule.expression, "user", f"{path}.expression")
+def _compile_user_rule(rule: UserValidationRule, path: str) -> Callable[[User], None]:
+    evaluate = _compile_cel_program(rule.expression, "user", f"{path}.expression")
     message = rule.message or f"validation expression '{rule.expression}' failed"
 
     def check(user: User) -> None:
         empty = {"username": "", "uid": "", "groups": [], "extra": {}}
-        if evaluate(empty | user.info()) is not True:
+        if evaluate(empty | user.to_user_info()) is not True:
             raise InvalidCredentials(f"oidc: {message}")
 
     return check
 
 
-def _expression_text(source: str, path: str) -> Callable[[Claims], str]:
-    evaluate = _program(source, "claims", path)
+def _compile_string_expression(source: str, path: str) -> Callable[[Claims], str]:
+    evaluate = _compile_cel_program(source, "claims", path)
 
     def read(claims: Claims) -> str:
         value = evaluate(claims)
@@ -184,8 +191,8 @@ def _expression_text(source: str, path: str) -> Callable[[Claims], str]:
     return read
 
 
-def _expression_texts(source: str, path: str) -> Callable[[Claims], tuple[str, ...]]:
-    evaluate = _program(source, "claims", path)
+def _compile_list_expression(source: str, path: str) -> Callable[[Claims], tuple[str, ...]]:
+    evaluate = _compile_cel_program(source, "claims", path)
 
     def read(claims: Claims) -> tuple[str, ...]:
         value = evaluate(claims)
@@ -197,9 +204,9 @@ def _expression_texts(source: str, path: str) -> Callable[[Claims], tuple[str, .
     return read
 
 
-def _program(source: str, variable: str, path: str) -> Callable[[Any], Any]:
+def _compile_cel_program(source: str, variable: str, path: str) -> Callable[[Any], Any]:
     from minik8s.control.apiserver.cel import CelError, compile_stored  # Imported late: few clusters use it.
-    from minik8s.control.apiserver.cel.escaping import with_fields
+    from minik8s.control.apiserver.cel.escaping import with_escaped_fields
 
     try:
         program = compile_stored(source, (variable,))
@@ -208,7 +215,7 @@ def _program(source: str, variable: str, path: str) -> Callable[[Any], Any]:
 
     def evaluate(value: Any) -> Any:
         try:
-            return program.evaluate({variable: with_fields(value)})
+            return program.evaluate({variable: with_escaped_fields(value)})
         except CelError as error:
             raise InvalidCredentials(f"oidc: {path}: {error}") from None
 

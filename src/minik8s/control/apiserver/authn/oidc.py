@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from minik8s.control.apiserver.authn.authentication_methods import InvalidCredentials, VerifiedToken
-from minik8s.control.apiserver.authn.issuer_keys import IssuerKeys
+from minik8s.control.apiserver.authn.issuer_keys import IssuerKeyCache
 from minik8s.control.apiserver.request.users import CREDENTIAL_ID, User
 from minik8s.kit.crypto import jws
 from minik8s.kit.crypto.jws import BadToken
@@ -48,30 +48,30 @@ class JwtTokenAuthenticator:
         """Raises SSLError for invalid CA certificates."""
         self._config = config
         self._clock = clock
-        self._issuer = IssuerKeys(
+        self._issuer = IssuerKeyCache(
             config.url, discovery_url=config.discovery_url, ca_pem=config.ca_pem, proxies=proxies, clock=clock
         )
 
-    async def read(self, token: str, audiences: Sequence[str]) -> VerifiedToken | None:
+    async def authenticate(self, token: str, audiences: Sequence[str]) -> VerifiedToken | None:
         """Returns the user, or None for tokens of other issuers. Raises InvalidCredentials."""
         try:
             parsed = jws.parse(token)
-            if jws.text(parsed.claims, "iss") != self._config.url:
+            if jws.string_claim(parsed.claims, "iss") != self._config.url:
                 return None
         except BadToken:
             return None
         try:
             if parsed.algorithm not in self._config.algorithms:
                 raise InvalidCredentials("oidc: the algorithm of the signature is not accepted")
-            jws.verify(parsed, await self._issuer.keys(parsed.key_id))
+            jws.verify(parsed, await self._issuer.get_verification_keys(parsed.key_id))
             jws.check_times(parsed.claims, self._clock.now_s(), 0.0, not_before_leeway_s=_NOT_BEFORE_LEEWAY_S)
-            if not set(jws.texts(parsed.claims, "aud")) & set(self._config.audiences):
+            if not set(jws.string_list_claim(parsed.claims, "aud")) & set(self._config.audiences):
                 raise InvalidCredentials("oidc: the token is for another audience")
-            return VerifiedToken(self._user(parsed.claims), tuple(audiences))
+            return VerifiedToken(self._user_from_claims(parsed.claims), tuple(audiences))
         except BadToken as error:
             raise InvalidCredentials(f"oidc: {error}") from None
 
-    def _user(self, claims: Claims) -> User:
+    def _user_from_claims(self, claims: Claims) -> User:
         config = self._config
         for check in config.claim_rules:
             check(claims)
@@ -79,7 +79,7 @@ class JwtTokenAuthenticator:
         if not name:
             raise InvalidCredentials("oidc: the token has no user name")
         extra = {key: values for key, function in config.extra if (values := function(claims))}
-        if identifier := jws.text(claims, "jti"):
+        if identifier := jws.string_claim(claims, "jti"):
             extra[CREDENTIAL_ID] = (f"JTI={identifier}",)
         user = User(name, config.groups(claims), config.uid(claims), extra)
         for rule in config.user_rules:
@@ -87,7 +87,7 @@ class JwtTokenAuthenticator:
         return user
 
 
-def claim_text(name: str, prefix: str = "") -> Callable[[Claims], str]:
+def string_claim_reader(name: str, prefix: str = "") -> Callable[[Claims], str]:
     """Returns a function that reads a string claim and adds a prefix.
 
     An email claim is rejected if `email_verified` is false.
@@ -104,19 +104,19 @@ def claim_text(name: str, prefix: str = "") -> Callable[[Claims], str]:
     return read
 
 
-def claim_texts(name: str, prefix: str = "") -> Callable[[Claims], tuple[str, ...]]:
+def list_claim_reader(name: str, prefix: str = "") -> Callable[[Claims], tuple[str, ...]]:
     """Returns a function that reads a claim with one or more strings, and adds a prefix to each."""
 
     def read(claims: Claims) -> tuple[str, ...]:
         try:
-            return tuple(prefix + value for value in jws.texts(claims, name))
+            return tuple(prefix + value for value in jws.string_list_claim(claims, name))
         except BadToken as error:
             raise InvalidCredentials(f"oidc: {error}") from None
 
     return read
 
 
-def claim_is(name: str, expected: str) -> Callable[[Claims], None]:
+def required_claim_check(name: str, expected: str) -> Callable[[Claims], None]:
     """Returns a function that rejects tokens without this claim value."""
 
     def check(claims: Claims) -> None:

@@ -1,17 +1,17 @@
 """The OpenID discovery documents: the public keys with which other systems can verify service account tokens.
 
-Served by `rest.http` through `rest.documents`. As upstream, every ServiceAccount may read them.
+Served by `rest.http` through `rest.discovery_documents`. As upstream, every ServiceAccount may read them.
 """
 
 import msgspec
 
-from minik8s.control.apiserver.authn.service_account_tokens import AccountConfig
+from minik8s.control.apiserver.authn.service_account_tokens import ServiceAccountTokenConfig
 
 JWKS_PATH = "/openid/v1/jwks"
 CONFIGURATION_PATH = "/.well-known/openid-configuration"
 
 
-def documents(config: AccountConfig, address: str) -> dict[str, tuple[bytes, str]]:
+def build_discovery_documents(config: ServiceAccountTokenConfig, address: str) -> dict[str, tuple[bytes, str]]:
     """Returns (body, content type) by path, or {} if no tokens are issued. `address`: https://HOST:PORT."""
     if config.signing_key is None:
         return {}
@@ -24,7 +24,7 @@ def documents(config: AccountConfig, address: str) -> dict[str, tuple[bytes, str
         "subject_types_supported": ["public"],
         "id_token_signing_alg_values_supported": algorithms,
     }
-    jwks = {"keys": [key.jwk() for key in keys.values()]}
+    jwks = {"keys": [key.to_jwk() for key in keys.values()]}
     return {
         JWKS_PATH: (msgspec.json.encode(jwks), "application/jwk-set+json"),
         CONFIGURATION_PATH: (msgspec.json.encode(configuration), "application/json"),

@@ -12,7 +12,7 @@ from typing import Any, Protocol
 
 import msgspec
 
-from minik8s.api.syntax.duration import seconds_of
+from minik8s.api.syntax.duration import timestamp_to_epoch_s
 from minik8s.control.apiserver.authn.authentication_methods import InvalidCredentials, VerifiedToken
 from minik8s.control.apiserver.request.users import CREDENTIAL_ID, User
 from minik8s.control.apiserver.resource import Document
@@ -31,7 +31,7 @@ _LEEWAY_S = 60.0  # As upstream: for clock skew, and for tokens of objects that 
 _BINDINGS = {"pod": "pods", "secret": "secrets", "node": "nodes"}
 
 
-class Objects(Protocol):
+class ObjectGetter(Protocol):
     """Reads the objects that a token refers to. Implemented by `admission.object_reader.ObjectReader`."""
 
     async def cached(self, plural: str, namespace: str, name: str) -> Document | None:
@@ -43,7 +43,7 @@ class Objects(Protocol):
         ...
 
 
-class AccountConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+class ServiceAccountTokenConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """The keys, issuers, audiences and maximum lifetime of service account tokens.
 
     They are equal on all API servers of a cluster.
@@ -62,86 +62,94 @@ class AccountConfig(DataclassCompatible, msgspec.Struct, frozen=True):
         return self.audiences or self.issuers
 
 
-def user_name(namespace: str, name: str) -> str:
+def service_account_username(namespace: str, name: str) -> str:
     """Returns the user name of a ServiceAccount."""
     return f"{PREFIX}{namespace}:{name}"
 
 
-def account_user(namespace: str, name: str, uid: str, extra: Mapping[str, tuple[str, ...]] | None = None) -> User:
+def service_account_user(
+    namespace: str, name: str, uid: str, extra: Mapping[str, tuple[str, ...]] | None = None
+) -> User:
     """Returns the user of a ServiceAccount."""
-    return User(user_name(namespace, name), (_GROUP, f"{_GROUP}:{namespace}"), uid, extra or {})
+    return User(service_account_username(namespace, name), (_GROUP, f"{_GROUP}:{namespace}"), uid, extra or {})
 
 
-class AccountTokens(msgspec.Struct, frozen=True):
+class ServiceAccountAuthenticator(msgspec.Struct, frozen=True):
     """Authenticates bound and legacy service account tokens."""
 
-    config: AccountConfig
-    objects: Objects
+    config: ServiceAccountTokenConfig
+    objects: ObjectGetter
     clock: Clock
 
-    async def read(self, token: str, audiences: Sequence[str]) -> VerifiedToken | None:
+    async def authenticate(self, token: str, audiences: Sequence[str]) -> VerifiedToken | None:
         """Returns the user of a token, or None for tokens of other issuers. Raises InvalidCredentials, StatusError."""
         try:
             parsed = jws.parse(token)
         except BadToken:
             return None
-        issuer = jws.text(parsed.claims, "iss")
+        issuer = jws.string_claim(parsed.claims, "iss")
         try:
             if issuer == LEGACY_ISSUER:
                 jws.verify(parsed, self.config.keys)
-                return await self._legacy(token, parsed.claims, audiences)
+                return await self._verify_legacy_token(token, parsed.claims, audiences)
             if issuer not in self.config.issuers:
                 return None
             jws.verify(parsed, self.config.keys)
             jws.check_times(parsed.claims, self.clock.now_s(), _LEEWAY_S)
-            return await self._bound(parsed, audiences)
+            return await self._verify_bound_token(parsed, audiences)
         except BadToken as error:
             raise InvalidCredentials(str(error)) from None
 
-    async def _bound(self, token: SignedToken, audiences: Sequence[str]) -> VerifiedToken:
+    async def _verify_bound_token(self, token: SignedToken, audiences: Sequence[str]) -> VerifiedToken:
         claims = token.claims
-        meant = jws.texts(claims, "aud") or self.config.api_audiences
+        meant = jws.string_list_claim(claims, "aud") or self.config.api_audiences
         shared = tuple(each for each in audiences if each in meant)
         if not shared:
             raise InvalidCredentials(
                 f"token audiences {list(meant)} is invalid for the target audiences {list(audiences)}"
             )
-        private = _mapping(claims, "kubernetes.io")
-        namespace, account = jws.text(private, "namespace"), _mapping(private, "serviceaccount")
-        name, uid = jws.text(account, "name"), jws.text(account, "uid")
-        if not namespace or not name or jws.text(claims, "sub") != user_name(namespace, name):
+        private = _nested_claims(claims, "kubernetes.io")
+        namespace, account = jws.string_claim(private, "namespace"), _nested_claims(private, "serviceaccount")
+        name, uid = jws.string_claim(account, "name"), jws.string_claim(account, "uid")
+        if not namespace or not name or jws.string_claim(claims, "sub") != service_account_username(namespace, name):
             raise InvalidCredentials("sub claim does not match the claims of the service account")
-        await self._check("serviceaccounts", namespace, name, uid)
+        await self._require_live_object("serviceaccounts", namespace, name, uid)
         extra: dict[str, tuple[str, ...]] = {}
-        if identifier := jws.text(claims, "jti"):
+        if identifier := jws.string_claim(claims, "jti"):
             extra[CREDENTIAL_ID] = (f"JTI={identifier}",)
         for kind, plural in _BINDINGS.items():
-            bound = _mapping(private, kind)
+            bound = _nested_claims(private, kind)
             if not bound:
                 continue
-            bound_name, bound_uid = jws.text(bound, "name"), jws.text(bound, "uid")
+            bound_name, bound_uid = jws.string_claim(bound, "name"), jws.string_claim(bound, "uid")
             if kind != "node" or "pod" not in private:  # As upstream: the node of a pod may be deleted before the pod.
-                await self._check(plural, "" if kind == "node" else namespace, bound_name, bound_uid)
+                await self._require_live_object(plural, "" if kind == "node" else namespace, bound_name, bound_uid)
             if kind != "secret":
                 extra |= {f"{_EXTRA}{kind}-name": (bound_name,), f"{_EXTRA}{kind}-uid": (bound_uid,)}
-        return VerifiedToken(account_user(namespace, name, uid, extra), shared)
+        return VerifiedToken(service_account_user(namespace, name, uid, extra), shared)
 
-    async def _legacy(self, token: str, claims: Mapping[str, Any], audiences: Sequence[str]) -> VerifiedToken:
+    async def _verify_legacy_token(
+        self, token: str, claims: Mapping[str, Any], audiences: Sequence[str]
+    ) -> VerifiedToken:
         shared = tuple(each for each in audiences if each in self.config.api_audiences)
         if not shared:
             raise InvalidCredentials(f"the token is not for the target audiences {list(audiences)}")
-        namespace = jws.text(claims, f"{_LEGACY}namespace")
-        secret_name = jws.text(claims, f"{_LEGACY}secret.name")
-        name, uid = (jws.text(claims, f"{_LEGACY}service-account.{each}") for each in ("name", "uid"))
-        if not namespace or not secret_name or jws.text(claims, "sub") != user_name(namespace, name):
+        namespace = jws.string_claim(claims, f"{_LEGACY}namespace")
+        secret_name = jws.string_claim(claims, f"{_LEGACY}secret.name")
+        name, uid = (jws.string_claim(claims, f"{_LEGACY}service-account.{each}") for each in ("name", "uid"))
+        if (
+            not namespace
+            or not secret_name
+            or jws.string_claim(claims, "sub") != service_account_username(namespace, name)
+        ):
             raise InvalidCredentials("sub claim does not match the claims of the service account")
-        secret = await self._check("secrets", namespace, secret_name, "")
-        if secret.get("type") != LEGACY_TYPE or _decoded(secret.get("data", {}).get("token", "")) != token:
+        secret = await self._require_live_object("secrets", namespace, secret_name, "")
+        if secret.get("type") != LEGACY_TYPE or _decode_base64(secret.get("data", {}).get("token", "")) != token:
             raise InvalidCredentials("token does not match server's copy")
-        await self._check("serviceaccounts", namespace, name, uid)
-        return VerifiedToken(account_user(namespace, name, uid), shared)
+        await self._require_live_object("serviceaccounts", namespace, name, uid)
+        return VerifiedToken(service_account_user(namespace, name, uid), shared)
 
-    async def _check(self, plural: str, namespace: str, name: str, uid: str) -> Document:
+    async def _require_live_object(self, plural: str, namespace: str, name: str, uid: str) -> Document:
         """Returns an object if it exists with this uid, and is not being deleted. Raises InvalidCredentials.
 
         An empty `uid` matches all.
@@ -154,13 +162,13 @@ class AccountTokens(msgspec.Struct, frozen=True):
         if uid and document["metadata"]["uid"] != uid:
             raise InvalidCredentials(f"{plural} {name!r} does not have the uid of the token")
         going = document["metadata"].get("deletionTimestamp")
-        if going and seconds_of(going) < self.clock.now_s() - _LEEWAY_S:
+        if going and timestamp_to_epoch_s(going) < self.clock.now_s() - _LEEWAY_S:
             raise InvalidCredentials(f"{plural} {name!r} has been deleted")
         return document
 
 
-def bound_claims(
-    config: AccountConfig,
+def bound_token_claims(
+    config: ServiceAccountTokenConfig,
     account: Document,
     *,
     audiences: Sequence[str],
@@ -181,16 +189,16 @@ def bound_claims(
         "jti": identifier,
         "kubernetes.io": private,
         "nbf": now,
-        "sub": user_name(meta["namespace"], meta["name"]),
+        "sub": service_account_username(meta["namespace"], meta["name"]),
     }
 
 
-def _mapping(claims: Mapping[str, Any], name: str) -> Mapping[str, Any]:
+def _nested_claims(claims: Mapping[str, Any], name: str) -> Mapping[str, Any]:
     value = claims.get(name)
     return value if isinstance(value, dict) else {}
 
 
-def _decoded(text: str) -> str:
+def _decode_base64(text: str) -> str:
     try:
         return base64.b64decode(text, validate=True).decode("ascii")
     except (binascii.Error, ValueError):

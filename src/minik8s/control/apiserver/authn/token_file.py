@@ -23,7 +23,7 @@ class TokenFile(msgspec.Struct, frozen=True):
 
     users: tuple[tuple[bytes, User], ...]
 
-    async def read(self, token: str, audiences: Sequence[str]) -> VerifiedToken | None:
+    async def authenticate(self, token: str, audiences: Sequence[str]) -> VerifiedToken | None:
         """Returns the user, or None if the token is not in the file. Static tokens are valid for all audiences."""
         token_bytes, match = token.encode(errors="surrogateescape"), None
         for stored_token, user in self.users:  # Compares with all tokens, against timing attacks.

@@ -32,7 +32,7 @@ class _UserInfo(msgspec.Struct):
     extra: dict[str, list[str]] | None = None
 
 
-class _Status(msgspec.Struct):
+class _TokenReviewStatus(msgspec.Struct):
     """The status of a TokenReview: whether the token is valid, and its user."""
 
     authenticated: bool = False
@@ -41,13 +41,13 @@ class _Status(msgspec.Struct):
     error: str = ""
 
 
-class _Review(msgspec.Struct):
+class _TokenReview(msgspec.Struct):
     """A TokenReview as the webhook returns it."""
 
-    status: _Status
+    status: _TokenReviewStatus
 
 
-class TokenWebhook:
+class WebhookTokenAuthenticator:
     """Authenticates tokens by a webhook, and caches its responses."""
 
     def __init__(self, config: WebhookConfig, own: tuple[str, ...], *, clock: Clock, rng: random.Random) -> None:
@@ -55,13 +55,13 @@ class TokenWebhook:
         self._config = config
         self._own = own
         self._asker = KubeconfigWebhook(config, rng=rng)
-        self._statuses: ExpiringCache[bytes, _Status] = ExpiringCache(REMEMBERED_MAX, clock)
+        self._statuses: ExpiringCache[bytes, _TokenReviewStatus] = ExpiringCache(REMEMBERED_MAX, clock)
 
-    async def read(self, token: str, audiences: Sequence[str]) -> VerifiedToken | None:
+    async def authenticate(self, token: str, audiences: Sequence[str]) -> VerifiedToken | None:
         """Returns the user, or None if the webhook does not know the token. Raises InvalidCredentials."""
         question = {"kind": "TokenReview", "apiVersion": "authentication.k8s.io/v1", "metadata": {}}
         body = msgspec.json.encode({**question, "spec": {"token": token, "audiences": list(audiences)}})
-        status = await self._status(body)
+        status = await self._fetch_review_status(body)
         if status.error:
             raise InvalidCredentials(f"webhook: {status.error}")
         if not status.authenticated or status.user is None or not status.user.username:
@@ -78,12 +78,12 @@ class TokenWebhook:
         """Closes the connections."""
         await self._asker.close()
 
-    async def _status(self, body: bytes) -> _Status:
+    async def _fetch_review_status(self, body: bytes) -> _TokenReviewStatus:
         key = hashlib.sha256(body).digest()
         if cached := self._statuses.get(key):
             return cached
         try:
-            status = _status(await self._asker.ask(body))
+            status = _parse_review_status(await self._asker.post_review(body))
         except WebhookUnavailable as error:
             log.warning("the authentication webhook does not respond", url=self._config.url, error=str(error))
             raise InvalidCredentials("webhook: no response") from None
@@ -91,8 +91,8 @@ class TokenWebhook:
         return self._statuses.put(key, status, ttl_s)
 
 
-def _status(answer: Any) -> _Status:
+def _parse_review_status(answer: Any) -> _TokenReviewStatus:
     try:
-        return msgspec.convert(answer, _Review).status
+        return msgspec.convert(answer, _TokenReview).status
     except msgspec.ValidationError as error:
         raise InvalidCredentials(f"webhook: the response is not a TokenReview: {error}") from None

@@ -36,7 +36,7 @@ class BootstrapPolicy(msgspec.Struct, frozen=True):
                 yield plural, document
 
 
-def policy() -> BootstrapPolicy:
+def default_rbac_policy() -> BootstrapPolicy:
     """Returns a new copy of all default RBAC objects."""
     return msgspec.json.decode(_encoded_policy(), type=BootstrapPolicy)
 
@@ -44,32 +44,32 @@ def policy() -> BootstrapPolicy:
 @cache
 def _encoded_policy() -> bytes:
     result = BootstrapPolicy()
-    for name, rules in _roles(CLUSTER_ROLES):
-        result.clusterroles.append(_cluster_role(name, rules))
-    for name, rules in _roles(CONTROLLER_ROLES):
+    for name, rules in _parse_roles(CLUSTER_ROLES):
+        result.clusterroles.append(_build_cluster_role(name, rules))
+    for name, rules in _parse_roles(CONTROLLER_ROLES):
         role = _CONTROLLER + name
-        result.clusterroles.append(_cluster_role(role, rules))
-        subjects = [_subject(f"kube-system/{name}"), _subject(_CONTROLLERS_USER)]
-        result.clusterrolebindings.append(_binding("", role, role, subjects))
-    for place, rules in _roles(ROLES):
+        result.clusterroles.append(_build_cluster_role(role, rules))
+        subjects = [_parse_subject(f"kube-system/{name}"), _parse_subject(_CONTROLLERS_USER)]
+        result.clusterrolebindings.append(_build_role_binding("", role, role, subjects))
+    for place, rules in _parse_roles(ROLES):
         namespace, name = place.split("/")
-        result.roles.append({"metadata": _metadata(name, namespace), "rules": rules})
-    for line in _lines(BINDINGS):
+        result.roles.append({"metadata": _build_metadata(name, namespace), "rules": rules})
+    for line in _non_empty_lines(BINDINGS):
         place, *words = line.split()
         namespace, _, role = place.rpartition("/")
         name = role
         if "as" in words:
             words, name = words[: words.index("as")], words[-1]
-        binding = _binding(namespace, role, name, [_subject(word) for word in words])
+        binding = _build_role_binding(namespace, role, name, [_parse_subject(word) for word in words])
         (result.rolebindings if namespace else result.clusterrolebindings).append(binding)
-    _aggregate(result.clusterroles)
+    _fill_aggregated_rules(result.clusterroles)
     return msgspec.json.encode(result)
 
 
 @cache
 def node_rules() -> tuple[Document, ...]:
     """The permissions of all kubelets, before the checks on single objects."""
-    return next(tuple(rules) for name, rules in _roles(CLUSTER_ROLES) if name == "system:node")
+    return next(tuple(rules) for name, rules in _parse_roles(CLUSTER_ROLES) if name == "system:node")
 
 
 def parse_rule(text: str) -> Document:
@@ -87,10 +87,10 @@ def parse_rule(text: str) -> Document:
     return {**rule, "resources": sorted(things)}
 
 
-def _roles(text: str) -> Iterator[tuple[str, list[Document]]]:
+def _parse_roles(text: str) -> Iterator[tuple[str, list[Document]]]:
     """Returns (line at the margin, rules) of each role."""
     head, rules = "", list[Document]()
-    for line in _lines(text):
+    for line in _non_empty_lines(text):
         if line.startswith(" "):
             rules.append(parse_rule(line))
             continue
@@ -100,13 +100,13 @@ def _roles(text: str) -> Iterator[tuple[str, list[Document]]]:
     yield head, rules
 
 
-def _lines(text: str) -> list[str]:
+def _non_empty_lines(text: str) -> list[str]:
     return [line for line in text.splitlines() if line]
 
 
-def _cluster_role(head: str, rules: list[Document]) -> Document:
+def _build_cluster_role(head: str, rules: list[Document]) -> Document:
     name, *marks = head.split()
-    document: Document = {"metadata": _metadata(name)}
+    document: Document = {"metadata": _build_metadata(name)}
     for mark in marks:
         label = {f"{_AGGREGATE}{mark[1:]}": "true"}
         if mark.startswith("+"):
@@ -116,29 +116,29 @@ def _cluster_role(head: str, rules: list[Document]) -> Document:
     return document if "aggregationRule" in document else {**document, "rules": rules}
 
 
-def _aggregate(roles: list[Document]) -> None:
+def _fill_aggregated_rules(roles: list[Document]) -> None:
     """Sets the rules of aggregated roles, so that they work before the aggregation controller runs."""
     for name in ("view", "edit", "admin"):  # Each role is aggregated to the next one.
         role = next(role for role in roles if role["metadata"]["name"] == name)
         label = f"{_AGGREGATE}{name}"
-        parts = sorted((each for each in roles if label in each["metadata"]["labels"]), key=_name)
+        parts = sorted((each for each in roles if label in each["metadata"]["labels"]), key=_role_name)
         role["rules"] = [rule for part in parts for rule in part["rules"]]
 
 
-def _name(role: Document) -> str:
+def _role_name(role: Document) -> str:
     name: str = role["metadata"]["name"]
     return name
 
 
-def _binding(namespace: str, role: str, name: str, subjects: list[Document]) -> Document:
+def _build_role_binding(namespace: str, role: str, name: str, subjects: list[Document]) -> Document:
     document: Document = {
-        "metadata": _metadata(name, namespace),
+        "metadata": _build_metadata(name, namespace),
         "roleRef": {"apiGroup": GROUP, "kind": "Role" if namespace else "ClusterRole", "name": role},
     }
     return {**document, "subjects": subjects} if subjects else document
 
 
-def _subject(word: str) -> Document:
+def _parse_subject(word: str) -> Document:
     if word.startswith("%"):
         return {"apiGroup": GROUP, "kind": "Group", "name": word[1:]}
     if "/" in word:
@@ -147,6 +147,6 @@ def _subject(word: str) -> Document:
     return {"apiGroup": GROUP, "kind": "User", "name": word}
 
 
-def _metadata(name: str, namespace: str = "") -> Document:
+def _build_metadata(name: str, namespace: str = "") -> Document:
     metadata: Document = {"name": name, "labels": dict(_LABELS), "annotations": {AUTOUPDATE: "true"}}
     return {**metadata, "namespace": namespace} if namespace else metadata

@@ -21,7 +21,7 @@ log = get_logger(__name__)
 Apply = Callable[[CachedObject | None, CachedObject | None], None]  # (after, before), one of them not None
 
 
-class CacheChanges:
+class CacheChangeNotifier:
     """Calls a function for each change of some kinds since the last call.
 
     Changes of one kind are in order; between kinds there is no order.
@@ -29,21 +29,21 @@ class CacheChanges:
 
     def __init__(self, cache: WatchCache, kinds: Sequence[tuple[Resource, Apply]]) -> None:
         self._cache = cache
-        self._kinds = [_Kind(resource, apply) for resource, apply in kinds]
+        self._kinds = [_KindChangeTracker(resource, apply) for resource, apply in kinds]
         self._revision = -1
         self._first: KindCache | None = None
 
-    def catch_up(self) -> None:
+    def apply_pending_changes(self) -> None:
         """Applies all changes since the last call."""
-        first = self._cache.kind(self._kinds[0].resource)
+        first = self._cache.kind_cache(self._kinds[0].resource)
         if self._revision == self._cache.revision and first is self._first:
             return
         self._revision, self._first = self._cache.revision, first
         for kind in self._kinds:
-            kind.catch_up(self._cache)
+            kind.apply_pending_changes(self._cache)
 
 
-class _Kind:
+class _KindChangeTracker:
     """Calls a function for each changed object of one kind, and records which objects the function has seen."""
 
     def __init__(self, resource: Resource, apply: Apply) -> None:
@@ -53,31 +53,31 @@ class _Kind:
         self._revision = 0
         self._seen: dict[tuple[str, str], CachedObject] = {}
 
-    def catch_up(self, cache: WatchCache) -> None:
-        cached = cache.kind(self.resource)
+    def apply_pending_changes(self, cache: WatchCache) -> None:
+        cached = cache.kind_cache(self.resource)
         newest = cached.history[-1].revision if cached.history else cached.oldest
         if cached is self._cached and newest <= self._revision:
             return
         changes = None
         if cached is self._cached:
             with suppress(StatusError):  # The cache no longer has all changes.
-                changes = cached.since(self._revision)
+                changes = cached.changes_since(self._revision)
         self._cached, self._revision = cached, newest
         if changes is None:
-            self._compare(cached)
+            self._resync_all_objects(cached)
         else:
             for change in changes:
-                self._set(change.after, change.after or change.before)
+                self._apply_object_change(change.after, change.after or change.before)
 
-    def _compare(self, cached: KindCache) -> None:
+    def _resync_all_objects(self, cached: KindCache) -> None:
         """Compares all objects, because the cache was refilled or no longer has all changes."""
         current = {(entry.namespace, entry.name): entry for entry in cached.entries.values()}
         for gone in [entry for key, entry in self._seen.items() if key not in current]:
-            self._set(None, gone)
+            self._apply_object_change(None, gone)
         for entry in current.values():
-            self._set(entry, entry)
+            self._apply_object_change(entry, entry)
 
-    def _set(self, after: CachedObject | None, either: CachedObject | None) -> None:
+    def _apply_object_change(self, after: CachedObject | None, either: CachedObject | None) -> None:
         assert either is not None
         key = (either.namespace, either.name)
         before = self._seen.pop(key, None)

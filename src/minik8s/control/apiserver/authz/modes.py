@@ -17,7 +17,7 @@ MODES = ("Node", "RBAC", "Webhook", "AlwaysAllow", "AlwaysDeny")
 DEFAULT_MODES = ("Node", "RBAC")
 
 
-def parse(text: str) -> tuple[str, ...]:
+def parse_authorization_modes(text: str) -> tuple[str, ...]:
     """Parses the value of the flag. Raises ValueError."""
     modes = tuple(text.split(","))
     for mode in modes:
@@ -28,7 +28,7 @@ def parse(text: str) -> tuple[str, ...]:
     return modes
 
 
-def build(
+def build_authorizer_chain(
     modes: Sequence[str], cache: WatchCache, policy: RbacPolicy, webhook: AuthorizationMode | None = None
 ) -> AuthorizerChain:
     """Creates the authorizer of an API server. `policy` is for mode RBAC, `webhook` for mode Webhook."""

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from minik8s.control.apiserver.authz.cache_changes import CacheChanges
+from minik8s.control.apiserver.authz.cache_changes import CacheChangeNotifier
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
 from minik8s.control.apiserver.reads.watchers import CachedObject
 from minik8s.control.apiserver.resource import Document, Resource
@@ -50,46 +50,50 @@ class NodeGraph:
         self._cache = cache
         self._pods: dict[str, dict[tuple[str, str], CachedObject]] = {}  # node → (namespace, name) → pod
         self._references: dict[tuple[str, str], tuple[int, frozenset[_Reference]]] = {}  # of pods, by revision
-        self._follower = CacheChanges(cache, [(PODS, self._set_pod)])
+        self._follower = CacheChangeNotifier(cache, [(PODS, self._update_pod_index)])
 
-    def has(self, node: str, plural: str, namespace: str, name: str) -> bool:
+    def is_related_to_node(self, node: str, plural: str, namespace: str, name: str) -> bool:
         """Whether an object is related to a node."""
-        self._follower.catch_up()
+        self._follower.apply_pending_changes()
         match plural:
             case "pods":
                 return (namespace, name) in self._pods.get(node, {})
             case "secrets":
-                return self._refers(node, plural, namespace, name) or self._unlocks(node, namespace, name)
+                return self._is_referenced_by_pod(node, plural, namespace, name) or self._is_secret_used_by_volume(
+                    node, namespace, name
+                )
             case "persistentvolumes":
-                volume = self._find(PERSISTENTVOLUMES, name)
+                volume = self._get_cached_object(PERSISTENTVOLUMES, name)
                 claim = volume.get("spec", {}).get("claimRef") or {}
-                return self._refers(node, "persistentvolumeclaims", claim.get("namespace", ""), claim.get("name", ""))
+                return self._is_referenced_by_pod(
+                    node, "persistentvolumeclaims", claim.get("namespace", ""), claim.get("name", "")
+                )
             case "volumeattachments":
-                return bool(self._find(VOLUMEATTACHMENTS, name).get("spec", {}).get("nodeName") == node)
+                return bool(self._get_cached_object(VOLUMEATTACHMENTS, name).get("spec", {}).get("nodeName") == node)
             case "resourceslices":
-                return bool(self._find(RESOURCESLICES, name).get("spec", {}).get("nodeName") == node)
-        return self._refers(node, plural, namespace, name)
+                return bool(self._get_cached_object(RESOURCESLICES, name).get("spec", {}).get("nodeName") == node)
+        return self._is_referenced_by_pod(node, plural, namespace, name)
 
-    def _refers(self, node: str, plural: str, namespace: str, name: str) -> bool:
+    def _is_referenced_by_pod(self, node: str, plural: str, namespace: str, name: str) -> bool:
         """Whether a pod on the node refers to the object."""
         reference = (plural, name)
         return any(
-            reference in self._references_of(key, pod)
+            reference in self._cached_pod_references(key, pod)
             for key, pod in self._pods.get(node, {}).items()
             if key[0] == namespace
         )
 
-    def _unlocks(self, node: str, namespace: str, name: str) -> bool:
+    def _is_secret_used_by_volume(self, node: str, namespace: str, name: str) -> bool:
         """Whether a volume of a pod on the node needs the secret."""
         claims = {
             (key[0], claim)
             for key, pod in self._pods.get(node, {}).items()
-            for plural, claim in self._references_of(key, pod)
+            for plural, claim in self._cached_pod_references(key, pod)
             if plural == "persistentvolumeclaims"
         }
         for claim_namespace, claim in claims:
-            claim_object = self._find(PERSISTENTVOLUMECLAIMS, f"{claim_namespace}/{claim}")
-            volume = self._find(PERSISTENTVOLUMES, claim_object.get("spec", {}).get("volumeName", ""))
+            claim_object = self._get_cached_object(PERSISTENTVOLUMECLAIMS, f"{claim_namespace}/{claim}")
+            volume = self._get_cached_object(PERSISTENTVOLUMES, claim_object.get("spec", {}).get("volumeName", ""))
             spec = volume.get("spec", {})
             holder = spec.get("claimRef") or {}
             is_bound = (holder.get("namespace"), holder.get("name")) == (claim_namespace, claim)
@@ -97,17 +101,17 @@ class NodeGraph:
                 return True
         return False
 
-    def _references_of(self, key: tuple[str, str], pod: CachedObject) -> frozenset[_Reference]:
+    def _cached_pod_references(self, key: tuple[str, str], pod: CachedObject) -> frozenset[_Reference]:
         cached = self._references.get(key)
         if cached is None or cached[0] != pod.revision:
-            cached = self._references[key] = pod.revision, frozenset(references(_decode(pod.body)))
+            cached = self._references[key] = pod.revision, frozenset(pod_references(_decode(pod.body)))
         return cached[1]
 
-    def _find(self, resource: Resource, key: str) -> Document:
-        entry = self._cache.kind(resource).entries.get(key)
+    def _get_cached_object(self, resource: Resource, key: str) -> Document:
+        entry = self._cache.kind_cache(resource).entries.get(key)
         return _decode(entry.body) if entry else {}
 
-    def _set_pod(self, after: CachedObject | None, before: CachedObject | None) -> None:
+    def _update_pod_index(self, after: CachedObject | None, before: CachedObject | None) -> None:
         if before is not None:
             key = (before.namespace, before.name)
             self._pods.get(before.fields["spec.nodeName"], {}).pop(key, None)
@@ -117,7 +121,7 @@ class NodeGraph:
             self._pods.setdefault(node, {})[after.namespace, after.name] = after
 
 
-def references(pod: Document) -> Iterator[_Reference]:
+def pod_references(pod: Document) -> Iterator[_Reference]:
     """Returns the objects in the pod's namespace that it refers to."""
     if MIRROR in (pod["metadata"].get("annotations") or {}):
         return
@@ -129,7 +133,7 @@ def references(pod: Document) -> Iterator[_Reference]:
     for volume in spec.get("volumes") or ():
         if "ephemeral" in volume:
             yield "persistentvolumeclaims", f"{pod['metadata']['name']}-{volume['name']}"
-        yield from _named_below(volume)
+        yield from _find_nested_references(volume)
     for claim in spec.get("resourceClaims") or ():
         if "resourceClaimName" in claim:
             yield "resourceclaims", claim["resourceClaimName"]
@@ -139,21 +143,21 @@ def references(pod: Document) -> Iterator[_Reference]:
         yield "resourceclaims", claim.get("resourceClaimName", "")
     for containers in ("initContainers", "containers", "ephemeralContainers"):
         for container in spec.get(containers) or ():
-            yield from _named_below(container.get("env"))
-            yield from _named_below(container.get("envFrom"))
+            yield from _find_nested_references(container.get("env"))
+            yield from _find_nested_references(container.get("envFrom"))
 
 
-def _named_below(value: object) -> Iterator[_Reference]:
+def _find_nested_references(value: object) -> Iterator[_Reference]:
     if isinstance(value, list):
         for item in value:
-            yield from _named_below(item)
+            yield from _find_nested_references(item)
     elif isinstance(value, dict):
         for field, below in value.items():
             if isinstance(below, dict) and field in _FIELDS:
                 plural, names = _FIELDS[field]
                 yield from ((plural, below[name]) for name in names if below.get(name))
             if isinstance(below, dict | list):
-                yield from _named_below(below)
+                yield from _find_nested_references(below)
 
 
 def _secrets_of_volume(spec: Document, claim_namespace: str) -> set[tuple[str, str]]:

@@ -11,7 +11,7 @@ import msgspec
 
 from minik8s.api import rbac_rules as rules
 from minik8s.api.rbac_rules import ParsedPolicyRule, PolicyRule
-from minik8s.control.apiserver.authz.cache_changes import CacheChanges
+from minik8s.control.apiserver.authz.cache_changes import CacheChangeNotifier
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
 from minik8s.control.apiserver.reads.watchers import CachedObject
 from minik8s.control.apiserver.request.authorization import (
@@ -64,7 +64,7 @@ _decode_role = msgspec.json.Decoder(_Role).decode
 _decode_binding = msgspec.json.Decoder(_Binding).decode
 
 
-class Grant(msgspec.Struct, frozen=True):
+class RoleGrant(msgspec.Struct, frozen=True):
     """A role that a binding grants to a subject."""
 
     role: _Key
@@ -77,32 +77,32 @@ class RbacPolicy:
     def __init__(self, cache: WatchCache) -> None:
         self._cache = cache
         self._roles: dict[_Key, tuple[ParsedPolicyRule, ...]] = {}
-        self._by_user: dict[_Key, dict[_Key, Grant]] = {}  # (namespace or "", user) → binding → grant
-        self._by_group: dict[_Key, dict[_Key, Grant]] = {}
-        self._follower = CacheChanges(
+        self._by_user: dict[_Key, dict[_Key, RoleGrant]] = {}  # (namespace or "", user) → binding → grant
+        self._by_group: dict[_Key, dict[_Key, RoleGrant]] = {}
+        self._follower = CacheChangeNotifier(
             cache,
             (
-                (CLUSTERROLES, self._set_role),
-                (ROLES, self._set_role),
-                (CLUSTERROLEBINDINGS, self._set_binding),
-                (ROLEBINDINGS, self._set_binding),
+                (CLUSTERROLES, self._update_role_index),
+                (ROLES, self._update_role_index),
+                (CLUSTERROLEBINDINGS, self._update_binding_index),
+                (ROLEBINDINGS, self._update_binding_index),
             ),
         )
 
     @property
-    def is_read(self) -> bool:
+    def has_synced(self) -> bool:
         """Whether the cache has been filled. Before that, no permissions are known."""
         return self._cache.revision > 0
 
-    def catch_up(self) -> None:
+    def apply_pending_changes(self) -> None:
         """Applies the changes in the cache."""
-        self._follower.catch_up()
+        self._follower.apply_pending_changes()
 
-    def role(self, namespace: str, name: str) -> tuple[ParsedPolicyRule, ...] | None:
+    def role_rules(self, namespace: str, name: str) -> tuple[ParsedPolicyRule, ...] | None:
         """Returns the rules of a Role, or of a ClusterRole (without namespace), or None."""
         return self._roles.get((namespace, name))
 
-    def grants(self, user: User, namespace: str) -> Iterator[Grant]:
+    def grants_for(self, user: User, namespace: str) -> Iterator[RoleGrant]:
         """Returns the grants of a user: cluster-wide ones first, then those in the namespace."""
         for where in ("", namespace) if namespace else ("",):
             if granted := self._by_user.get((where, user.name)):
@@ -115,7 +115,7 @@ class RbacPolicy:
         """Returns all rules of a user in a namespace, and the errors in the bindings."""
         user_rules: list[ParsedPolicyRule] = []
         errors = []
-        for grant in self.grants(user, namespace):
+        for grant in self.grants_for(user, namespace):
             role = self._roles.get(grant.role)
             if role is None:
                 errors.append(role_not_found(*grant.role))
@@ -123,17 +123,17 @@ class RbacPolicy:
                 user_rules += role
         return user_rules, errors
 
-    def _set_role(self, after: CachedObject | None, before: CachedObject | None) -> None:
+    def _update_role_index(self, after: CachedObject | None, before: CachedObject | None) -> None:
         if after is None:
             assert before
             self._roles.pop((before.namespace, before.name), None)
         else:
             role_rules = _decode_role(after.body).rules or ()
-            self._roles[after.namespace, after.name] = tuple(rules.of(rule) for rule in role_rules)
+            self._roles[after.namespace, after.name] = tuple(rules.parse_policy_rule(rule) for rule in role_rules)
 
-    def _set_binding(self, after: CachedObject | None, before: CachedObject | None) -> None:
+    def _update_binding_index(self, after: CachedObject | None, before: CachedObject | None) -> None:
         if before is not None:
-            for index, key in self._places(before, _decode_binding(before.body)):
+            for index, key in self._binding_index_slots(before, _decode_binding(before.body)):
                 if grants := index.get(key):
                     grants.pop((before.namespace, before.name), None)
                     if not grants:
@@ -141,15 +141,17 @@ class RbacPolicy:
         if after is not None:
             binding = _decode_binding(after.body)
             # As upstream, the first of several equal subjects counts.
-            for (index, key), subject in reversed(list(self._with_subjects(after, binding))):
-                index.setdefault(key, {})[after.namespace, after.name] = _grant(after, binding, subject)
+            for (index, key), subject in reversed(list(self._subject_index_slots(after, binding))):
+                index.setdefault(key, {})[after.namespace, after.name] = _build_grant(after, binding, subject)
 
-    def _places(self, entry: CachedObject, binding: _Binding) -> list[tuple[dict[_Key, dict[_Key, Grant]], _Key]]:
-        return [place for place, _ in self._with_subjects(entry, binding)]
-
-    def _with_subjects(
+    def _binding_index_slots(
         self, entry: CachedObject, binding: _Binding
-    ) -> Iterator[tuple[tuple[dict[_Key, dict[_Key, Grant]], _Key], _Subject]]:
+    ) -> list[tuple[dict[_Key, dict[_Key, RoleGrant]], _Key]]:
+        return [place for place, _ in self._subject_index_slots(entry, binding)]
+
+    def _subject_index_slots(
+        self, entry: CachedObject, binding: _Binding
+    ) -> Iterator[tuple[tuple[dict[_Key, dict[_Key, RoleGrant]], _Key], _Subject]]:
         for subject in binding.subjects or ():
             match subject.kind:
                 case "User":
@@ -170,23 +172,25 @@ class RbacAuthorizer:
     async def authorize(self, intent: Attributes) -> AuthorizationResult:
         """Allows the request if any rule of the user does."""
         policy = self.policy
-        if not policy.is_read:
+        if not policy.has_synced:
             return AuthorizationResult(Decision.NO_OPINION, error=NOT_READ)
-        policy.catch_up()
+        policy.apply_pending_changes()
         errors = []
-        for grant in policy.grants(intent.user, intent.namespace):
-            role = policy.role(*grant.role)
+        for grant in policy.grants_for(intent.user, intent.namespace):
+            role = policy.role_rules(*grant.role)
             if role is None:
                 errors.append(role_not_found(*grant.role))
                 continue
             for rule in role:
                 if rule.allows(intent):
                     return AuthorizationResult(Decision.ALLOW, grant.reason)
-        return AuthorizationResult(Decision.NO_OPINION, f"RBAC: {aggregate(errors)}") if errors else NO_OPINION
+        return (
+            AuthorizationResult(Decision.NO_OPINION, f"RBAC: {join_error_messages(errors)}") if errors else NO_OPINION
+        )
 
     async def rules_for(self, user: User, namespace: str) -> tuple[list[ParsedPolicyRule], list[str], bool]:
         """Returns all rules of a user in a namespace, and errors for missing roles."""
-        self.policy.catch_up()
+        self.policy.apply_pending_changes()
         return *self.policy.rules_for(user, namespace), True
 
     async def close(self) -> None:
@@ -198,13 +202,13 @@ def role_not_found(namespace: str, name: str) -> str:
     return f'{"role" if namespace else "clusterrole"}.rbac.authorization.k8s.io "{name}" not found'
 
 
-def aggregate(messages: list[str]) -> str:
+def join_error_messages(messages: list[str]) -> str:
     """Joins messages as Go joins errors: without duplicates, and in brackets if there are several."""
     unique = list(dict.fromkeys(messages))
     return unique[0] if len(unique) == 1 else f"[{', '.join(unique)}]"
 
 
-def _grant(entry: CachedObject, binding: _Binding, subject: _Subject) -> Grant:
+def _build_grant(entry: CachedObject, binding: _Binding, subject: _Subject) -> RoleGrant:
     role = binding.roleRef
     who = subject.name
     if subject.kind == "ServiceAccount":
@@ -218,4 +222,4 @@ def _grant(entry: CachedObject, binding: _Binding, subject: _Subject) -> Grant:
         )
     )
     reason = f'RBAC: allowed by {kind} "{name}" of {role.kind} "{role.name}" to {subject.kind} "{who}"'
-    return Grant((entry.namespace if role.kind == "Role" else "", role.name), reason)
+    return RoleGrant((entry.namespace if role.kind == "Role" else "", role.name), reason)

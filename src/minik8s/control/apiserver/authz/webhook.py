@@ -36,11 +36,11 @@ class WebhookAuthorizer:
 
     async def authorize(self, intent: Attributes) -> AuthorizationResult:
         """Returns the decision of the webhook."""
-        question = _encode(review(intent))
+        question = _encode(build_subject_access_review(intent))
         if (cached := self._results.get(question)) is not None:
             return cached
         try:
-            verdict = _verdict(await self._asker.ask(question))
+            verdict = _parse_decision(await self._asker.post_review(question))
         except WebhookUnavailable as error:
             log.warning("the authorization webhook does not respond", url=self._config.url, error=str(error))
             return AuthorizationResult(Decision.NO_OPINION, error=str(error))
@@ -58,7 +58,7 @@ class WebhookAuthorizer:
         await self._asker.close()
 
 
-def review(intent: Attributes) -> dict[str, Any]:
+def build_subject_access_review(intent: Attributes) -> dict[str, Any]:
     """Returns the SubjectAccessReview for a request."""
     user = intent.user
     spec: dict[str, Any] = {
@@ -67,10 +67,10 @@ def review(intent: Attributes) -> dict[str, Any]:
         "uid": user.uid,
         "extra": {key: list(values) for key, values in user.extra.items()},
     }
-    if intent.is_resource:
+    if intent.is_resource_request:
         names = ("namespace", "verb", "group", "version", "resource", "subresource", "name")
         attributes: dict[str, Any] = {name: getattr(intent, name) for name in names}
-        if requirements := list(_requirements(intent.field_selector)):
+        if requirements := list(_field_selector_requirements(intent.field_selector)):
             attributes["fieldSelector"] = {"requirements": requirements}
         spec["resourceAttributes"] = {key: value for key, value in attributes.items() if value}
     else:
@@ -83,7 +83,7 @@ def review(intent: Attributes) -> dict[str, Any]:
     }
 
 
-def _requirements(selector: str) -> Iterator[dict[str, Any]]:
+def _field_selector_requirements(selector: str) -> Iterator[dict[str, Any]]:
     """Splits a field selector into requirements. Selectors with escapes are omitted.
 
     Without them, the review is about more objects.
@@ -94,7 +94,7 @@ def _requirements(selector: str) -> Iterator[dict[str, Any]]:
         yield {"key": name.removesuffix("!"), "operator": operator, "values": [value.removeprefix("=")]}
 
 
-def _verdict(answer: Any) -> AuthorizationResult:
+def _parse_decision(answer: Any) -> AuthorizationResult:
     """Returns the decision in a webhook's response."""
     status = answer.get("status") if isinstance(answer, dict) else None
     if not isinstance(status, dict):

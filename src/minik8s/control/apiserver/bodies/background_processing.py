@@ -24,7 +24,7 @@ _threads = ThreadPoolExecutor(2, "documents", initializer=partial(sys.setswitchi
 T = TypeVar("T")
 
 
-async def offload(resource: Resource | None, size_bytes: int, work: Callable[[], T]) -> T:
+async def run_in_thread_if_large(resource: Resource | None, size_bytes: int, work: Callable[[], T]) -> T:
     """Runs `work`, in a thread if the document is large, and returns its result.
 
     `resource` is the kind of the document, if it is built in. No other code may use the document meanwhile.

@@ -13,11 +13,15 @@ import msgspec
 from minik8s.api import kinds
 from minik8s.api.encoding import json_text
 from minik8s.api.errors import StatusError, bad_request
-from minik8s.control.apiserver.bodies import nulls
-from minik8s.control.apiserver.bodies.canonical import canonicalize
-from minik8s.control.apiserver.bodies.strict_decoding import Findings, conforms, walk
+from minik8s.control.apiserver.bodies import null_handling
+from minik8s.control.apiserver.bodies.normalization import canonicalize
+from minik8s.control.apiserver.bodies.strict_decoding import (
+    StrictDecodingErrors,
+    check_and_prune_fields,
+    conforms_to_model,
+)
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.kit.data.tree import copied
+from minik8s.kit.data.json_tree import deep_copy
 
 JSON_TYPES = ("", "application/json")  # Some clients send no Content-Type.
 YAML_TYPES = ("application/yaml", "application/apply-patch+yaml")
@@ -30,24 +34,28 @@ _GO_TYPE_META = (
 _SCHEME = '"pkg/api/legacyscheme/scheme.go:30"'
 
 
-def decode(body: bytes, content_type: str, resource: Resource, field_validation: str) -> tuple[Document, list[str]]:
+def decode_body(
+    body: bytes, content_type: str, resource: Resource, field_validation: str
+) -> tuple[Document, list[str]]:
     """Returns the document in a request body, and warnings.
 
-    Raises StatusError BadRequest for invalid bodies, and UnsupportedMediaType. `field_validation` applies to unknown
+    Raises StatusError InvalidCsr for invalid bodies, and UnsupportedMediaType. `field_validation` applies to unknown
     and duplicate fields: Ignore drops them, Warn returns warnings, Strict rejects the request.
     """
-    read = _read(body, content_type, resource.kind)
-    return _checked(
+    read = _parse_body(body, content_type, resource.kind)
+    return _check_kind_and_fields(
         read.tree, resource, field_validation, is_plain=read.is_plain, has_nulls=b"null" in body, errors=read.errors
     )
 
 
-def check(document: Document, resource: Resource, field_validation: str = "Ignore") -> tuple[Document, list[str]]:
-    """Checks a decoded document like `decode`. The result shares nothing with the argument."""
-    return check_own(copied(document), resource, field_validation)
+def check_document(
+    document: Document, resource: Resource, field_validation: str = "Ignore"
+) -> tuple[Document, list[str]]:
+    """Checks a decoded document like `decode_body`. The result shares nothing with the argument."""
+    return check_document_in_place(deep_copy(document), resource, field_validation)
 
 
-def check_own(
+def check_document_in_place(
     document: Document,
     resource: Resource,
     field_validation: str = "Ignore",
@@ -56,28 +64,28 @@ def check_own(
     faults: Sequence[str] = (),
     refuse: "Refusal | None" = None,
 ) -> tuple[Document, list[str]]:
-    """As `check`, but may change the document in place.
+    """As `check_document`, but may change the document in place.
 
     `faults` has errors that strict decoding has already found. `refuse` creates the error for an invalid document.
     """
-    return _checked(
+    return _check_kind_and_fields(
         document, resource, field_validation, is_plain=True, has_nulls=has_nulls, errors=faults, refuse=refuse
     )
 
 
-def parse(body: bytes, content_type: str, kind: str) -> Document:
+def parse_body_unchecked(body: bytes, content_type: str, kind: str) -> Document:
     """Returns the document in a request body without checking its fields.
 
     Objects with duplicate keys are ObjectWithDuplicateKeys.
     """
-    return _read(body, content_type, kind).tree
+    return _parse_body(body, content_type, kind).tree
 
 
 Refusal = Callable[[Document, ValueError], StatusError]
 """Creates the error for an invalid document."""
 
 
-class _Read(msgspec.Struct, frozen=True):
+class _ParsedBody(msgspec.Struct, frozen=True):
     """A decoded body, with the errors that the fast type check cannot find."""
 
     tree: Document
@@ -85,7 +93,7 @@ class _Read(msgspec.Struct, frozen=True):
     errors: tuple[str, ...] = ()
 
 
-def _read(body: bytes, content_type: str, kind: str) -> _Read:
+def _parse_body(body: bytes, content_type: str, kind: str) -> _ParsedBody:
     media_type = content_type.partition(";")[0].strip().lower()
     is_json = media_type in JSON_TYPES
     if not is_json and media_type not in YAML_TYPES:
@@ -93,24 +101,24 @@ def _read(body: bytes, content_type: str, kind: str) -> _Read:
     errors: tuple[str, ...] = ()
     try:
         if is_json:
-            tree, has_repeated = json_text.load(body)
+            tree, has_repeated = json_text.decode_json(body)
         else:
             from minik8s.api.encoding import yaml_body
 
-            tree, has_repeated = yaml_body.load(body, is_first=True), False
-            errors = yaml_body.repeated(tree)
-        if body.count(b"{") + body.count(b"[") > DEPTH_MAX and depth_exceeds(tree, DEPTH_MAX):
+            tree, has_repeated = yaml_body.decode_yaml(body, is_first=True), False
+            errors = yaml_body.duplicate_key_errors(tree)
+        if body.count(b"{") + body.count(b"[") > DEPTH_MAX and exceeds_max_depth(tree, DEPTH_MAX):
             raise RecursionError
     except RecursionError:
-        raise _unrecognized(body, kind, "exceeded max depth") from None
+        raise _unrecognized_object_error(body, kind, "exceeded max depth") from None
     except ValueError as error:
-        raise _unrecognized(body, kind, f"{_PARSE_FAILED}: {error}" if is_json else str(error)) from None
+        raise _unrecognized_object_error(body, kind, f"{_PARSE_FAILED}: {error}" if is_json else str(error)) from None
     if tree is None:
         tree = {}  # As in Go, null is an empty object.
     if not isinstance(tree, dict):
-        why = f"json: cannot unmarshal {json_text.type_of(tree)} into Go value of type {_GO_TYPE_META}"
-        raise _unrecognized(body, kind, f"{_PARSE_FAILED}: {why}")
-    return _Read(tree, is_json and not has_repeated, errors)
+        why = f"json: cannot unmarshal {json_text.json_type_name(tree)} into Go value of type {_GO_TYPE_META}"
+        raise _unrecognized_object_error(body, kind, f"{_PARSE_FAILED}: {why}")
+    return _ParsedBody(tree, is_json and not has_repeated, errors)
 
 
 def unsupported_media_type() -> StatusError:
@@ -121,7 +129,7 @@ def unsupported_media_type() -> StatusError:
     )
 
 
-def _checked(
+def _check_kind_and_fields(
     tree: Document,
     resource: Resource,
     field_validation: str,
@@ -133,39 +141,39 @@ def _checked(
 ) -> tuple[Document, list[str]]:
     refuse = refuse or partial(_cannot_be_handled, resource)
     _check_kind(tree, resource, refuse)
-    findings = Findings(list(errors))
+    findings = StrictDecodingErrors(list(errors))
     try:
         if resource.custom:  # Custom resources can have null values.
             tree = resource.custom.prune(tree, findings.errors)
         else:
             if is_plain and has_nulls:
-                nulls.remove_nulls(tree, resource.model)
-            is_complete = is_plain and conforms(tree, resource.model, is_complete=True)
-            if not is_complete and not (is_plain and conforms(tree, resource.model)):
-                tree = walk(tree, resource.model, findings)
+                null_handling.remove_nulls(tree, resource.model)
+            is_complete = is_plain and conforms_to_model(tree, resource.model, is_complete=True)
+            if not is_complete and not (is_plain and conforms_to_model(tree, resource.model)):
+                tree = check_and_prune_fields(tree, resource.model, findings)
             canonicalize(tree, resource.model, is_complete=is_complete)
     except RecursionError:
         raise refuse(tree, ValueError("exceeded max depth")) from None
-    except ValueError as error:  # from `walk` or `canonicalize`
+    except ValueError as error:  # from `check_and_prune_fields` or `canonicalize`
         raise refuse(tree, error) from None
     if findings.errors and field_validation == "Strict":
-        raise refuse(tree, ValueError(f"strict decoding error: {', '.join(_joined(findings.errors))}"))
+        raise refuse(tree, ValueError(f"strict decoding error: {', '.join(_join_yaml_errors(findings.errors))}"))
     tree["apiVersion"], tree["kind"] = resource.api_version, resource.kind
     tree.setdefault("metadata", {})
     return tree, list(findings.errors) if field_validation == "Warn" else []
 
 
-def _joined(errors: Sequence[str]) -> list[str]:
+def _join_yaml_errors(errors: Sequence[str]) -> list[str]:
     """Joins the errors of the YAML parser to one, as upstream."""
     lines = [error for error in errors if error.startswith("line ")]
     if not lines:
         return list(errors)
     from minik8s.api.encoding import yaml_body
 
-    return [yaml_body.as_error(lines), *(error for error in errors if error not in lines)]
+    return [yaml_body.join_error_messages(lines), *(error for error in errors if error not in lines)]
 
 
-def depth_exceeds(tree: Any, depth_max: int) -> bool:
+def exceeds_max_depth(tree: Any, depth_max: int) -> bool:
     """Whether objects and lists are nested deeper than `depth_max`."""
     level = [tree]
     for _ in range(depth_max):
@@ -190,8 +198,10 @@ def _check_kind(tree: Document, resource: Resource, refuse: Refusal) -> None:
         return
     for name, value in (("apiVersion", api_version), ("kind", kind)):
         if not isinstance(value, str):
-            why = f"json: cannot unmarshal {json_text.type_of(value)} into Go struct field .{name} of type string"
-            raise _unrecognized(msgspec.json.encode(tree), resource.kind, f"{_PARSE_FAILED}: {why}")
+            why = (
+                f"json: cannot unmarshal {json_text.json_type_name(value)} into Go struct field .{name} of type string"
+            )
+            raise _unrecognized_object_error(msgspec.json.encode(tree), resource.kind, f"{_PARSE_FAILED}: {why}")
     body_kind = kinds.ALL.get((api_version, kind))
     if body_kind is None:
         raise refuse(
@@ -213,7 +223,7 @@ def _cannot_be_handled(resource: Resource, tree: Document, why: ValueError) -> S
     return bad_request(f'{kind} in version "{version}" cannot be handled as a {resource.kind}: {why}')
 
 
-def _unrecognized(body: bytes, kind: str, why: str) -> StatusError:
+def _unrecognized_object_error(body: bytes, kind: str, why: str) -> StatusError:
     if not body:
         sample = "<empty>"
     elif body.startswith(b"{"):

@@ -92,7 +92,7 @@ class Field(msgspec.Struct, frozen=True):
 
 
 @cache
-def fields_of(model: type[msgspec.Struct]) -> Mapping[str, Field]:
+def fields_of_model(model: type[msgspec.Struct]) -> Mapping[str, Field]:
     """Returns the fields of a model by name, in the model's order."""
     written = model.__annotations__
     fields = {}
@@ -100,15 +100,15 @@ def fields_of(model: type[msgspec.Struct]) -> Mapping[str, Field]:
         annotation = written[attribute]
         optional = re.fullmatch(r"Optional\[(.*)\]|(.*) \| None", annotation)
         what = optional[1] or optional[2] if optional else annotation
-        fields[name] = Field(name, _shape(model, name, what), not optional)
+        fields[name] = Field(name, _derive_field_type(model, name, what), not optional)
     return MappingProxyType(fields)
 
 
-def _shape(model: type[msgspec.Struct], name: str, annotation: str) -> FieldType:
+def _derive_field_type(model: type[msgspec.Struct], name: str, annotation: str) -> FieldType:
     if special := _SPECIAL.get(f"{model.__name__}.{name}"):
         return special
     if inner := re.fullmatch(r"[Ll]ist\[(.*)\]", annotation):
-        return FieldType("list", item=_shape(model, name, inner[1]))
+        return FieldType("list", item=_derive_field_type(model, name, inner[1]))
     leaf = annotation.rpartition(".")[2]
     if leaf == "int":
         return FieldType("int64" if _INT64.fullmatch(name) else "int32")
@@ -124,12 +124,12 @@ def _shape(model: type[msgspec.Struct], name: str, annotation: str) -> FieldType
     return FieldType("any")
 
 
-def go_type(shape: FieldType) -> str:
+def go_type_name(shape: FieldType) -> str:
     """Returns the name of the type in Go, for error messages."""
     if shape.form == "list" and shape.item:
-        return f"[]{go_type(shape.item)}"
+        return f"[]{go_type_name(shape.item)}"
     if shape.form == "map" and shape.item:
-        return "v1.ResourceList" if shape.item.form == "quantity" else f"map[string]{go_type(shape.item)}"
+        return "v1.ResourceList" if shape.item.form == "quantity" else f"map[string]{go_type_name(shape.item)}"
     if shape.model:
         return f"{shape.model.__module__.rpartition('_')[2]}.{shape.model.__name__}"
     return {"number": "float64", "bytes": "[]uint8", "int-or-string": "int32", "any": "interface {}"}.get(

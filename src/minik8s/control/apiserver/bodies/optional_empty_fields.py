@@ -56,6 +56,6 @@ _NAMES = (
 _POINTERS = frozenset(_NAMES.split("|"))
 
 
-def is_pointer(model: str, name: str) -> bool:
+def is_kept_when_empty(model: str, name: str) -> bool:
     """Whether a field of a model is kept when it is empty."""
     return name in _POINTERS or f"{model}.{name}" in _POINTERS

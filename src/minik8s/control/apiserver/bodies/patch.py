@@ -15,17 +15,25 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api.encoding import duplicate_keys, json_text, yaml_body
-from minik8s.api.encoding.go_format import go_text
+from minik8s.api.encoding.go_format import format_go_value
 from minik8s.api.errors import Cause, StatusError
 from minik8s.api.patches import strategic_merge
 from minik8s.api.patches.json_patch import MEMBERS, OPERATIONS_MAX, PatchFailed, apply_json_patch
 from minik8s.api.request import APPLY_PATCH, JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, Request
-from minik8s.control.apiserver.bodies.decoding import DEPTH_MAX, Refusal, depth_exceeds
+from minik8s.control.apiserver.bodies.decoding import DEPTH_MAX, Refusal, exceeds_max_depth
 from minik8s.control.apiserver.bodies.strict_decoding import TypeMismatch
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.kit.data.tree import copied
+from minik8s.kit.data.json_tree import deep_copy
 
-__all__ = ["OPERATIONS_MAX", "PatchFailed", "apply", "apply_json_patch", "apply_merge_patch", "parse", "parse_config"]
+__all__ = [
+    "OPERATIONS_MAX",
+    "PatchFailed",
+    "apply",
+    "apply_json_patch",
+    "apply_merge_patch",
+    "parse",
+    "parse_apply_configuration",
+]
 
 ACCEPTED = (JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, APPLY_PATCH)
 _GO_TYPES = {JSON_PATCH: "[]handlers.jsonPatchOp"}
@@ -48,7 +56,7 @@ def media_type(content_type: str) -> str:
 
 
 def parse(request: Request, resource: Resource) -> Patch:
-    """Decodes the patch in a request body. Raises StatusError UnsupportedMediaType, BadRequest."""
+    """Decodes the patch in a request body. Raises StatusError UnsupportedMediaType, InvalidCsr."""
     kind = media_type(request.content_type)
     accepted = [each for each in ACCEPTED if each != STRATEGIC_MERGE_PATCH or not resource.custom]
     if kind not in accepted:
@@ -59,19 +67,21 @@ def parse(request: Request, resource: Resource) -> Patch:
             f"the body of the request was in an unknown format - accepted media types include: {', '.join(accepted)}",
         )
     try:
-        tree, has_repeated = json_text.load(request.body)
+        tree, has_repeated = json_text.decode_json(request.body)
     except ValueError as error:
-        raise _undecodable(kind, str(error)) from None
+        raise _undecodable_patch_error(kind, str(error)) from None
     expected_type = list if kind == JSON_PATCH else dict
     if tree is None and kind != MERGE_PATCH:
         tree = expected_type()  # As in Go, null is an empty list or map.
     if not isinstance(tree, expected_type):
         go_type = _GO_TYPES.get(kind, "map[string]interface {}")
-        raise _undecodable(kind, f"json: cannot unmarshal {json_text.type_of(tree)} into Go value of type {go_type}")
-    duplicates = duplicate_keys.find(tree) if has_repeated else ()
+        raise _undecodable_patch_error(
+            kind, f"json: cannot unmarshal {json_text.json_type_name(tree)} into Go value of type {go_type}"
+        )
+    duplicates = duplicate_keys.find_duplicate_keys(tree) if has_repeated else ()
     problems = tuple(f'duplicate field "{path}{name}"' for path, node in duplicates for name in node.names)
     if kind == JSON_PATCH:
-        problems = tuple(f"json patch {error}" for error in (*problems, *_unknown_members(tree)))
+        problems = tuple(f"json patch {error}" for error in (*problems, *_unknown_field_errors(tree)))
         if len(tree) > OPERATIONS_MAX:
             message = f"The allowed maximum operations in a JSON patch is {OPERATIONS_MAX}, got {len(tree)}"
             raise StatusError("RequestEntityTooLarge", message)
@@ -80,22 +90,25 @@ def parse(request: Request, resource: Resource) -> Patch:
     return Patch(kind, tree, problems)
 
 
-def _undecodable(kind: str, why: str) -> StatusError:
+def _undecodable_patch_error(kind: str, why: str) -> StatusError:
     return errors.bad_request(why if kind == STRATEGIC_MERGE_PATCH else f"error decoding patch: {why}")
 
 
-def _unknown_members(operations: Any) -> Iterator[str]:
-    """Returns errors for unknown fields in JSON patch operations. Raises StatusError BadRequest for invalid ones."""
+def _unknown_field_errors(operations: Any) -> Iterator[str]:
+    """Returns errors for unknown fields in JSON patch operations. Raises StatusError InvalidCsr for invalid ones."""
     for index, operation in enumerate(operations):
         if operation is None:
             operations[index] = {}
         elif not isinstance(operation, dict):
-            why = f"json: cannot unmarshal {json_text.type_of(operation)} into Go value of type handlers.jsonPatchOp"
-            raise _undecodable(JSON_PATCH, why)
+            why = (
+                f"json: cannot unmarshal {json_text.json_type_name(operation)} into Go value of type "
+                "handlers.jsonPatchOp"
+            )
+            raise _undecodable_patch_error(JSON_PATCH, why)
         elif wrong := next((name for name in _TEXTS if not isinstance(operation.get(name, ""), str | NoneType)), ""):
-            json_type = json_text.type_of(operation[wrong])
+            json_type = json_text.json_type_name(operation[wrong])
             why = f"json: cannot unmarshal {json_type} into Go struct field jsonPatchOp.{wrong} of type string"
-            raise _undecodable(JSON_PATCH, why)
+            raise _undecodable_patch_error(JSON_PATCH, why)
         elif not operation.keys() <= set(MEMBERS):
             yield from (f'unknown field "[{index}].{name}"' for name in operation if name not in MEMBERS)
 
@@ -112,34 +125,38 @@ def with_whole_numbers(node: Any) -> Any:
     return node
 
 
-def _as_json(body: bytes) -> tuple[Any, bool]:
+def _try_parse_json(body: bytes) -> tuple[Any, bool]:
     """Returns a JSON tree, and whether the body must be parsed as YAML instead. Raises RecursionError."""
     try:
-        return json_text.load(body)
+        return json_text.decode_json(body)
     except ValueError:
         return None, True
 
 
-def parse_config(request: Request, resource: Resource, field_validation: str) -> tuple[Document, list[str]]:
-    """Returns the configuration in the body of a server-side apply, and warnings. Raises StatusError BadRequest."""
+def parse_apply_configuration(
+    request: Request, resource: Resource, field_validation: str
+) -> tuple[Document, list[str]]:
+    """Returns the configuration in the body of a server-side apply, and warnings. Raises StatusError InvalidCsr."""
     body = request.body
     try:
         # JSON is valid YAML, but faster to parse. YAML in flow style and duplicate keys need the YAML parser.
-        config, has_repeated = _as_json(body) if body.lstrip()[:1] == b"{" else (None, True)
+        config, has_repeated = _try_parse_json(body) if body.lstrip()[:1] == b"{" else (None, True)
         if has_repeated:
-            config = yaml_body.load(body, is_first=True)
-        if body.count(b"{") + body.count(b"[") > DEPTH_MAX and depth_exceeds(config, DEPTH_MAX):
+            config = yaml_body.decode_yaml(body, is_first=True)
+        if body.count(b"{") + body.count(b"[") > DEPTH_MAX and exceeds_max_depth(config, DEPTH_MAX):
             raise ValueError("exceeded max depth")
     except (ValueError, RecursionError) as error:
         why = str(error) if isinstance(error, ValueError) else "exceeded max depth"
         raise errors.bad_request(f"error decoding YAML: error converting YAML to JSON: {why}") from None
     config = {} if config is None else config
     if not isinstance(config, dict):
-        why = f"json: cannot unmarshal {json_text.type_of(config)} into Go value of type map[string]interface {{}}"
+        why = (
+            f"json: cannot unmarshal {json_text.json_type_name(config)} into Go value of type map[string]interface {{}}"
+        )
         raise errors.bad_request(f"error decoding YAML: error unmarshaling JSON: while decoding JSON: {why}")
-    duplicates = yaml_body.repeated(config) if has_repeated else ()
+    duplicates = yaml_body.duplicate_key_errors(config) if has_repeated else ()
     if duplicates and field_validation == "Strict":
-        why = f"error converting YAML to JSON: {yaml_body.as_error(duplicates)}"
+        why = f"error converting YAML to JSON: {yaml_body.join_error_messages(duplicates)}"
         raise errors.bad_request(f"error strict decoding YAML: {why}")
     if not isinstance(config.setdefault("metadata", {}), dict):
         raise errors.bad_request("error decoding YAML: metadata must be an object")
@@ -153,7 +170,7 @@ def parse_config(request: Request, resource: Resource, field_validation: str) ->
 
 
 def apply(document: Document, patch: Patch, model: type) -> Document:
-    """Applies a patch to `document`. Raises StatusError Invalid, BadRequest, or an internal error."""
+    """Applies a patch to `document`. Raises StatusError Invalid, InvalidCsr, or an internal error."""
     try:
         if patch.kind == STRATEGIC_MERGE_PATCH:
             merged = strategic_merge.merge(document, patch.tree, model)
@@ -170,16 +187,18 @@ def apply(document: Document, patch: Patch, model: type) -> Document:
     except strategic_merge.PatchError as error:
         raise StatusError("", str(error), code=500) from None
     if not isinstance(patched, dict):
-        raise refusal(patch)(patched, ValueError("json: cannot unmarshal array into Go value of type runtime.TypeMeta"))
+        raise invalid_result_error_factory(patch)(
+            patched, ValueError("json: cannot unmarshal array into Go value of type runtime.TypeMeta")
+        )
     return patched
 
 
-def refusal(patch: Patch) -> Refusal:
+def invalid_result_error_factory(patch: Patch) -> Refusal:
     """Returns the function that creates the error for a patch with an invalid result: 422 with the patch or object."""
 
     def refuse(document: Document, why: ValueError) -> StatusError:
         if patch.kind == STRATEGIC_MERGE_PATCH:
-            shown, words = go_text(patch.tree), why.converted if isinstance(why, TypeMismatch) else str(why)
+            shown, words = format_go_value(patch.tree), why.converted if isinstance(why, TypeMismatch) else str(why)
         else:
             # As Go encodes a map: with sorted keys in the outermost object.
             ordered = dict(sorted(document.items())) if isinstance(document, dict) else document
@@ -208,4 +227,4 @@ def _without_nulls(value: Any) -> Any:
         return [_without_nulls(item) for item in value]
     if isinstance(value, dict):
         return {key: _without_nulls(item) for key, item in value.items() if item is not None}
-    return copied(value)
+    return deep_copy(value)

@@ -5,7 +5,7 @@ encoded message. `protobuf_fields.txt` describes the messages, and `protobuf_fie
 that newer releases removed (created by scripts/gen-protobuf-fields). Both are loaded when a body first needs them.
 
 Protobuf cannot distinguish zero values from missing ones, unless the field is a pointer in Go. So zero values are
-omitted, as in Go's JSON encoder. `canonical` adds those of required fields.
+omitted, as in Go's JSON encoder. `normalization` adds those of required fields.
 """
 
 import base64
@@ -22,7 +22,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.errors import StatusError, bad_request
-from minik8s.api.syntax.duration import duration_text
+from minik8s.api.syntax.duration import format_duration
 
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 MAGIC = b"k8s\0"
@@ -41,31 +41,33 @@ def is_protobuf(content_type: str) -> bool:
 
 
 def to_json(body: bytes) -> bytes:
-    """Converts a protobuf body to JSON. Raises StatusError BadRequest for invalid bodies."""
+    """Converts a protobuf body to JSON. Raises StatusError InvalidCsr for invalid bodies."""
     try:
-        return _envelope(body)
+        return _envelope_to_json(body)
     except RecursionError:
-        raise _unrecognized(body, "exceeded max depth") from None
+        raise _unrecognized_object_error(body, "exceeded max depth") from None
     except (ValueError, OverflowError) as error:  # from this module, or from invalid texts, numbers and dates
-        raise _unrecognized(body, str(error)) from None
+        raise _unrecognized_object_error(body, str(error)) from None
 
 
-def _envelope(body: bytes) -> bytes:
+def _envelope_to_json(body: bytes) -> bytes:
     if not body.startswith(MAGIC):
         raise ValueError("provided data does not appear to be a protobuf message, expected prefix [107 56 115 0]")
     # runtime.Unknown: typeMeta (1), raw (2), contentEncoding (3), contentType (4).
-    parts = {number: value for number, type_, value in _read(memoryview(body)[len(MAGIC) :]) if type_ == _BYTES}
+    parts = {
+        number: value for number, type_, value in _read_wire_fields(memoryview(body)[len(MAGIC) :]) if type_ == _BYTES
+    }
     if parts.get(3):
         raise ValueError("the content of the body is encoded")
     raw = parts.get(2, _EMPTY)
     if parts.get(4) == b"application/json":
         return bytes(raw)
-    meta = _message(parts.get(1, _EMPTY), "runtime.TypeMeta", 0)
+    meta = _decode_message(parts.get(1, _EMPTY), "runtime.TypeMeta", 0)
     api_version, kind = meta.get("apiVersion", ""), meta.get("kind", "")
     name = _message_name(api_version, kind)
-    if not _is_known(name):
+    if not _is_known_message(name):
         raise ValueError(f'no kind "{kind}" is registered for version "{api_version}"')
-    return msgspec.json.encode({"kind": kind, "apiVersion": api_version} | _message(raw, name, 0))
+    return msgspec.json.encode({"kind": kind, "apiVersion": api_version} | _decode_message(raw, name, 0))
 
 
 def _message_name(api_version: str, kind: str) -> str:
@@ -75,10 +77,10 @@ def _message_name(api_version: str, kind: str) -> str:
     """
     group, _, version = api_version.rpartition("/")
     name = f"{group.partition('.')[0] or 'core'}.{version}.{kind}"
-    return name if not kind.endswith("Options") or _is_known(name) else f"meta.v1.{kind}"
+    return name if not kind.endswith("Options") or _is_known_message(name) else f"meta.v1.{kind}"
 
 
-class _Field(msgspec.Struct, frozen=True):
+class _ProtobufField(msgspec.Struct, frozen=True):
     """A field of a protobuf message."""
 
     name: str
@@ -89,58 +91,61 @@ class _Field(msgspec.Struct, frozen=True):
 
 
 @cache
-def _table(name: str) -> dict[str, str]:
+def _load_message_table(name: str) -> dict[str, str]:
     """Returns the descriptions of all messages in a file, by name."""
     text = files(__package__).joinpath(name).read_text()
     lines = (line.partition(" ") for line in text.splitlines() if not line.startswith("#"))
     return {name: rest for name, _, rest in lines}
 
 
-def _table_of(message: str) -> dict[str, str]:
+def _table_for_message(message: str) -> dict[str, str]:
     """Returns the table that has a message if any has."""
-    return _table("protobuf_fields_removed.txt" if _BETA.search(message) else "protobuf_fields.txt")
+    return _load_message_table("protobuf_fields_removed.txt" if _BETA.search(message) else "protobuf_fields.txt")
 
 
-def _is_known(message: str) -> bool:
-    return message in _table_of(message)
+def _is_known_message(message: str) -> bool:
+    return message in _table_for_message(message)
 
 
 @cache
-def _fields(message: str) -> dict[int, _Field]:
-    words = iter(_table_of(message)[message].split())
-    return {int(number): _field(name, type_) for number, name, type_ in zip(words, words, words, strict=True)}
+def _message_fields(message: str) -> dict[int, _ProtobufField]:
+    words = iter(_table_for_message(message)[message].split())
+    return {
+        int(number): _parse_field_description(name, type_)
+        for number, name, type_ in zip(words, words, words, strict=True)
+    }
 
 
-def _field(name: str, type_: str) -> _Field:
+def _parse_field_description(name: str, type_: str) -> _ProtobufField:
     many = "[]" if type_.startswith("[]") else "map:" if type_.startswith("map:") else ""
-    return _Field(name.strip("~?"), type_.removeprefix(many), many, name.startswith("~"), name.endswith("?"))
+    return _ProtobufField(name.strip("~?"), type_.removeprefix(many), many, name.startswith("~"), name.endswith("?"))
 
 
-def _message(data: memoryview, message: str, depth: int) -> dict[str, Any]:
+def _decode_message(data: memoryview, message: str, depth: int) -> dict[str, Any]:
     """Decodes a message to a JSON object. Unknown fields are skipped, as in Go."""
     if depth > DEPTH_MAX:
         raise RecursionError
-    fields = _fields(message)
+    fields = _message_fields(message)
     tree: dict[str, Any] = {}
-    for number, wire_type, value in _read(data):
+    for number, wire_type, value in _read_wire_fields(data):
         field = fields.get(number)
         if field is None:
             continue
         if field.many == "map:":
-            key, item = _entry(value, wire_type, field, depth)
+            key, item = _decode_map_entry(value, wire_type, field, depth)
             tree.setdefault(field.name, {})[key] = item
         elif field.many:
             items = tree.setdefault(field.name, [])
             if wire_type == _BYTES and field.type in ("bool", "int32", "int64"):
-                items += [_scalar(each, _VARINT, field.type) for each in _varints(value)]
+                items += [_decode_scalar(each, _VARINT, field.type) for each in _read_packed_varints(value)]
             else:
-                items.append(_value(value, wire_type, field.type, depth))
+                items.append(_decode_value(value, wire_type, field.type, depth))
         else:
-            _set(tree, field, _value(value, wire_type, field.type, depth))
+            _set_field_value(tree, field, _decode_value(value, wire_type, field.type, depth))
     return tree
 
 
-def _set(tree: dict[str, Any], field: _Field, value: Any) -> None:
+def _set_field_value(tree: dict[str, Any], field: _ProtobufField, value: Any) -> None:
     if field.is_inline:
         tree.update(value)
     elif value is None or (not field.is_pointer and field.type in _BY_VALUE and value == _BY_VALUE[field.type]):
@@ -149,56 +154,56 @@ def _set(tree: dict[str, Any], field: _Field, value: Any) -> None:
         tree[field.name] = value
 
 
-def _entry(data: Any, wire_type: int, field: _Field, depth: int) -> tuple[str, Any]:
+def _decode_map_entry(data: Any, wire_type: int, field: _ProtobufField, depth: int) -> tuple[str, Any]:
     """Decodes an entry of a map: a message with key (1) and value (2), both optional."""
     key: str = ""
     if field.type in _BY_VALUE:
         item: Any = _BY_VALUE[field.type]
     else:
-        item = _value(_EMPTY, _BYTES, field.type, depth)
-    for number, inner_type, value in _read(_expect(data, wire_type, _BYTES)):
+        item = _decode_value(_EMPTY, _BYTES, field.type, depth)
+    for number, inner_type, value in _read_wire_fields(_require_wire_type(data, wire_type, _BYTES)):
         if number == 1:
-            key = _scalar(value, inner_type, "string")
+            key = _decode_scalar(value, inner_type, "string")
         elif number == 2:
-            item = _value(value, inner_type, field.type, depth)
+            item = _decode_value(value, inner_type, field.type, depth)
     return key, item
 
 
-def _value(value: Any, wire_type: int, type_: str, depth: int) -> Any:
+def _decode_value(value: Any, wire_type: int, type_: str, depth: int) -> Any:
     if type_ in _BY_VALUE:
-        return _scalar(value, wire_type, type_)
-    data = _expect(value, wire_type, _BYTES)
+        return _decode_scalar(value, wire_type, type_)
+    data = _require_wire_type(value, wire_type, _BYTES)
     if special := _SPECIAL.get(type_):
         return special(data)
     if type_.endswith(".ExtraValue"):
-        return _message(data, type_, depth + 1).get("items", [])
+        return _decode_message(data, type_, depth + 1).get("items", [])
     if union := _UNIONS.get(type_):
-        return _union(_message(data, type_, depth + 1), *union)
-    if not _is_known(type_):
+        return _pick_union_member(_decode_message(data, type_, depth + 1), *union)
+    if not _is_known_message(type_):
         return None
-    return _message(data, type_, depth + 1)
+    return _decode_message(data, type_, depth + 1)
 
 
-def _scalar(value: Any, wire_type: int, type_: str) -> Any:
+def _decode_scalar(value: Any, wire_type: int, type_: str) -> Any:
     match type_:
         case "string":
-            return str(_expect(value, wire_type, _BYTES), "utf-8")
+            return str(_require_wire_type(value, wire_type, _BYTES), "utf-8")
         case "bytes":
-            return base64.b64encode(_expect(value, wire_type, _BYTES)).decode()
+            return base64.b64encode(_require_wire_type(value, wire_type, _BYTES)).decode()
         case "bool":
-            return bool(_expect(value, wire_type, _VARINT))
+            return bool(_require_wire_type(value, wire_type, _VARINT))
         case "double":
-            (number,) = struct.unpack("<d", _expect(value, wire_type, _FIXED64))
+            (number,) = struct.unpack("<d", _require_wire_type(value, wire_type, _FIXED64))
             if not math.isfinite(number):
                 raise ValueError("a number is not finite")
             return number
-    number = _expect(value, wire_type, _VARINT)
+    number = _require_wire_type(value, wire_type, _VARINT)
     bits = 32 if type_ == "int32" else 64
     number &= (1 << bits) - 1
     return number - (1 << bits) if number >> (bits - 1) else number
 
 
-def _expect(value: Any, wire_type: int, expected: int) -> Any:
+def _require_wire_type(value: Any, wire_type: int, expected: int) -> Any:
     if wire_type != expected:
         raise ValueError(f"proto: wrong wireType = {wire_type}")
     return value
@@ -207,8 +212,8 @@ def _expect(value: Any, wire_type: int, expected: int) -> Any:
 # Messages with a special format in JSON.
 
 
-def _timestamp(data: memoryview, timespec: str) -> str | None:
-    parts = _message(data, "meta.v1.Timestamp", 0)
+def _decode_timestamp(data: memoryview, timespec: str) -> str | None:
+    parts = _decode_message(data, "meta.v1.Timestamp", 0)
     if not parts:
         return None  # As in Go, an empty message is null.
     try:
@@ -219,37 +224,44 @@ def _timestamp(data: memoryview, timespec: str) -> str | None:
 
 
 def _int_or_string(data: memoryview) -> int | str:
-    parts = _message(data, "intstr.IntOrString", 0)
+    parts = _decode_message(data, "intstr.IntOrString", 0)
     value: int | str = parts.get("strVal", "") if parts.get("type") == 1 else parts.get("intVal", 0)
     return value
 
 
-def _embedded(data: memoryview) -> Any:
+def _decode_embedded_document(data: memoryview) -> Any:
     """Decodes an embedded document, which is JSON or protobuf."""
-    raw = next((bytes(_expect(value, type_, _BYTES)) for number, type_, value in _read(data) if number == 1), b"")
+    raw = next(
+        (
+            bytes(_require_wire_type(value, type_, _BYTES))
+            for number, type_, value in _read_wire_fields(data)
+            if number == 1
+        ),
+        b"",
+    )
     if not raw:
         return None
-    return json.loads(_envelope(raw) if raw.startswith(MAGIC) else raw, parse_constant=_refuse_constant)
+    return json.loads(_envelope_to_json(raw) if raw.startswith(MAGIC) else raw, parse_constant=_reject_nan_and_infinity)
 
 
-def _refuse_constant(text: str) -> None:
+def _reject_nan_and_infinity(text: str) -> None:
     raise ValueError(f"invalid character '{text[0]}' looking for beginning of value")
 
 
-def _duration(data: memoryview) -> str:
-    return duration_text(_message(data, "meta.v1.Duration", 0).get("duration", 0))
+def _decode_duration(data: memoryview) -> str:
+    return format_duration(_decode_message(data, "meta.v1.Duration", 0).get("duration", 0))
 
 
 _SPECIAL: dict[str, Callable[[memoryview], Any]] = {
-    "resource.Quantity": lambda data: _message(data, "resource.Quantity", 0).get("string", "0"),
+    "resource.Quantity": lambda data: _decode_message(data, "resource.Quantity", 0).get("string", "0"),
     "intstr.IntOrString": _int_or_string,
-    "meta.v1.Time": lambda data: _timestamp(data, "seconds"),
-    "meta.v1.MicroTime": lambda data: _timestamp(data, "microseconds"),
-    "meta.v1.Duration": _duration,
-    "meta.v1.FieldsV1": _embedded,
-    "meta.v1.Verbs": lambda data: _message(data, "meta.v1.Verbs", 0).get("items", []),
-    "runtime.RawExtension": _embedded,
-    "apiextensions.v1.JSON": _embedded,
+    "meta.v1.Time": lambda data: _decode_timestamp(data, "seconds"),
+    "meta.v1.MicroTime": lambda data: _decode_timestamp(data, "microseconds"),
+    "meta.v1.Duration": _decode_duration,
+    "meta.v1.FieldsV1": _decode_embedded_document,
+    "meta.v1.Verbs": lambda data: _decode_message(data, "meta.v1.Verbs", 0).get("items", []),
+    "runtime.RawExtension": _decode_embedded_document,
+    "apiextensions.v1.JSON": _decode_embedded_document,
 }
 # Message → (preferred field, alternative field, default of the alternative).
 _UNIONS: dict[str, tuple[str, str, Any]] = {
@@ -259,28 +271,28 @@ _UNIONS: dict[str, tuple[str, str, Any]] = {
 }
 
 
-def _union(parts: dict[str, Any], first: str, second: str, default: Any) -> Any:
+def _pick_union_member(parts: dict[str, Any], first: str, second: str, default: Any) -> Any:
     return parts[first] if first in parts else parts.get(second, default)
 
 
 # The wire format.
 
 
-def _read(data: memoryview) -> Iterator[tuple[int, int, Any]]:
+def _read_wire_fields(data: memoryview) -> Iterator[tuple[int, int, Any]]:
     """Returns (field number, wire type, value) of each field. The value is a number or bytes."""
     at, end = 0, len(data)
     while at < end:
-        tag, at = _varint(data, at)
+        tag, at = _read_varint(data, at)
         number, wire_type = tag >> 3, tag & 7
         if not number:
             raise ValueError("proto: illegal tag 0")
         if wire_type == _VARINT:
-            value, at = _varint(data, at)
+            value, at = _read_varint(data, at)
             yield number, wire_type, value
             continue
         size = {_FIXED64: 8, _FIXED32: 4}.get(wire_type)
         if wire_type == _BYTES:
-            size, at = _varint(data, at)
+            size, at = _read_varint(data, at)
         if size is None:
             raise ValueError(f"proto: illegal wireType {wire_type}")
         if size > end - at:
@@ -289,7 +301,7 @@ def _read(data: memoryview) -> Iterator[tuple[int, int, Any]]:
         at += size
 
 
-def _varint(data: memoryview, at: int) -> tuple[int, int]:
+def _read_varint(data: memoryview, at: int) -> tuple[int, int]:
     number = 0
     for index in range(_VARINT_BYTES_MAX):
         if at + index >= len(data):
@@ -301,13 +313,13 @@ def _varint(data: memoryview, at: int) -> tuple[int, int]:
     raise ValueError("proto: integer overflow")
 
 
-def _varints(data: memoryview) -> Iterator[int]:
+def _read_packed_varints(data: memoryview) -> Iterator[int]:
     at = 0
     while at < len(data):
-        number, at = _varint(data, at)
+        number, at = _read_varint(data, at)
         yield number
 
 
-def _unrecognized(body: bytes, why: str) -> StatusError:
+def _unrecognized_object_error(body: bytes, why: str) -> StatusError:
     sample = body[:30].hex() + (" ..." if len(body) > 30 else "")
     return bad_request(f"the object provided is unrecognized: {why} ({sample})")

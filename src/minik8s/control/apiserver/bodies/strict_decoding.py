@@ -1,8 +1,9 @@
 """Strict decoding: checks that a document has the field types of its kind, and no unknown or duplicate fields.
 
-There are two implementations. `conforms` is fast: msgspec checks the document against variants of the models, in which
-all fields are optional and unknown ones are rejected. (Validation reports missing fields, with 422.) If this fails,
-`walk` visits the document and reports each error with the message of Go's decoder, which clients print.
+There are two implementations. `conforms_to_model` is fast: msgspec checks the document against variants of the models,
+in which all fields are optional and unknown ones are rejected. (Validation reports missing fields, with 422.) If this
+fails, `check_and_prune_fields` visits the document and reports each error with the message of Go's decoder, which
+clients print.
 """
 
 from dataclasses import dataclass, field
@@ -15,9 +16,9 @@ from lightkube.models.apiextensions_v1 import JSONSchemaProps
 
 from minik8s.api.encoding import json_text
 from minik8s.api.encoding.duplicate_keys import ObjectWithDuplicateKeys
-from minik8s.control.apiserver.bodies.canonical import MICRO_LAYOUT, is_always_there
-from minik8s.control.apiserver.bodies.field_types import FieldType, fields_of, go_type
-from minik8s.control.apiserver.bodies.nulls import zero
+from minik8s.control.apiserver.bodies.field_types import FieldType, fields_of_model, go_type_name
+from minik8s.control.apiserver.bodies.normalization import MICRO_LAYOUT, is_always_there
+from minik8s.control.apiserver.bodies.null_handling import zero_value
 from minik8s.control.apiserver.resource import Document
 
 _RANGES = {"int32": 1 << 31, "int64": 1 << 63}
@@ -45,60 +46,60 @@ class TypeMismatch(ValueError):
 
 
 @dataclass(slots=True)
-class Findings:
+class StrictDecodingErrors:
     """The unknown and duplicate fields in a document, in their order."""
 
     errors: list[str] = field(default_factory=list)
 
 
-def conforms(tree: Document, model: type[msgspec.Struct], *, is_complete: bool = False) -> bool:
+def conforms_to_model(tree: Document, model: type[msgspec.Struct], *, is_complete: bool = False) -> bool:
     """Whether msgspec can decode the document strictly. `is_complete`: also requires all required fields."""
     try:
-        msgspec.convert(tree, _variant(model, is_complete))
+        msgspec.convert(tree, _build_strict_struct(model, is_complete))
     except (msgspec.ValidationError, RecursionError):
         return False
     return True
 
 
 @cache
-def _variant(model: type[msgspec.Struct], is_complete: bool) -> type[msgspec.Struct]:
+def _build_strict_struct(model: type[msgspec.Struct], is_complete: bool) -> type[msgspec.Struct]:
     fields: list[Any] = []
-    for index, each in enumerate(fields_of(model).values()):
-        kind = _type(each.shape, is_complete)
+    for index, each in enumerate(fields_of_model(model).values()):
+        kind = _strict_python_type(each.shape, is_complete)
         is_needed = is_complete and is_always_there(each)
         fields.append((f"f{index}", kind) if is_needed else (f"f{index}", kind | None, None))
-    names = {f"f{index}": name for index, name in enumerate(fields_of(model))}
+    names = {f"f{index}": name for index, name in enumerate(fields_of_model(model))}
     return msgspec.defstruct(model.__name__, fields, rename=names, forbid_unknown_fields=True, gc=False, kw_only=True)
 
 
-def _type(shape: FieldType, is_complete: bool) -> Any:
+def _strict_python_type(shape: FieldType, is_complete: bool) -> Any:
     if shape.model is JSONSchemaProps:
-        return type(None)  # Schemas are recursive: `walk` checks them.
+        return type(None)  # Schemas are recursive: `check_and_prune_fields` checks them.
     if shape.model:
-        return _variant(shape.model, is_complete)
+        return _build_strict_struct(shape.model, is_complete)
     if shape.item:
-        item = _type(shape.item, is_complete)
+        item = _strict_python_type(shape.item, is_complete)
         return list[item] if shape.form == "list" else dict[str, item]  # type: ignore[valid-type]  # built at run time
     return _TYPES[shape.form]
 
 
-def walk(tree: Document, model: type[msgspec.Struct], findings: Findings) -> Document:
+def check_and_prune_fields(tree: Document, model: type[msgspec.Struct], findings: StrictDecodingErrors) -> Document:
     """Returns a copy of the document with known fields only. Raises TypeMismatch for the first wrong type."""
-    return _Walk(findings).object(tree, model, "", "")
+    return _FieldChecker(findings).check_object(tree, model, "", "")
 
 
-class _Walk:
-    """Finds the unknown and duplicate fields in a document, for `walk`.
+class _FieldChecker:
+    """Finds the unknown and duplicate fields in a document, for `check_and_prune_fields`.
 
     `path` has list indices and `fields` has not, as in Go's two messages.
     """
 
-    def __init__(self, findings: Findings) -> None:
+    def __init__(self, findings: StrictDecodingErrors) -> None:
         self._errors = findings.errors
 
-    def object(self, node: Document, model: type[msgspec.Struct], path: str, fields: str) -> Document:
-        model_fields = fields_of(model)
-        repeated = _names(node)
+    def check_object(self, node: Document, model: type[msgspec.Struct], path: str, fields: str) -> Document:
+        model_fields = fields_of_model(model)
+        repeated = _duplicate_keys(node)
         clean = {}
         for name, value in node.items():
             here, place = f"{path}.{name}".lstrip("."), f"{fields}.{name}".lstrip(".")
@@ -107,44 +108,46 @@ class _Walk:
             if name not in model_fields:
                 self._errors.append(f'unknown field "{here}"')
             elif value is not None:
-                clean[name] = self.value(value, model_fields[name].shape, here, place, model.__name__)
+                clean[name] = self.check_value(value, model_fields[name].shape, here, place, model.__name__)
         return clean
 
-    def value(self, node: Any, shape: FieldType, path: str, fields: str, owner: str) -> Any:
+    def check_value(self, node: Any, shape: FieldType, path: str, fields: str, owner: str) -> Any:
         if node is None:
-            return zero(shape)
+            return zero_value(shape)
         match shape.form:
             case "object" if isinstance(node, dict):
                 assert shape.model
-                return self.object(node, shape.model, path, fields)
+                return self.check_object(node, shape.model, path, fields)
             case "list" if isinstance(node, list):
                 assert shape.item
                 item = shape.item
-                return [self.value(value, item, f"{path}[{i}]", fields, owner) for i, value in enumerate(node)]
+                return [self.check_value(value, item, f"{path}[{i}]", fields, owner) for i, value in enumerate(node)]
             case "map" if isinstance(node, dict):
                 assert shape.item
-                self._errors += [f'duplicate field "{path}.{name}"' for name in _names(node)]
+                self._errors += [f'duplicate field "{path}.{name}"' for name in _duplicate_keys(node)]
                 item = shape.item
                 filled = {
-                    name: self.value(value, item, f"{path}.{name}", fields, owner) for name, value in node.items()
+                    name: self.check_value(value, item, f"{path}.{name}", fields, owner) for name, value in node.items()
                 }
                 return {name: value for name, value in filled.items() if value is not None}
             case "schema":
                 assert shape.model
-                return self.object(node, shape.model, path, fields) if isinstance(node, dict) else node
+                return self.check_object(node, shape.model, path, fields) if isinstance(node, dict) else node
             case "any":
                 return node
-        if not _fits(node, shape.form):
-            raise TypeMismatch(_mismatch(node, shape, fields, owner), _unconverted(node, shape))
+        if not _has_expected_type(node, shape.form):
+            raise TypeMismatch(
+                _type_mismatch_message(node, shape, fields, owner), _conversion_error_message(node, shape)
+            )
         return node
 
 
-def _names(node: Document) -> tuple[str, ...]:
+def _duplicate_keys(node: Document) -> tuple[str, ...]:
     """The duplicate keys of a JSON object. The YAML parser reports its own."""
     return node.names if isinstance(node, ObjectWithDuplicateKeys) and not node.lines else ()
 
 
-def _fits(node: Any, form: str) -> bool:
+def _has_expected_type(node: Any, form: str) -> bool:
     if form not in _TYPES:
         return False  # The model has an object, list or map here.
     try:
@@ -157,10 +160,10 @@ def _fits(node: Any, form: str) -> bool:
 _CONVERTIBLE = frozenset({"int32", "int64", "number"})
 
 
-def _unconverted(node: Any, shape: FieldType) -> str:
+def _conversion_error_message(node: Any, shape: FieldType) -> str:
     """Returns the message of Go's conversion from a decoded tree, or "" if it is that of the JSON decoder."""
     form = {"number": "float64"}.get(shape.form, shape.form)
-    kind = json_text.type_of(node)
+    kind = json_text.json_type_name(node)
     kind = {"array": "slice", "object": "map", "number": "int64" if isinstance(node, int) else "float64"}.get(
         kind, kind
     )
@@ -173,11 +176,11 @@ def _unconverted(node: Any, shape: FieldType) -> str:
     return f"unrecognized type: {form}" if form in ("string", "bool", "float64", *_CONVERTIBLE) else ""
 
 
-def _mismatch(node: Any, shape: FieldType, fields: str, owner: str) -> str:
+def _type_mismatch_message(node: Any, shape: FieldType, fields: str, owner: str) -> str:
     if shape.form in ("time", "microtime") and isinstance(node, str):
         layout = MICRO_LAYOUT if shape.form == "microtime" else "2006-01-02T15:04:05Z07:00"
         return f'parsing time "{node}" as "{layout}": cannot parse "{node}" as "2006"'
     if shape.form in _RANGES and isinstance(node, int | float) and not isinstance(node, bool):
         return f"json: cannot unmarshal number {node} into Go struct field {owner}.{fields} of type {shape.form}"
     what = {str: "string", bool: "bool", int: "number", float: "number", list: "array"}.get(type(node), "object")
-    return f"json: cannot unmarshal {what} into Go struct field {owner}.{fields} of type {go_type(shape)}"
+    return f"json: cannot unmarshal {what} into Go struct field {owner}.{fields} of type {go_type_name(shape)}"

@@ -16,9 +16,9 @@ import msgspec
 from minik8s.api.discovery_v1 import GRPC_PORT
 from minik8s.api.errors import StatusError
 from minik8s.api.request import MERGE_PATCH, Request
-from minik8s.control.apiserver.handler import Handler
+from minik8s.control.apiserver.handler import UserRequestHandler
 from minik8s.control.apiserver.request.admission import AdmissionReader
-from minik8s.control.apiserver.resources.ipaddress import record_of
+from minik8s.control.apiserver.resources.ipaddress import ip_address_for_service
 from minik8s.control.apiserver.resources.priorityclass import SYSTEM_CLASSES
 from minik8s.control.apiserver.resources.servicecidr import DEFAULT
 from minik8s.control.apiserver.rules.clusterips import cluster_ips
@@ -30,8 +30,8 @@ log = get_logger(__name__)
 NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
 
 
-async def bootstrap(
-    handler: Handler, *, service_cidr: str, bind_address: str, secure_port: int, grpc_port: int, now: str
+async def create_builtin_objects(
+    handler: UserRequestHandler, *, service_cidr: str, bind_address: str, secure_port: int, grpc_port: int, now: str
 ) -> None:
     """Creates the objects that do not exist. Without `bind_address`, no EndpointSlice is created.
 
@@ -39,17 +39,17 @@ async def bootstrap(
     """
     classes = [{"metadata": {"name": name}, "value": value} for name, value in SYSTEM_CLASSES.items()]
     await gather(
-        _create_range(handler, service_cidr, now),
-        *(_create(handler, "namespaces", "", {"metadata": {"name": name}}) for name in NAMESPACES),
-        *(_create(handler, "priorityclasses", "", each, group="scheduling.k8s.io") for each in classes),
+        _create_service_cidr(handler, service_cidr, now),
+        *(_create_if_missing(handler, "namespaces", "", {"metadata": {"name": name}}) for name in NAMESPACES),
+        *(_create_if_missing(handler, "priorityclasses", "", each, group="scheduling.k8s.io") for each in classes),
     )
     await gather(
-        _create_service(handler, service_cidr, secure_port),
-        _create_endpoints(handler, bind_address, secure_port, grpc_port),
+        _create_kubernetes_service(handler, service_cidr, secure_port),
+        _create_endpoint_slice(handler, bind_address, secure_port, grpc_port),
     )
 
 
-async def _create_service(handler: Handler, service_cidr: str, secure_port: int) -> None:
+async def _create_kubernetes_service(handler: UserRequestHandler, service_cidr: str, secure_port: int) -> None:
     service = {
         "metadata": {"name": "kubernetes", "labels": {"component": "apiserver", "provider": "kubernetes"}},
         "spec": {
@@ -59,17 +59,19 @@ async def _create_service(handler: Handler, service_cidr: str, secure_port: int)
             "ports": [{"name": "https", "port": 443, "protocol": "TCP", "targetPort": secure_port}],
         },
     }
-    if await _is_there(handler, "services", "default", "kubernetes"):
+    if await _object_exists(handler, "services", "default", "kubernetes"):
         return
     try:
-        await _create(handler, "services", "default", service)
+        await _create_if_missing(handler, "services", "default", service)
     except StatusError as error:
         # Its address may be in use by the Service itself, if another API server has just created it.
-        if error.reason != "Invalid" or not await _is_there(handler, "services", "default", "kubernetes"):
+        if error.reason != "Invalid" or not await _object_exists(handler, "services", "default", "kubernetes"):
             raise
 
 
-async def _create_endpoints(handler: Handler, bind_address: str, secure_port: int, grpc_port: int) -> None:
+async def _create_endpoint_slice(
+    handler: UserRequestHandler, bind_address: str, secure_port: int, grpc_port: int
+) -> None:
     """Creates the EndpointSlice with the address and the ports of this API server."""
     endpoints: dict[str, Any] = {
         "metadata": {
@@ -81,7 +83,9 @@ async def _create_endpoints(handler: Handler, bind_address: str, secure_port: in
         "endpoints": [{"addresses": [bind_address], "conditions": {"ready": True}}],
         "ports": [{"name": "https", "port": secure_port, "protocol": "TCP"}],
     }
-    if bind_address and not await _create(handler, "endpointslices", "default", endpoints, group="discovery.k8s.io"):
+    if bind_address and not await _create_if_missing(
+        handler, "endpointslices", "default", endpoints, group="discovery.k8s.io"
+    ):
         # An older release may have created it without the annotation that has the gRPC port.
         meta = endpoints["metadata"]
         body = msgspec.json.encode({"metadata": {"annotations": meta["annotations"]}})
@@ -89,38 +93,38 @@ async def _create_endpoints(handler: Handler, bind_address: str, secure_port: in
         await handler.call(Request(*place, "", {"fieldManager": "kube-apiserver"}, body, MERGE_PATCH))
 
 
-async def _create_range(handler: Handler, service_cidr: str, now: str) -> None:
+async def _create_service_cidr(handler: UserRequestHandler, service_cidr: str, now: str) -> None:
     """Creates the default ServiceCIDR, and sets its condition Ready at once: no controller does it later.
 
     If a cluster has got a second range since, it is added.
     """
     cidrs = [str(network) for network in parse_ranges(service_cidr)]
     document = {"metadata": {"name": DEFAULT}, "spec": {"cidrs": cidrs}}
-    if await _create(handler, "servicecidrs", "", document, group="networking.k8s.io"):
+    if await _create_if_missing(handler, "servicecidrs", "", document, group="networking.k8s.io"):
         ready = {"type": "Ready", "status": "True", "reason": "", "message": "Kubernetes default Service CIDR is ready"}
-        await _patch_range(handler, {"status": {"conditions": [ready | {"lastTransitionTime": now}]}}, "status")
+        await _patch_service_cidr(handler, {"status": {"conditions": [ready | {"lastTransitionTime": now}]}}, "status")
     elif len(cidrs) == 2:
         response = await handler.call(Request("get", "networking.k8s.io", "v1", "servicecidrs", "", DEFAULT))
         if msgspec.json.decode(response.body)["spec"]["cidrs"] == cidrs[:1]:
-            await _patch_range(handler, {"spec": {"cidrs": cidrs}})
+            await _patch_service_cidr(handler, {"spec": {"cidrs": cidrs}})
 
 
-async def _patch_range(handler: Handler, patch: dict[str, Any], subresource: str = "") -> None:
+async def _patch_service_cidr(handler: UserRequestHandler, patch: dict[str, Any], subresource: str = "") -> None:
     place = ("patch", "networking.k8s.io", "v1", "servicecidrs", "", DEFAULT, subresource)
     await handler.call(Request(*place, {"fieldManager": "kube-apiserver"}, msgspec.json.encode(patch), MERGE_PATCH))
 
 
-async def record_addresses(handler: Handler, reader: AdmissionReader) -> None:
+async def create_missing_ip_addresses(handler: UserRequestHandler, reader: AdmissionReader) -> None:
     """Creates the missing IPAddress objects of Services that older releases created. Raises StatusError."""
     existing = {address["metadata"]["name"] for address in await reader.list("ipaddresses")}
     for service in await reader.list("services"):
         for address in cluster_ips(service):
-            record = record_of(service, address)
+            record = ip_address_for_service(service, address)
             if record["metadata"]["name"] not in existing:
-                await _create(handler, "ipaddresses", "", record, group="networking.k8s.io")
+                await _create_if_missing(handler, "ipaddresses", "", record, group="networking.k8s.io")
 
 
-async def _is_there(handler: Handler, plural: str, namespace: str, name: str) -> bool:
+async def _object_exists(handler: UserRequestHandler, plural: str, namespace: str, name: str) -> bool:
     try:
         await handler.call(Request("get", "", "v1", plural, namespace, name))
     except StatusError as error:
@@ -130,8 +134,8 @@ async def _is_there(handler: Handler, plural: str, namespace: str, name: str) ->
     return True
 
 
-async def _create(
-    handler: Handler, plural: str, namespace: str, document: Mapping[str, Any], *, group: str = ""
+async def _create_if_missing(
+    handler: UserRequestHandler, plural: str, namespace: str, document: Mapping[str, Any], *, group: str = ""
 ) -> bool:
     """Creates an object. Returns False if it exists already."""
     query, body = {"fieldManager": "kube-apiserver"}, msgspec.json.encode(document)

@@ -17,7 +17,7 @@ from minik8s.api.request import Request
 from minik8s.client.transport import Transport
 from minik8s.control.apiserver.authz import bootstrap_policy
 from minik8s.control.apiserver.authz.bootstrap_policy import AUTOUPDATE, GROUP
-from minik8s.control.apiserver.builtin_objects.first_objects import FirstObject, create
+from minik8s.control.apiserver.builtin_objects.initial_objects import InitialObject, create_in_batches
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.clusterrole import CLUSTERROLES
 from minik8s.control.apiserver.resources.clusterrolebinding import CLUSTERROLEBINDINGS
@@ -40,21 +40,21 @@ async def reconcile(api: Transport, registry: Registry, *, clock: Clock, rng: ra
 
     Raises StatusError if the store does not respond, or if other clients keep changing these objects.
     """
-    defaults = list(bootstrap_policy.policy().items())
+    defaults = list(bootstrap_policy.default_rbac_policy().items())
     for _ in range(_ATTEMPTS):
-        stored = {plural: await _list(api, plural) for plural in _RESOURCES}
-        pairs = [(plural, document, stored[plural].get(_key(document))) for plural, document in defaults]
-        missing = [FirstObject(_RESOURCES[plural], each) for plural, each, there in pairs if not there]
-        is_done = await create(registry, missing, timestamp(clock), rng)
+        stored = {plural: await _list_objects_by_key(api, plural) for plural in _RESOURCES}
+        pairs = [(plural, document, stored[plural].get(_namespace_and_name(document))) for plural, document in defaults]
+        missing = [InitialObject(_RESOURCES[plural], each) for plural, each, there in pairs if not there]
+        is_done = await create_in_batches(registry, missing, timestamp(clock), rng)
         for plural, document, there in pairs:
-            if there is not None and (better := improved(there, document)) is not None:
-                is_done = await _replace(api, plural, there, better) and is_done
+            if there is not None and (better := merge_missing_defaults(there, document)) is not None:
+                is_done = await _try_update_object(api, plural, there, better) and is_done
         if is_done:
             return
     raise errors.conflict("clusterroles", GROUP, "", "the default roles and bindings keep changing")
 
 
-async def _replace(api: Transport, plural: str, stored: Document, better: Document) -> bool:
+async def _try_update_object(api: Transport, plural: str, stored: Document, better: Document) -> bool:
     """Writes an updated object. Returns False if it must be compared again."""
     metadata = stored["metadata"]
     place = (GROUP, "v1", plural, metadata.get("namespace", ""), metadata["name"])
@@ -69,7 +69,7 @@ async def _replace(api: Transport, plural: str, stored: Document, better: Docume
     return not is_other
 
 
-def improved(stored: Document, default: Document) -> Document | None:
+def merge_missing_defaults(stored: Document, default: Document) -> Document | None:
     """Returns the stored object with the missing rules, subjects and labels added.
 
     Returns None if nothing is missing, or if the object is annotated with autoupdate "false".
@@ -90,29 +90,29 @@ def improved(stored: Document, default: Document) -> Document | None:
             missing = [each for each in default["aggregationRule"]["clusterRoleSelectors"] if each not in selectors]
             better["aggregationRule"] = {"clusterRoleSelectors": selectors + missing}
             better["rules"] = stored.get("rules") or default.get("rules") or []  # The aggregation controller sets them.
-    return None if _without_empty(better) == _without_empty(stored) else better
+    return None if _without_empty_fields(better) == _without_empty_fields(stored) else better
 
 
 def _with_missing_rules(stored_rules: list[Document], default_rules: list[Document]) -> list[Document]:
     if all(rule in stored_rules for rule in default_rules):
         return stored_rules
-    missing = rules.missing(rules.of_documents(stored_rules), rules.of_documents(default_rules))
-    return stored_rules + [rules.document(rule) for rule in rules.compact(missing)]
+    missing = rules.uncovered_rules(rules.parse_rule_documents(stored_rules), rules.parse_rule_documents(default_rules))
+    return stored_rules + [rules.rule_to_document(rule) for rule in rules.compact_rules(missing)]
 
 
 def _with_missing_subjects(stored_subjects: list[Document], default_subjects: list[Document]) -> list[Document]:
     return stored_subjects + [subject for subject in default_subjects if subject not in stored_subjects]
 
 
-def _without_empty(document: Document) -> Document:
+def _without_empty_fields(document: Document) -> Document:
     return {key: value for key, value in document.items() if value}
 
 
-async def _list(api: Transport, plural: str) -> dict[tuple[str, str], Document]:
+async def _list_objects_by_key(api: Transport, plural: str) -> dict[tuple[str, str], Document]:
     response = await api.call(Request("list", GROUP, "v1", plural))
     items: Sequence[Document] = _decode(response.body)["items"]
-    return {_key(item): item for item in items}
+    return {_namespace_and_name(item): item for item in items}
 
 
-def _key(document: Document) -> tuple[str, str]:
+def _namespace_and_name(document: Document) -> tuple[str, str]:
     return document["metadata"].get("namespace", ""), document["metadata"]["name"]

@@ -12,9 +12,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from minik8s.control.apiserver.cel.errors import CelError, EvaluationAborted
-from minik8s.control.apiserver.cel.functions import method
+from minik8s.control.apiserver.cel.functions import method_overload
 from minik8s.control.apiserver.cel.types import CelType
-from minik8s.control.apiserver.cel.values import LibraryValue
+from minik8s.control.apiserver.cel.values import LibraryTypeValue
 from minik8s.control.apiserver.request.authorization import Attributes, AuthorizationResult
 from minik8s.control.apiserver.request.users import User
 
@@ -32,7 +32,7 @@ class AuthorizationNeeded(EvaluationAborted):
 
 
 @dataclass(slots=True, eq=False)
-class CelAuthorizer(LibraryValue):
+class CelAuthorizer(LibraryTypeValue):
     """The CEL variable `authorizer`, with the user and the known results of authorization checks."""
 
     user: User
@@ -41,7 +41,7 @@ class CelAuthorizer(LibraryValue):
 
     type_name = AUTHORIZER.name
 
-    def field(self, name: str) -> "CelAuthorizerCheck":
+    def field_value(self, name: str) -> "CelAuthorizerCheck":
         """Returns `requestResource`. Raises CelError for other fields."""
         if name != "requestResource" or self.request is None:
             raise CelError(f"no such field: {name}")
@@ -53,7 +53,7 @@ class CelAuthorizer(LibraryValue):
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class CelAuthorizerCheck(LibraryValue):
+class CelAuthorizerCheck(LibraryTypeValue):
     """An authorization check in CEL, whose attributes are added by method calls."""
 
     authorizer: CelAuthorizer
@@ -63,7 +63,7 @@ class CelAuthorizerCheck(LibraryValue):
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class CelDecision(LibraryValue):
+class CelAuthorizationDecision(LibraryTypeValue):
     """The result of an authorization check in CEL."""
 
     verdict: AuthorizationResult
@@ -71,46 +71,48 @@ class CelDecision(LibraryValue):
     type_name = DECISION.name
 
 
-def _path(authorizer: CelAuthorizer, path: str) -> CelAuthorizerCheck:
+def _path_check(authorizer: CelAuthorizer, path: str) -> CelAuthorizerCheck:
     if not path:
         raise CelError("path must not be empty")
     return CelAuthorizerCheck(authorizer, Attributes(authorizer.user, "get", path=path))
 
 
-def _with(name: str) -> Any:
+def _attribute_setter(name: str) -> Any:
     return lambda check, value: dataclasses.replace(check, question=replace(check.question, **{name: value}))
 
 
-def _resource(check: CelAuthorizerCheck, resource: str) -> CelAuthorizerCheck:
+def _resource_check(check: CelAuthorizerCheck, resource: str) -> CelAuthorizerCheck:
     return dataclasses.replace(check, question=replace(check.question, resource=resource))
 
 
-def _check(check: CelAuthorizerCheck, verb: str) -> CelDecision:
+def _evaluate_check(check: CelAuthorizerCheck, verb: str) -> CelAuthorizationDecision:
     question = replace(check.question, verb=verb)
     result = check.authorizer.answers.get(question)
     if result is None:
         raise AuthorizationNeeded(question)
-    return CelDecision(result)
+    return CelAuthorizationDecision(result)
 
 
-def _service_account(authorizer: CelAuthorizer, namespace: str, name: str) -> CelAuthorizer:
+def _service_account_authorizer(authorizer: CelAuthorizer, namespace: str, name: str) -> CelAuthorizer:
     groups = ("system:serviceaccounts", f"system:serviceaccounts:{namespace}", "system:authenticated")
     return CelAuthorizer(User(f"system:serviceaccount:{namespace}:{name}", groups), authorizer.answers)
 
 
 AUTHORIZATION = (
-    method("path", f"{AUTHORIZER.name} string", _path),
-    method("group", f"{AUTHORIZER.name} string", lambda a, g: CelAuthorizerCheck(a, Attributes(a.user, "", g, "*"))),
-    method("serviceAccount", f"{AUTHORIZER.name} string string", _service_account),
-    method("resource", f"{CHECK.name} string", _resource),
-    method("subresource", f"{CHECK.name} string", _with("subresource")),
-    method("namespace", f"{CHECK.name} string", _with("namespace")),
-    method("name", f"{CHECK.name} string", _with("name")),
-    method("fieldSelector", f"{CHECK.name} string", _with("field_selector")),
-    method("labelSelector", f"{CHECK.name} string", _with("label_selector")),
-    method("check", f"{CHECK.name} string", _check),
-    method("allowed", DECISION.name, lambda decision: decision.verdict.is_allowed),
-    method("reason", DECISION.name, lambda decision: decision.verdict.reason),
-    method("errored", DECISION.name, lambda decision: False),
-    method("error", DECISION.name, lambda decision: ""),
+    method_overload("path", f"{AUTHORIZER.name} string", _path_check),
+    method_overload(
+        "group", f"{AUTHORIZER.name} string", lambda a, g: CelAuthorizerCheck(a, Attributes(a.user, "", g, "*"))
+    ),
+    method_overload("serviceAccount", f"{AUTHORIZER.name} string string", _service_account_authorizer),
+    method_overload("resource", f"{CHECK.name} string", _resource_check),
+    method_overload("subresource", f"{CHECK.name} string", _attribute_setter("subresource")),
+    method_overload("namespace", f"{CHECK.name} string", _attribute_setter("namespace")),
+    method_overload("name", f"{CHECK.name} string", _attribute_setter("name")),
+    method_overload("fieldSelector", f"{CHECK.name} string", _attribute_setter("field_selector")),
+    method_overload("labelSelector", f"{CHECK.name} string", _attribute_setter("label_selector")),
+    method_overload("check", f"{CHECK.name} string", _evaluate_check),
+    method_overload("allowed", DECISION.name, lambda decision: decision.verdict.is_allowed),
+    method_overload("reason", DECISION.name, lambda decision: decision.verdict.reason),
+    method_overload("errored", DECISION.name, lambda decision: False),
+    method_overload("error", DECISION.name, lambda decision: ""),
 )

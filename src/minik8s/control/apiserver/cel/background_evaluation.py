@@ -11,7 +11,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
 
-from minik8s.control.apiserver.cel.errors import Budget, CelError
+from minik8s.control.apiserver.cel.errors import CelError, CostBudget
 
 _SHORT_STEPS = 20_000  # about 4 ms
 _beside = ThreadPoolExecutor(1, "cel")
@@ -19,7 +19,7 @@ _beside = ThreadPoolExecutor(1, "cel")
 T = TypeVar("T")
 
 
-async def evaluate_with_offload(budget: Budget, evaluate: Callable[[], T]) -> T:
+async def evaluate_with_offload(budget: CostBudget, evaluate: Callable[[], T]) -> T:
     """Runs `evaluate`, in a thread if it takes long, and returns its result.
 
     `evaluate` must spend its steps from `budget`, and must not have side effects.

@@ -1,20 +1,32 @@
-"""Compiles the syntax tree of a CEL expression to Python closures (`code`). Pure.
+"""Compiles the syntax tree of a CEL expression to Python closures (`compiled_node`). Pure.
 
 Called by `program`. Types are dynamic here; `checker` does static checks. `macros` compiles macros, and
-`constructors` compiles list, map and object literals.
+`composite_literals` compiles list, map and object literals.
 """
 
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from minik8s.control.apiserver.cel import constructors, macros, nodes
-from minik8s.control.apiserver.cel.access import element, element_optional, select, select_optional
-from minik8s.control.apiserver.cel.code import Code, Frame, Run
-from minik8s.control.apiserver.cel.errors import CelError, EvaluationAborted, located
+from minik8s.control.apiserver.cel import composite_literals, macros, syntax_nodes
+from minik8s.control.apiserver.cel.compiled_node import CompiledNode, Frame, Run
+from minik8s.control.apiserver.cel.errors import CelError, EvaluationAborted, error_at_position
+from minik8s.control.apiserver.cel.field_access import (
+    get_element,
+    get_optional_element,
+    select_field,
+    select_optional_field,
+)
 from minik8s.control.apiserver.cel.functions import Overload
-from minik8s.control.apiserver.cel.nodes import Invoke, Literal, Logic, Name, Node, Select
+from minik8s.control.apiserver.cel.syntax_nodes import (
+    FieldSelection,
+    FunctionCall,
+    Identifier,
+    Literal,
+    LogicalOperation,
+    Node,
+)
 from minik8s.control.apiserver.cel.types import TYPE_NAMES
-from minik8s.control.apiserver.cel.values import TypeValue, no_overload, type_name
+from minik8s.control.apiserver.cel.values import TypeValue, no_overload_error, type_name
 
 MISSING = object()
 _CONVERSIONS = frozenset({"bool", "bytes", "double", "duration", "int", "string", "timestamp", "uint"})
@@ -29,43 +41,43 @@ class Compiler:
         self._functions = functions
         self._scope = {name: index for index, name in enumerate(names, 1)}
 
-    def compile(self, node: Node) -> Code:
+    def compile(self, node: Node) -> CompiledNode:
         """Compiles a node. Raises CelError."""
         match node:
             case Literal(value=value):
-                return Code(lambda frame: value)
-            case Name():
-                return self._name(node)
-            case Select():
-                return self._select(node)
-            case nodes.Index():
-                return self._index(node)
-            case Invoke():
-                return macros.expand(self, node) or self._invoke(node)
-            case Logic():
-                return self._logic(node)
-            case nodes.Choice():
-                return self._choice(node)
-            case nodes.MakeList():
-                return constructors.make_list(self, node)
-            case nodes.MakeMap():
-                return constructors.make_map(self, node)
-            case nodes.MakeMessage():
-                return constructors.make_message(self, node)
+                return CompiledNode(lambda frame: value)
+            case Identifier():
+                return self._compile_identifier(node)
+            case FieldSelection():
+                return self._compile_select(node)
+            case syntax_nodes.IndexAccess():
+                return self._compile_index(node)
+            case FunctionCall():
+                return macros.compile_macro(self, node) or self._compile_call(node)
+            case LogicalOperation():
+                return self._compile_logical_operator(node)
+            case syntax_nodes.Conditional():
+                return self._compile_conditional(node)
+            case syntax_nodes.ListLiteral():
+                return composite_literals.compile_list_literal(self, node)
+            case syntax_nodes.MapLiteral():
+                return composite_literals.compile_map_literal(self, node)
+            case syntax_nodes.MessageLiteral():
+                return composite_literals.compile_object_literal(self, node)
         raise AssertionError(node)
 
-    def fault(self, node: Node, message: str) -> CelError:
+    def compile_error(self, node: Node, message: str) -> CelError:
         """Creates a compile error."""
-        return located(self.source, node.position, message)
+        return error_at_position(self.source, node.position, message)
 
-    def declare(self, name: str) -> tuple[int, int | None]:
-        """Adds a macro variable to the scope. Returns its slot, and the argument for `restore`."""
+    def declare_variable(self, name: str) -> tuple[int, int | None]:
+        """Adds a macro variable to the scope. Returns its slot, and the argument for `restore_variable`."""
         shadowed = self._scope.get(name)
         slot, self.size = self.size, self.size + 1
         self._scope[name] = slot
         return slot, shadowed
 
-    def restore(self, name: str, shadowed: int | None) -> None:
+    def restore_variable(self, name: str, shadowed: int | None) -> None:
         """Removes a macro variable from the scope."""
         del self._scope[name]
         if shadowed:
@@ -75,7 +87,7 @@ class Compiler:
         """Whether a variable of this name is in scope."""
         return name in self._scope
 
-    def _name(self, node: Name) -> Code:
+    def _compile_identifier(self, node: Identifier) -> CompiledNode:
         name = node.name
         if slot := self._scope.get(name):
 
@@ -85,56 +97,56 @@ class Compiler:
                     raise CelError(f"no such attribute(s): {name}")
                 return value
 
-            return Code(run)
+            return CompiledNode(run)
         if name in TYPE_NAMES:
             value = TypeValue(name)
-            return Code(lambda frame: value)
-        raise self.fault(node, f"undeclared reference to '{name}' (in container '')")
+            return CompiledNode(lambda frame: value)
+        raise self.compile_error(node, f"undeclared reference to '{name}' (in container '')")
 
-    def _select(self, node: Select) -> Code:
-        qualified = nodes.qualified(node)
+    def _compile_select(self, node: FieldSelection) -> CompiledNode:
+        qualified = syntax_nodes.qualified_name(node)
         if qualified and qualified in TYPE_NAMES and not self.is_variable(qualified.partition(".")[0]):
             value = TypeValue(qualified)
-            return Code(lambda frame: value)
+            return CompiledNode(lambda frame: value)
         operand = self.compile(node.operand)
         run, field = operand.run, node.field
         if node.is_optional:
-            return Code(lambda frame: select_optional(run(frame), field), operand.cost + 1)
+            return CompiledNode(lambda frame: select_optional_field(run(frame), field), operand.cost + 1)
 
         def get(frame: Frame) -> Any:
             value = run(frame)
             if type(value) is dict and field in value:
                 return value[field]
-            return select(value, field)
+            return select_field(value, field)
 
-        return Code(get, operand.cost + 1)
+        return CompiledNode(get, operand.cost + 1)
 
-    def _index(self, node: nodes.Index) -> Code:
+    def _compile_index(self, node: syntax_nodes.IndexAccess) -> CompiledNode:
         operand, index = self.compile(node.operand), self.compile(node.index)
         run, at, cost = operand.run, index.run, operand.cost + index.cost + 1
         if node.is_optional:
-            return Code(lambda frame: element_optional(run(frame), at(frame)), cost)
-        return Code(lambda frame: element(run(frame), at(frame)), cost)
+            return CompiledNode(lambda frame: get_optional_element(run(frame), at(frame)), cost)
+        return CompiledNode(lambda frame: get_element(run(frame), at(frame)), cost)
 
-    def _invoke(self, node: Invoke) -> Code:
+    def _compile_call(self, node: FunctionCall) -> CompiledNode:
         name, arguments = node.function, [self.compile(argument) for argument in node.arguments]
         is_method = node.target is not None
         if node.target is not None:
-            space = nodes.qualified(node.target)
+            space = syntax_nodes.qualified_name(node.target)
             if space and not self.is_variable(space.partition(".")[0]) and f"{space}.{name}" in self._functions:
                 name, is_method = f"{space}.{name}", False
             else:
                 arguments.insert(0, self.compile(node.target))
         overloads = self._functions.get(name)
         if overloads is None:
-            raise self.fault(node, f"undeclared reference to '{name}' (in container '')")
-        fitting = [each for each in overloads if each.fits(len(arguments), is_method)]
+            raise self.compile_error(node, f"undeclared reference to '{name}' (in container '')")
+        fitting = [each for each in overloads if each.accepts_argument_count(len(arguments), is_method)]
         if not fitting:
-            raise self.fault(node, f"found no matching overload for '{name}'")
+            raise self.compile_error(node, f"found no matching overload for '{name}'")
         cost = 1 + sum(argument.cost for argument in arguments)
-        return Code(call(name, fitting, [argument.run for argument in arguments]), cost)
+        return CompiledNode(make_call_closure(name, fitting, [argument.run for argument in arguments]), cost)
 
-    def _logic(self, node: Logic) -> Code:
+    def _compile_logical_operator(self, node: LogicalOperation) -> CompiledNode:
         codes = [self.compile(operand) for operand in node.operands]
         runs, deciding = [code.run for code in codes], node.operator == "||"
 
@@ -157,9 +169,9 @@ class Compiler:
                 raise failure
             return not deciding
 
-        return Code(run, 1 + sum(code.cost for code in codes))
+        return CompiledNode(run, 1 + sum(code.cost for code in codes))
 
-    def _choice(self, node: nodes.Choice) -> Code:
+    def _compile_conditional(self, node: syntax_nodes.Conditional) -> CompiledNode:
         condition, yes, no = (self.compile(each) for each in (node.condition, node.yes, node.no))
         test, if_yes, if_no = condition.run, yes.run, no.run
 
@@ -169,13 +181,13 @@ class Compiler:
                 raise CelError("no such overload")
             return if_yes(frame) if value else if_no(frame)
 
-        return Code(run, 1 + condition.cost + max(yes.cost, no.cost))
+        return CompiledNode(run, 1 + condition.cost + max(yes.cost, no.cost))
 
 
-def call(name: str, overloads: list[Overload], runs: list[Run]) -> Run:
+def make_call_closure(name: str, overloads: list[Overload], runs: list[Run]) -> Run:
     """Returns the closure of a call, which selects the overload by the types of the arguments, and caches it."""
     first = overloads[0]
-    if len(overloads) == 1 and first.takes_anything:
+    if len(overloads) == 1 and first.accepts_any_type:
         call = first.function
         if first.is_charged:
             return lambda frame: call(frame[0], *[run(frame) for run in runs])
@@ -185,11 +197,11 @@ def call(name: str, overloads: list[Overload], runs: list[Run]) -> Run:
     def choose(values: list[Any], classes: tuple[type, ...]) -> Overload:
         names = [type_name(value) for value in values]
         for each in overloads:
-            if each.takes(names):
+            if each.accepts_types(names):
                 chosen[classes] = each
                 return each
         if name in _CONVERSIONS:
-            raise no_overload(name, *values)
+            raise no_overload_error(name, *values)
         raise CelError(f"no such overload: {name}" if name == "size" or names[0] == "null_type" else "no such overload")
 
     def run_any(frame: Frame) -> Any:

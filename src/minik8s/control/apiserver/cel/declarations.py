@@ -11,7 +11,7 @@ from functools import cache
 
 import msgspec
 
-from minik8s.control.apiserver.cel.types import CelType, variable
+from minik8s.control.apiserver.cel.types import CelType, type_variable
 
 _COMPARABLE = ["int", "uint", "double", "bool", "duration", "timestamp", "string", "bytes"]
 _SUMMABLE = ["int", "uint", "double", "duration"]
@@ -248,17 +248,17 @@ class Signature(msgspec.Struct, frozen=True):
 
 
 @cache
-def functions(*, mutates: bool = False) -> Mapping[str, tuple[Signature, ...]]:
+def function_signatures(*, mutates: bool = False) -> Mapping[str, tuple[Signature, ...]]:
     """Returns the overloads of all functions by name. `mutates`: includes the library for mutating policies."""
     overloads: dict[str, tuple[Signature, ...]] = {}
-    text = "\n".join([_STANDARD, _EXTENSIONS, _KUBERNETES, *_generated(), _MUTATION if mutates else ""])
+    text = "\n".join([_STANDARD, _EXTENSIONS, _KUBERNETES, *_generated_signatures(), _MUTATION if mutates else ""])
     for line in filter(None, text.splitlines()):
-        meaning = _meaning(line)
+        meaning = _parse_signature(line)
         overloads[meaning.name] = (*overloads.get(meaning.name, ()), meaning)
     return overloads
 
 
-def _generated() -> Iterator[str]:
+def _generated_signatures() -> Iterator[str]:
     """Signatures that exist for many types."""
     for sign in ("_<_", "_<=_", "_>_", "_>=_"):
         yield from (f"{sign}({left}, {right}) bool" for left in _NUMBERS for right in _NUMBERS)
@@ -276,15 +276,15 @@ def _generated() -> Iterator[str]:
         yield f"list(T): @sortByAssociatedKeys(list({kind})) list(T)"
 
 
-def _meaning(line: str) -> Signature:
+def _parse_signature(line: str) -> Signature:
     match = _LINE.fullmatch(line)
     assert match, line
     target, name, parameters, result = match.groups()
-    taken = _types(f"{target}, {parameters}" if target and parameters else target or parameters)
-    return Signature(name, taken, _types(result)[0], target is not None)
+    taken = _parse_types(f"{target}, {parameters}" if target and parameters else target or parameters)
+    return Signature(name, taken, _parse_types(result)[0], target is not None)
 
 
-def _types(text: str) -> tuple[CelType, ...]:
+def _parse_types(text: str) -> tuple[CelType, ...]:
     """Parses a list of types, such as `int, list(A)`."""
     levels: list[list[CelType]] = [[]]
     for word in _WORD.findall(text):
@@ -295,5 +295,5 @@ def _types(text: str) -> tuple[CelType, ...]:
             levels[-1][-1] = CelType(levels[-1][-1].name, parameters)
         elif word != ",":
             is_variable = len(word) == 1
-            levels[-1].append(variable(word) if is_variable else CelType(_NAMES.get(word, word)))
+            levels[-1].append(type_variable(word) if is_variable else CelType(_NAMES.get(word, word)))
     return tuple(levels[0])

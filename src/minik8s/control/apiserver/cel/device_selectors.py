@@ -7,9 +7,9 @@ The API server validates them in DeviceClasses and claims, and the scheduler eva
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from minik8s.control.apiserver.cel.checker import check
-from minik8s.control.apiserver.cel.errors import COST_MAX, Budget, CelError
-from minik8s.control.apiserver.cel.kubernetes import parse_quantity, parse_semver
+from minik8s.control.apiserver.cel.checker import check_expression
+from minik8s.control.apiserver.cel.errors import COST_MAX, CelError, CostBudget
+from minik8s.control.apiserver.cel.kubernetes_library import parse_quantity, parse_semver
 from minik8s.control.apiserver.cel.program import compile_stored
 from minik8s.control.apiserver.cel.types import BOOL, DYN, STRING, CelType, map_of, object_of
 from minik8s.control.apiserver.cel.values import MapWithDefault
@@ -27,7 +27,7 @@ _DEVICE = object_of(
 
 def selector_type(expression: str) -> CelType:
     """Returns the type of a new expression. Raises CelError."""
-    return check(expression, {"device": _DEVICE}, binds=True).result
+    return check_expression(expression, {"device": _DEVICE}, binds=True).result_type
 
 
 def compile_selector(expression: str) -> Callable[[Any], tuple[bool, int]]:
@@ -42,9 +42,9 @@ def compile_selector(expression: str) -> Callable[[Any], tuple[bool, int]]:
         raise ValueError(f"compilation failed: {error.message}") from None
 
     def matches(offered: Any) -> tuple[bool, int]:
-        budget = Budget()
+        budget = CostBudget()
         try:
-            result = program.evaluate({"device": _variable(offered.id.driver, offered.device)}, budget)
+            result = program.evaluate({"device": _device_variable(offered.id.driver, offered.device)}, budget)
         except CelError as error:
             raise ValueError(error.message) from None
         if not isinstance(result, bool):
@@ -54,17 +54,19 @@ def compile_selector(expression: str) -> Callable[[Any], tuple[bool, int]]:
     return matches
 
 
-def _variable(driver: str, device: Any) -> Mapping[str, Any]:
+def _device_variable(driver: str, device: Any) -> Mapping[str, Any]:
     """Returns the variable `device`: attributes and capacity by domain, which is the driver if a name has none."""
     return {
         "driver": driver,
-        "attributes": _by_domain(device.attributes or {}, driver, _attribute),
-        "capacity": _by_domain(device.capacity or {}, driver, lambda offer: parse_quantity(str(offer.get("value", 0)))),
+        "attributes": _group_by_domain(device.attributes or {}, driver, _attribute_value),
+        "capacity": _group_by_domain(
+            device.capacity or {}, driver, lambda offer: parse_quantity(str(offer.get("value", 0)))
+        ),
         "allowMultipleAllocations": bool(device.allowMultipleAllocations),
     }
 
 
-def _by_domain(named: Mapping[str, Any], driver: str, convert: Callable[[Any], Any]) -> Mapping[str, Any]:
+def _group_by_domain(named: Mapping[str, Any], driver: str, convert: Callable[[Any], Any]) -> Mapping[str, Any]:
     values: dict[str, dict[str, Any]] = MapWithDefault()
     for name, value in named.items():
         domain, _, short = name.rpartition("/")
@@ -75,7 +77,7 @@ def _by_domain(named: Mapping[str, Any], driver: str, convert: Callable[[Any], A
     return values
 
 
-def _attribute(attribute: Mapping[str, Any]) -> Any:
+def _attribute_value(attribute: Mapping[str, Any]) -> Any:
     if "version" in attribute:
         return parse_semver(attribute["version"])
     for type_ in ("int", "bool", "string"):

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 
 from minik8s.api.errors import Cause
 from minik8s.api.validation_causes import invalid
-from minik8s.control.apiserver.cel.checker import check
+from minik8s.control.apiserver.cel.checker import check_expression
 from minik8s.control.apiserver.cel.errors import CelError
 from minik8s.control.apiserver.cel.program import Program, compile_stored
 from minik8s.control.apiserver.cel.types import (
@@ -73,7 +73,7 @@ _TYPES: Mapping[str, CelType] = {
 }
 
 
-def declarations(names: Sequence[str], variables: Mapping[str, CelType] | None = None) -> dict[str, CelType]:
+def variable_types(names: Sequence[str], variables: Mapping[str, CelType] | None = None) -> dict[str, CelType]:
     """Returns the types of the variables `names`, and of the policy's `variables`."""
     declared = {name: _TYPES.get(name, DYN) for name in names}
     if "authorizer" in declared:
@@ -83,22 +83,22 @@ def declarations(names: Sequence[str], variables: Mapping[str, CelType] | None =
     return declared
 
 
-def type_and_faults(
+def type_and_errors(
     expression: str, path: str, declared: Mapping[str, CelType], *, mutates: bool = False
 ) -> tuple[CelType, list[Cause]]:
     """Returns the type of an expression, and its errors. If there are any, the type is dynamic."""
     try:
-        return check(expression, declared, mutates=mutates).result, []
+        return check_expression(expression, declared, mutates=mutates).result_type, []
     except CelError as error:
         return DYN, [invalid(path, expression, f"compilation failed: {error.message}")]
 
 
-def compile_over(expression: str, names: Sequence[str], variables: Sequence[str] | None = None) -> Program:
+def compile_with_variables(expression: str, names: Sequence[str], variables: Sequence[str] | None = None) -> Program:
     """Compiles a validated expression with the variables `names`, and `variables` if given. Raises CelError."""
     return compile_stored(expression, names if variables is None else (*names, "variables"))
 
 
-def expression_faults(
+def expression_errors(
     expression: str,
     path: str,
     declared: Mapping[str, CelType],
@@ -107,7 +107,7 @@ def expression_faults(
     mutates: bool = False,
 ) -> list[Cause]:
     """Returns the errors in an expression. Its type must be one of `results`, if there are any."""
-    kind, causes = type_and_faults(expression, path, declared, mutates=mutates)
+    kind, causes = type_and_errors(expression, path, declared, mutates=mutates)
     result = kind.full_name
     if causes or not results or result in results:
         return causes

@@ -29,7 +29,7 @@ class CostExceeded(EvaluationAborted):
         super().__init__("operation cancelled: actual cost limit exceeded")
 
 
-class Budget:
+class CostBudget:
     """The remaining steps of an evaluation. Several evaluations can share a budget."""
 
     __slots__ = ("left",)
@@ -43,17 +43,17 @@ class Budget:
         if self.left < 0:
             raise CostExceeded
 
-    def part(self) -> "Budget":
+    def sub_budget(self) -> "CostBudget":
         """Returns a budget for one evaluation, whose steps also count for this one."""
         return _SharedBudgetPart(self)
 
 
-class _SharedBudgetPart(Budget):
+class _SharedBudgetPart(CostBudget):
     """The budget of one evaluation, as part of a shared budget."""
 
     __slots__ = ("_whole",)
 
-    def __init__(self, whole: Budget) -> None:
+    def __init__(self, whole: CostBudget) -> None:
         super().__init__()
         self._whole = whole
 
@@ -62,7 +62,7 @@ class _SharedBudgetPart(Budget):
         self._whole.spend(steps)
 
 
-def located(source: str, position: int, message: str) -> CelError:
+def error_at_position(source: str, position: int, message: str) -> CelError:
     """Creates an error for a position in the source text, formatted as in cel-go: with the line, and a mark below
     it.
     """

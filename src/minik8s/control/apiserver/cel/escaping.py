@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Any
 
-from minik8s.control.apiserver.cel.syntax import RESERVED
+from minik8s.control.apiserver.cel.parser import RESERVED
 
 KEYWORDS = RESERVED | {"true", "false", "null", "in"}
 _CHARACTERS = {"__": "underscores", ".": "dot", "-": "dash", "/": "slash"}
@@ -19,7 +19,7 @@ _IDENTIFIER = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 
 
 @lru_cache(maxsize=4096)
-def escaped(name: str) -> str | None:
+def escape_field_name(name: str) -> str | None:
     """Returns the CEL identifier of a field, or None if there is none."""
     if name in KEYWORDS:
         return f"__{name}__"
@@ -27,7 +27,7 @@ def escaped(name: str) -> str | None:
     return text if _IDENTIFIER.fullmatch(text) else None
 
 
-def unescaped(identifier: str) -> str:
+def unescape_field_name(identifier: str) -> str:
     """Returns the field name of a CEL identifier."""
     return _ESCAPED.sub(lambda match: _WORDS.get(match[1], match[0]), identifier)
 
@@ -41,21 +41,23 @@ class EscapedFields(dict[str, Any]):
         self.unnamed = unnamed or {}
 
     def __missing__(self, name: str) -> Any:
-        alias = _other_name(name)
+        alias = _alternative_field_name(name)
         if super().__contains__(alias):
             return self[alias]
         raise KeyError(name)
 
     def __contains__(self, name: object) -> bool:
-        return super().__contains__(name) or (isinstance(name, str) and super().__contains__(_other_name(name)))
+        return super().__contains__(name) or (
+            isinstance(name, str) and super().__contains__(_alternative_field_name(name))
+        )
 
 
-def _other_name(name: str) -> str:
-    return unescaped(name) if "__" in name else f"__{name}__"
+def _alternative_field_name(name: str) -> str:
+    return unescape_field_name(name) if "__" in name else f"__{name}__"
 
 
-def with_fields(document: Any) -> Any:
+def with_escaped_fields(document: Any) -> Any:
     """Converts all objects in a document without a schema to Fields. For claims in tokens."""
     if isinstance(document, dict):
-        return EscapedFields((name, with_fields(value)) for name, value in document.items())
-    return [with_fields(value) for value in document] if isinstance(document, list | tuple) else document
+        return EscapedFields((name, with_escaped_fields(value)) for name, value in document.items())
+    return [with_escaped_fields(value) for value in document] if isinstance(document, list | tuple) else document

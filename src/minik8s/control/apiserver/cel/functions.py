@@ -20,30 +20,30 @@ class Overload(msgspec.Struct, frozen=True):
     is_charged: bool = False  # the first argument of the function is the Budget
 
     @property
-    def takes_anything(self) -> bool:
+    def accepts_any_type(self) -> bool:
         """Whether the overload accepts all types."""
         return all(parameter == "dyn" for parameter in self.parameters)
 
-    def fits(self, count: int, is_method: bool) -> bool:
+    def accepts_argument_count(self, count: int, is_method: bool) -> bool:
         """Whether a call with this number of arguments can use the overload."""
         return is_method == self.is_method and count == len(self.parameters)
 
-    def takes(self, names: Sequence[str]) -> bool:
+    def accepts_types(self, names: Sequence[str]) -> bool:
         """Whether the overload accepts arguments of these types."""
         return all(expected in ("dyn", name) for expected, name in zip(self.parameters, names, strict=True))
 
 
-def function(name: str, parameters: str, call: Callable[..., Any], *, charged: bool = False) -> Overload:
+def function_overload(name: str, parameters: str, call: Callable[..., Any], *, charged: bool = False) -> Overload:
     """Creates the overload of a function. `parameters` are type names, separated by spaces."""
     return Overload(name, tuple(parameters.split()), call, is_charged=charged)
 
 
-def method(name: str, parameters: str, call: Callable[..., Any], *, charged: bool = False) -> Overload:
+def method_overload(name: str, parameters: str, call: Callable[..., Any], *, charged: bool = False) -> Overload:
     """Creates the overload of a method. Its first parameter is the receiver."""
     return Overload(name, tuple(parameters.split()), call, is_method=True, is_charged=charged)
 
 
-def by_name(*libraries: Sequence[Overload]) -> Mapping[str, tuple[Overload, ...]]:
+def overloads_by_name(*libraries: Sequence[Overload]) -> Mapping[str, tuple[Overload, ...]]:
     """Groups the overloads of several libraries by function name."""
     overloads: dict[str, tuple[Overload, ...]] = {}
     for overload in chain(*libraries):

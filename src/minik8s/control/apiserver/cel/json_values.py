@@ -5,11 +5,11 @@ from collections.abc import Mapping
 from typing import Any
 
 from minik8s.control.apiserver.cel import times
-from minik8s.control.apiserver.cel.errors import Budget, CelError
+from minik8s.control.apiserver.cel.errors import CelError, CostBudget
 from minik8s.control.apiserver.cel.values import CelDuration, Timestamp, UInt, type_name
 
 
-def to_json(value: Any, budget: Budget) -> Any:
+def to_json(value: Any, budget: CostBudget) -> Any:
     """Converts a value to a new JSON tree. Raises CelError for values without a JSON form."""
     budget.spend(1)
     match value:
@@ -25,9 +25,9 @@ def to_json(value: Any, budget: Budget) -> Any:
         case bytes():
             return base64.b64encode(value).decode()
         case Timestamp():
-            return times.show_moment(value)
+            return times.format_timestamp(value)
         case CelDuration():
-            return times.show_span(value)
+            return times.format_duration(value)
         case Mapping():
             if not all(isinstance(key, str) for key in value):
                 raise CelError("the keys of an object must be strings")

@@ -1,4 +1,4 @@
-"""The CEL lexer: splits an expression into tokens. Pure; called by `syntax`."""
+"""The CEL lexer: splits an expression into tokens. Pure; called by `parser`."""
 
 import re
 from collections.abc import Iterator
@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from minik8s.control.apiserver.cel.errors import CelError, located
+from minik8s.control.apiserver.cel.errors import CelError, error_at_position
 from minik8s.control.apiserver.cel.values import UINT_MAX, UInt
 
 END = "end"
@@ -46,16 +46,16 @@ class LexerToken(msgspec.Struct, frozen=True):
     value: Any = None
 
 
-def tokens(source: str) -> Iterator[LexerToken]:
+def tokenize(source: str) -> Iterator[LexerToken]:
     """Returns the tokens of an expression, followed by END. Raises CelError."""
     at = 0
     while at < len(source):
         match = _WORD.match(source, at)
         if match is None:
-            raise located(source, at, f"Syntax error: token recognition error at: '{source[at]}'")
+            raise error_at_position(source, at, f"Syntax error: token recognition error at: '{source[at]}'")
         kind, text, start = str(match.lastgroup), match[0], at
         if kind == "text":
-            token, at = _string(source, start, match.end())
+            token, at = _parse_string_literal(source, start, match.end())
             yield token
             continue
         at = match.end()
@@ -68,13 +68,13 @@ def tokens(source: str) -> Iterator[LexerToken]:
         elif kind == "quoted":
             yield LexerToken(kind, text, start, match[kind])
         else:
-            yield LexerToken(kind, text, start, _number(source, kind, text, start))
+            yield LexerToken(kind, text, start, _parse_number(source, kind, text, start))
     yield LexerToken(END, "<EOF>", len(source))
 
 
-def _number(source: str, kind: str, text: str, start: int) -> int | float:
+def _parse_number(source: str, kind: str, text: str, start: int) -> int | float:
     if len(text) > _DIGITS_MAX:
-        raise located(source, start, f"Syntax error: invalid {kind} literal")
+        raise error_at_position(source, start, f"Syntax error: invalid {kind} literal")
     if kind == "double":
         return float(text)
     digits = text.rstrip("uU")
@@ -82,11 +82,11 @@ def _number(source: str, kind: str, text: str, start: int) -> int | float:
     if kind == "int":
         return number  # The parser checks the range, which depends on the sign.
     if number > UINT_MAX:
-        raise located(source, start, "Syntax error: invalid uint literal")
+        raise error_at_position(source, start, "Syntax error: invalid uint literal")
     return UInt(number)
 
 
-def _string(source: str, start: int, at: int) -> tuple[LexerToken, int]:
+def _parse_string_literal(source: str, start: int, at: int) -> tuple[LexerToken, int]:
     """Parses a string or bytes literal, whose quote is at `at`."""
     prefix = source[start:at].lower()
     quote = _QUOTE.match(source, at)
@@ -95,12 +95,16 @@ def _string(source: str, start: int, at: int) -> tuple[LexerToken, int]:
     parts: list[str] = []
     while not source.startswith(quote[0], at):
         if at >= len(source) or (len(quote[0]) == 1 and source[at] in "\r\n"):
-            raise located(source, start, f"Syntax error: token recognition error at: '{source[start:at][:40]}'")
+            raise error_at_position(
+                source, start, f"Syntax error: token recognition error at: '{source[start:at][:40]}'"
+            )
         if source[at] == "\\" and "r" not in prefix:
             try:
-                part, at = _escape(source, at)
+                part, at = _parse_escape(source, at)
             except ValueError:
-                raise located(source, at, "Syntax error: token recognition error at: invalid escape") from None
+                raise error_at_position(
+                    source, at, "Syntax error: token recognition error at: invalid escape"
+                ) from None
             parts.append(part)
         elif source[at] == "\\":
             parts.append(source[at : at + 2])
@@ -113,10 +117,12 @@ def _string(source: str, start: int, at: int) -> tuple[LexerToken, int]:
     text, end = "".join(parts), at + len(quote[0])
     if "b" not in prefix:
         return LexerToken("string", source[start:end], start, text), end
-    return LexerToken("bytes", source[start:end], start, _bytes(source[begin:at], text, "r" in prefix)), end
+    return LexerToken(
+        "bytes", source[start:end], start, _encode_bytes_literal(source[begin:at], text, "r" in prefix)
+    ), end
 
 
-def _escape(source: str, at: int) -> tuple[str, int]:
+def _parse_escape(source: str, at: int) -> tuple[str, int]:
     match = _ESCAPE.match(source, at)
     if match is None:
         raise ValueError("unknown escape")
@@ -129,7 +135,7 @@ def _escape(source: str, at: int) -> tuple[str, int]:
     return chr(code), match.end()  # raises ValueError beyond Unicode
 
 
-def _bytes(raw: str, text: str, is_raw: bool) -> bytes:
+def _encode_bytes_literal(raw: str, text: str, is_raw: bool) -> bytes:
     """Encodes a bytes literal, in which \\x and octal escapes are bytes instead of characters."""
     if is_raw or "\\" not in raw:
         return text.encode(errors="surrogatepass")
@@ -139,10 +145,10 @@ def _bytes(raw: str, text: str, is_raw: bool) -> bytes:
             parts.append(raw[at].encode(errors="surrogatepass"))
             at += 1
             continue
-        part, end = _escape(raw, at)
+        part, end = _parse_escape(raw, at)
         parts.append(bytes([ord(part)]) if ord(part) < 256 and raw[at + 1] in "xX0123" else part.encode())
         at = end
     return b"".join(parts)
 
 
-__all__ = ["END", "CelError", "LexerToken", "tokens"]
+__all__ = ["END", "CelError", "LexerToken", "tokenize"]

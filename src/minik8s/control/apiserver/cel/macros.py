@@ -7,29 +7,29 @@ transformMap, transformMapEntry, cel.bind, optMap, optFlatMap. Each iteration sp
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from minik8s.control.apiserver.cel.access import has_field
-from minik8s.control.apiserver.cel.code import Code, Frame, NodeCompiler, Run
-from minik8s.control.apiserver.cel.collections import ordered
+from minik8s.control.apiserver.cel.collections import sort_by_keys
+from minik8s.control.apiserver.cel.compiled_node import CompiledNode, Frame, NodeCompiler, Run
 from minik8s.control.apiserver.cel.errors import CelError, EvaluationAborted
-from minik8s.control.apiserver.cel.nodes import Invoke, Name, Node, Select
-from minik8s.control.apiserver.cel.values import NONE, Optional, is_key, type_name
+from minik8s.control.apiserver.cel.field_access import has_field
+from minik8s.control.apiserver.cel.syntax_nodes import FieldSelection, FunctionCall, Identifier, Node
+from minik8s.control.apiserver.cel.values import NONE, Optional, is_valid_map_key, type_name
 
 _ONE_NAME = {"all", "exists", "exists_one", "existsOne", "map", "filter", "sortBy"}
 _TWO_NAMES = {"all", "exists", "exists_one", "existsOne", "transformList", "transformMap", "transformMapEntry"}
 _MAKERS = {"map", "sortBy", "transformList", "transformMap", "transformMapEntry"}  # without a condition
 
 
-def expand(parts: NodeCompiler, node: Invoke) -> Code | None:
+def compile_macro(parts: NodeCompiler, node: FunctionCall) -> CompiledNode | None:
     """Compiles a macro. Returns None if the call is not a macro."""
     name, arguments = node.function, node.arguments
     names: tuple[Node, ...]
     bodies: tuple[Node, ...]
     if node.target is None:
-        return _has(parts, node) if name == "has" and len(arguments) == 1 else None
-    if name == "bind" and isinstance(node.target, Name) and node.target.name == "cel" and len(arguments) == 3:
-        return _bind(parts, node)
+        return _compile_has(parts, node) if name == "has" and len(arguments) == 1 else None
+    if name == "bind" and isinstance(node.target, Identifier) and node.target.name == "cel" and len(arguments) == 3:
+        return _compile_bind(parts, node)
     if name in ("optMap", "optFlatMap") and len(arguments) == 2:
-        return _opt_map(parts, node)
+        return _compile_opt_map(parts, node)
     if (name in _ONE_NAME and len(arguments) == 2) or (name == "map" and len(arguments) == 3):
         names, bodies = arguments[:1], arguments[1:]
     elif name in _TWO_NAMES and len(arguments) in (3, 4):
@@ -38,39 +38,39 @@ def expand(parts: NodeCompiler, node: Invoke) -> Code | None:
             return None
     else:
         return None
-    return _comprehension(parts, node, names, bodies)
+    return _compile_comprehension(parts, node, names, bodies)
 
 
-def _has(parts: NodeCompiler, node: Invoke) -> Code:
+def _compile_has(parts: NodeCompiler, node: FunctionCall) -> CompiledNode:
     field = node.arguments[0]
-    if not isinstance(field, Select):
-        raise parts.fault(node, "invalid argument to has() macro")
+    if not isinstance(field, FieldSelection):
+        raise parts.compile_error(node, "invalid argument to has() macro")
     operand = parts.compile(field.operand)
     run, name = operand.run, field.field
-    return Code(lambda frame: has_field(run(frame), name), operand.cost + 1)
+    return CompiledNode(lambda frame: has_field(run(frame), name), operand.cost + 1)
 
 
-def _bind(parts: NodeCompiler, node: Invoke) -> Code:
-    name = _variable(parts, node.arguments[0])
+def _compile_bind(parts: NodeCompiler, node: FunctionCall) -> CompiledNode:
+    name = _variable_name(parts, node.arguments[0])
     value = parts.compile(node.arguments[1])
-    slot, shadowed = parts.declare(name)
+    slot, shadowed = parts.declare_variable(name)
     body = parts.compile(node.arguments[2])
-    parts.restore(name, shadowed)
+    parts.restore_variable(name, shadowed)
     get, run = value.run, body.run
 
     def bound(frame: "Frame") -> Any:
         frame[slot] = get(frame)
         return run(frame)
 
-    return Code(bound, value.cost + body.cost)
+    return CompiledNode(bound, value.cost + body.cost)
 
 
-def _opt_map(parts: NodeCompiler, node: Invoke) -> Code:
+def _compile_opt_map(parts: NodeCompiler, node: FunctionCall) -> CompiledNode:
     assert node.target
-    target, name = parts.compile(node.target), _variable(parts, node.arguments[0])
-    slot, shadowed = parts.declare(name)
+    target, name = parts.compile(node.target), _variable_name(parts, node.arguments[0])
+    slot, shadowed = parts.declare_variable(name)
     body = parts.compile(node.arguments[1])
-    parts.restore(name, shadowed)
+    parts.restore_variable(name, shadowed)
     get, run, is_flat = target.run, body.run, node.function == "optFlatMap"
 
     def mapped(frame: "Frame") -> Optional:
@@ -87,41 +87,43 @@ def _opt_map(parts: NodeCompiler, node: Invoke) -> Code:
             raise CelError("no such overload")
         return optional
 
-    return Code(mapped, target.cost + body.cost)
+    return CompiledNode(mapped, target.cost + body.cost)
 
 
-def _comprehension(parts: NodeCompiler, node: Invoke, names: tuple[Node, ...], bodies: tuple[Node, ...]) -> Code:
+def _compile_comprehension(
+    parts: NodeCompiler, node: FunctionCall, names: tuple[Node, ...], bodies: tuple[Node, ...]
+) -> CompiledNode:
     assert node.target
     source = parts.compile(node.target)
-    variables = [_variable(parts, name) for name in names]
+    variables = [_variable_name(parts, name) for name in names]
     if len(set(variables)) != len(variables):
-        raise parts.fault(node, "argument must be a simple name")
-    declared = [(name, *parts.declare(name)) for name in variables]
+        raise parts.compile_error(node, "argument must be a simple name")
+    declared = [(name, *parts.declare_variable(name)) for name in variables]
     compiled = [parts.compile(body) for body in bodies]
     for name, _, shadowed in reversed(declared):
-        parts.restore(name, shadowed)
+        parts.restore_variable(name, shadowed)
     is_predicate_first = node.function not in _MAKERS
-    turns = _turns(source.run, [slot for _, slot, _ in declared], 1 + sum(code.cost for code in compiled))
+    turns = _make_loop_iterator(source.run, [slot for _, slot, _ in declared], 1 + sum(code.cost for code in compiled))
     predicate = compiled[0].run if is_predicate_first or len(compiled) == 2 else None
-    return Code(_KINDS[node.function](turns, predicate, compiled[-1].run), source.cost + 1)
+    return CompiledNode(_KINDS[node.function](turns, predicate, compiled[-1].run), source.cost + 1)
 
 
-def _variable(parts: NodeCompiler, node: Node) -> str:
-    if not isinstance(node, Name):
-        raise parts.fault(node, "argument must be a simple name")
+def _variable_name(parts: NodeCompiler, node: Node) -> str:
+    if not isinstance(node, Identifier):
+        raise parts.compile_error(node, "argument must be a simple name")
     return node.name
 
 
 _Turns = Callable[["Frame"], Iterator[Any]]
 
 
-def _turns(source: "Run", slots: list[int], cost: int) -> _Turns:
+def _make_loop_iterator(source: "Run", slots: list[int], cost: int) -> _Turns:
     """Returns an iterator that sets the variables to each element, and returns the first variable."""
 
     def one(frame: "Frame") -> Iterator[Any]:
         values, budget, slot = source(frame), frame[0], slots[0]
         if not isinstance(values, list | tuple | Mapping):
-            raise _not_iterable(values)
+            raise _not_iterable_error(values)
         for value in values:
             budget.spend(cost)
             frame[slot] = value
@@ -134,7 +136,7 @@ def _turns(source: "Run", slots: list[int], cost: int) -> _Turns:
         elif isinstance(values, list | tuple):
             pairs = enumerate(values)
         else:
-            raise _not_iterable(values)
+            raise _not_iterable_error(values)
         for frame[first], frame[second] in pairs:
             budget.spend(cost)
             yield frame[first]
@@ -142,18 +144,18 @@ def _turns(source: "Run", slots: list[int], cost: int) -> _Turns:
     return one if len(slots) == 1 else two
 
 
-def _not_iterable(value: Any) -> CelError:
+def _not_iterable_error(value: Any) -> CelError:
     name = type_name(value).removesuffix("_type").rpartition(".")[2]
     return CelError(f"got 'types.{name.capitalize()}', expected iterable type")
 
 
-def _truth(value: Any) -> bool:
+def _require_bool(value: Any) -> bool:
     if type(value) is not bool:
         raise CelError("no such overload")
     return value
 
 
-def _quantifier(deciding: bool) -> Callable[..., "Run"]:
+def _quantifier_compiler(deciding: bool) -> Callable[..., "Run"]:
     """Compiles `all` and `exists`. Errors are ignored if another element decides the result."""
 
     def make(turns: _Turns, predicate: "Run", body: "Run") -> "Run":
@@ -161,7 +163,7 @@ def _quantifier(deciding: bool) -> Callable[..., "Run"]:
             failure: CelError | None = None
             for _ in turns(frame):
                 try:
-                    if _truth(predicate(frame)) is deciding:
+                    if _require_bool(predicate(frame)) is deciding:
                         return deciding
                 except EvaluationAborted:
                     raise
@@ -176,38 +178,38 @@ def _quantifier(deciding: bool) -> Callable[..., "Run"]:
     return make
 
 
-def _exists_one(turns: _Turns, predicate: "Run", body: "Run") -> "Run":
-    return lambda frame: sum(_truth(predicate(frame)) for _ in turns(frame)) == 1
+def _compile_exists_one(turns: _Turns, predicate: "Run", body: "Run") -> "Run":
+    return lambda frame: sum(_require_bool(predicate(frame)) for _ in turns(frame)) == 1
 
 
-def _filter(turns: _Turns, predicate: "Run", body: "Run") -> "Run":
-    return lambda frame: [value for value in turns(frame) if _truth(predicate(frame))]
+def _compile_filter(turns: _Turns, predicate: "Run", body: "Run") -> "Run":
+    return lambda frame: [value for value in turns(frame) if _require_bool(predicate(frame))]
 
 
-def _map(turns: _Turns, predicate: "Run | None", body: "Run") -> "Run":
+def _compile_map(turns: _Turns, predicate: "Run | None", body: "Run") -> "Run":
     if predicate is None:
         return lambda frame: [body(frame) for _ in turns(frame)]
-    return lambda frame: [body(frame) for _ in turns(frame) if _truth(predicate(frame))]
+    return lambda frame: [body(frame) for _ in turns(frame) if _require_bool(predicate(frame))]
 
 
-def _transform_map(turns: _Turns, predicate: "Run | None", body: "Run") -> "Run":
+def _compile_transform_map(turns: _Turns, predicate: "Run | None", body: "Run") -> "Run":
     def run(frame: "Frame") -> dict[Any, Any]:
-        return {key: body(frame) for key in turns(frame) if predicate is None or _truth(predicate(frame))}
+        return {key: body(frame) for key in turns(frame) if predicate is None or _require_bool(predicate(frame))}
 
     return run
 
 
-def _transform_entry(turns: _Turns, predicate: "Run | None", body: "Run") -> "Run":
+def _compile_transform_entry(turns: _Turns, predicate: "Run | None", body: "Run") -> "Run":
     def run(frame: "Frame") -> dict[Any, Any]:
         result: dict[Any, Any] = {}
         for _ in turns(frame):
-            if predicate is not None and not _truth(predicate(frame)):
+            if predicate is not None and not _require_bool(predicate(frame)):
                 continue
             entry = body(frame)
             if not isinstance(entry, Mapping):
                 raise CelError("no such overload")
             for key, value in entry.items():
-                if not is_key(key) or key in result:
+                if not is_valid_map_key(key) or key in result:
                     raise CelError(f"insert failed: key {key} already exists")
                 frame[0].spend(1)
                 result[key] = value
@@ -216,23 +218,23 @@ def _transform_entry(turns: _Turns, predicate: "Run | None", body: "Run") -> "Ru
     return run
 
 
-def _sort_by(turns: _Turns, predicate: "Run | None", body: "Run") -> "Run":
+def _compile_sort_by(turns: _Turns, predicate: "Run | None", body: "Run") -> "Run":
     def run(frame: "Frame") -> list[Any]:
         pairs = [(value, body(frame)) for value in turns(frame)]
-        return ordered(frame[0], [value for value, _ in pairs], [key for _, key in pairs])
+        return sort_by_keys(frame[0], [value for value, _ in pairs], [key for _, key in pairs])
 
     return run
 
 
 _KINDS: dict[str, Callable[..., "Run"]] = {
-    "all": _quantifier(False),
-    "exists": _quantifier(True),
-    "exists_one": _exists_one,
-    "existsOne": _exists_one,
-    "filter": _filter,
-    "map": _map,
-    "sortBy": _sort_by,
-    "transformList": _map,
-    "transformMap": _transform_map,
-    "transformMapEntry": _transform_entry,
+    "all": _quantifier_compiler(False),
+    "exists": _quantifier_compiler(True),
+    "exists_one": _compile_exists_one,
+    "existsOne": _compile_exists_one,
+    "filter": _compile_filter,
+    "map": _compile_map,
+    "sortBy": _compile_sort_by,
+    "transformList": _compile_map,
+    "transformMap": _compile_transform_map,
+    "transformMapEntry": _compile_transform_entry,
 }

@@ -8,27 +8,29 @@ from functools import cache
 
 import msgspec
 
-from minik8s.control.apiserver.bodies.field_types import FieldType, fields_of
-from minik8s.control.apiserver.cel.escaping import escaped
+from minik8s.control.apiserver.bodies.field_types import FieldType, fields_of_model
+from minik8s.control.apiserver.cel.escaping import escape_field_name
 from minik8s.control.apiserver.cel.types import BOOL, DOUBLE, DYN, INT, STRING, CelType, list_of, map_of, object_of
 
 _SCALARS = {"string": STRING, "bool": BOOL, "int32": INT, "int64": INT, "number": DOUBLE}
 
 
 @cache
-def type_of(model: type[msgspec.Struct]) -> CelType:
+def model_cel_type(model: type[msgspec.Struct]) -> CelType:
     """Returns the type of a model's objects."""
-    return object_of(_Fields(model), model.__name__)
+    return object_of(_LazyFieldTypes(model), model.__name__)
 
 
-class _Fields(Mapping[str, CelType]):
+class _LazyFieldTypes(Mapping[str, CelType]):
     """The field types of a model, created on access because models can be recursive."""
 
     def __init__(self, model: type[msgspec.Struct]) -> None:
-        self._fields = {identifier: each for name, each in fields_of(model).items() if (identifier := escaped(name))}
+        self._fields = {
+            identifier: each for name, each in fields_of_model(model).items() if (identifier := escape_field_name(name))
+        }
 
     def __getitem__(self, name: str) -> CelType:
-        return _type(self._fields[name].shape)
+        return _shape_cel_type(self._fields[name].shape)
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._fields)
@@ -43,11 +45,11 @@ class _Fields(Mapping[str, CelType]):
         return id(self)
 
 
-def _type(shape: FieldType) -> CelType:
+def _shape_cel_type(shape: FieldType) -> CelType:
     if shape.form == "object" and shape.model is not None:
-        return type_of(shape.model)
+        return model_cel_type(shape.model)
     if shape.form == "list" and shape.item is not None:
-        return list_of(_type(shape.item))
+        return list_of(_shape_cel_type(shape.item))
     if shape.form == "map" and shape.item is not None:
-        return map_of(_type(shape.item))
+        return map_of(_shape_cel_type(shape.item))
     return _SCALARS.get(shape.form, DYN)

@@ -8,16 +8,16 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from minik8s.control.apiserver.cel.errors import CelError
-from minik8s.control.apiserver.cel.functions import function, method
+from minik8s.control.apiserver.cel.functions import function_overload, method_overload
 from minik8s.control.apiserver.cel.types import CelType
-from minik8s.control.apiserver.cel.values import LibraryValue
+from minik8s.control.apiserver.cel.values import LibraryTypeValue
 
 URL, IP, CIDR = CelType("kubernetes.URL"), CelType("net.IP"), CelType("net.CIDR")
 _CHARS_MAX = 8192
 
 
 @dataclass(frozen=True, slots=True)
-class Url(LibraryValue):
+class Url(LibraryTypeValue):
     """An absolute URI or an absolute path in CEL."""
 
     text: str
@@ -33,7 +33,7 @@ class Url(LibraryValue):
 
 
 @dataclass(frozen=True, slots=True)
-class Ip(LibraryValue):
+class Ip(LibraryTypeValue):
     """An IP address in CEL. IPv4-mapped IPv6 addresses and zones are not allowed."""
 
     address: IPv4Address | IPv6Address
@@ -45,7 +45,7 @@ class Ip(LibraryValue):
 
 
 @dataclass(frozen=True, slots=True)
-class Cidr(LibraryValue):
+class Cidr(LibraryTypeValue):
     """A network in CEL. `address` keeps the host bits."""
 
     address: IPv4Address | IPv6Address
@@ -71,7 +71,7 @@ _REQUEST_URI = re.compile(
 )
 
 
-def _quoted(text: str) -> str:
+def _quote_truncated(text: str) -> str:
     return json.dumps(text[:128], ensure_ascii=False)
 
 
@@ -80,9 +80,11 @@ def is_request_uri(text: str) -> bool:
     return _REQUEST_URI.fullmatch(text) is not None
 
 
-def url(text: str) -> Url:
+def parse_url(text: str) -> Url:
     """Parses a URL as Go's ParseRequestURI does: absolute, without a fragment. Raises CelError."""
-    wrong = CelError(f"URL parse error during conversion from string: parse {_quoted(text)}: invalid URI for request")
+    wrong = CelError(
+        f"URL parse error during conversion from string: parse {_quote_truncated(text)}: invalid URI for request"
+    )
     try:
         parts = urlsplit(text)
         port = parts.port
@@ -95,49 +97,49 @@ def url(text: str) -> Url:
     return Url(text, parts.scheme, parts.netloc.rpartition("@")[2], parts.path, parts.query)
 
 
-def _hostname(of: Url) -> str:
+def _url_hostname(of: Url) -> str:
     return urlsplit(of.text).hostname or "" if ":" in of.host or "[" in of.host else of.host
 
 
-def _port(of: Url) -> str:
+def _url_port(of: Url) -> str:
     port = urlsplit(of.text).port
     return "" if port is None else str(port)
 
 
-def _path(of: Url) -> str:
+def _url_escaped_path(of: Url) -> str:
     from urllib.parse import quote
 
     return quote(of.path, safe="/%:@!$&'()*+,;=~-._")
 
 
-def _query(of: Url) -> dict[str, Any]:
+def _url_query(of: Url) -> dict[str, Any]:
     return dict(parse_qs(of.query, keep_blank_values=True, max_num_fields=1000))
 
 
-def ip(text: str) -> Ip:
+def parse_ip(text: str) -> Ip:
     """Parses an IP address. Raises CelError."""
     try:
         address = ip_address(text)
     except ValueError:
-        raise CelError(f"IP Address {_quoted(text)} parse error during conversion from string") from None
+        raise CelError(f"IP Address {_quote_truncated(text)} parse error during conversion from string") from None
     if isinstance(address, IPv6Address) and address.ipv4_mapped:
-        raise CelError(f"IPv4-mapped IPv6 address {_quoted(text)} is not allowed")
+        raise CelError(f"IPv4-mapped IPv6 address {_quote_truncated(text)} is not allowed")
     if "%" in text:
-        raise CelError(f"IP address with zone value {_quoted(text)} is not allowed")
+        raise CelError(f"IP address with zone value {_quote_truncated(text)} is not allowed")
     return Ip(address)
 
 
-def cidr(text: str) -> Cidr:
+def parse_cidr(text: str) -> Cidr:
     """Parses a CIDR. Raises CelError."""
     address, slash, prefix = text.partition("/")
     if slash and prefix.isascii() and prefix.isdigit() and len(prefix) <= 3:
-        parsed = ip(address).address
+        parsed = parse_ip(address).address
         if int(prefix) <= parsed.max_prefixlen and str(int(prefix)) == prefix:
             return Cidr(parsed, int(prefix))
-    raise CelError(f"network address parse error during conversion from string: {_quoted(text)}")
+    raise CelError(f"network address parse error during conversion from string: {_quote_truncated(text)}")
 
 
-def _can(make: Any, text: str) -> bool:
+def _can_parse(make: Any, text: str) -> bool:
     try:
         make(text)
     except CelError:
@@ -146,12 +148,12 @@ def _can(make: Any, text: str) -> bool:
 
 
 def _contains_ip(of: Cidr, address: Any) -> bool:
-    parsed = (ip(address) if isinstance(address, str) else address).address
+    parsed = (parse_ip(address) if isinstance(address, str) else address).address
     return parsed.version == of.address.version and parsed in of.network
 
 
 def _contains_cidr(of: Cidr, other: Any) -> bool:
-    inner = cidr(other) if isinstance(other, str) else other
+    inner = parse_cidr(other) if isinstance(other, str) else other
     if inner.address.version != of.address.version:
         return False
     return inner.prefix >= of.prefix and inner.network.network_address in of.network
@@ -172,32 +174,32 @@ def _is_link_local_multicast(of: Ip) -> bool:
 
 
 NETWORK = (
-    function("url", "string", url),
-    function("isURL", "string", lambda text: _can(url, text)),
-    method("getScheme", URL.name, lambda of: of.scheme),
-    method("getHost", URL.name, lambda of: of.host),
-    method("getHostname", URL.name, _hostname),
-    method("getPort", URL.name, _port),
-    method("getEscapedPath", URL.name, _path),
-    method("getQuery", URL.name, _query),
-    function("ip", "string", ip),
-    function("isIP", "string", lambda text: _can(ip, text)),
-    function("ip.isCanonical", "string", lambda text: str(ip(text)) == text),
-    function("string", IP.name, str),
-    method("family", IP.name, lambda of: of.address.version),
-    method("isUnspecified", IP.name, lambda of: of.address.is_unspecified),
-    method("isLoopback", IP.name, lambda of: of.address.is_loopback),
-    method("isLinkLocalMulticast", IP.name, _is_link_local_multicast),
-    method("isLinkLocalUnicast", IP.name, lambda of: of.address.is_link_local),
-    method("isGlobalUnicast", IP.name, _is_global_unicast),
-    function("cidr", "string", cidr),
-    function("isCIDR", "string", lambda text: _can(cidr, text)),
-    function("string", CIDR.name, str),
-    method("containsIP", f"{CIDR.name} string", _contains_ip),
-    method("containsIP", f"{CIDR.name} {IP.name}", _contains_ip),
-    method("containsCIDR", f"{CIDR.name} string", _contains_cidr),
-    method("containsCIDR", f"{CIDR.name} {CIDR.name}", _contains_cidr),
-    method("ip", CIDR.name, lambda of: Ip(of.address)),
-    method("masked", CIDR.name, lambda of: Cidr(of.network.network_address, of.prefix)),
-    method("prefixLength", CIDR.name, lambda of: of.prefix),
+    function_overload("url", "string", parse_url),
+    function_overload("isURL", "string", lambda text: _can_parse(parse_url, text)),
+    method_overload("getScheme", URL.name, lambda of: of.scheme),
+    method_overload("getHost", URL.name, lambda of: of.host),
+    method_overload("getHostname", URL.name, _url_hostname),
+    method_overload("getPort", URL.name, _url_port),
+    method_overload("getEscapedPath", URL.name, _url_escaped_path),
+    method_overload("getQuery", URL.name, _url_query),
+    function_overload("ip", "string", parse_ip),
+    function_overload("isIP", "string", lambda text: _can_parse(parse_ip, text)),
+    function_overload("ip.isCanonical", "string", lambda text: str(parse_ip(text)) == text),
+    function_overload("string", IP.name, str),
+    method_overload("family", IP.name, lambda of: of.address.version),
+    method_overload("isUnspecified", IP.name, lambda of: of.address.is_unspecified),
+    method_overload("isLoopback", IP.name, lambda of: of.address.is_loopback),
+    method_overload("isLinkLocalMulticast", IP.name, _is_link_local_multicast),
+    method_overload("isLinkLocalUnicast", IP.name, lambda of: of.address.is_link_local),
+    method_overload("isGlobalUnicast", IP.name, _is_global_unicast),
+    function_overload("cidr", "string", parse_cidr),
+    function_overload("isCIDR", "string", lambda text: _can_parse(parse_cidr, text)),
+    function_overload("string", CIDR.name, str),
+    method_overload("containsIP", f"{CIDR.name} string", _contains_ip),
+    method_overload("containsIP", f"{CIDR.name} {IP.name}", _contains_ip),
+    method_overload("containsCIDR", f"{CIDR.name} string", _contains_cidr),
+    method_overload("containsCIDR", f"{CIDR.name} {CIDR.name}", _contains_cidr),
+    method_overload("ip", CIDR.name, lambda of: Ip(of.address)),
+    method_overload("masked", CIDR.name, lambda of: Cidr(of.network.network_address, of.prefix)),
+    method_overload("prefixLength", CIDR.name, lambda of: of.prefix),
 )

@@ -14,9 +14,9 @@ from lightkube.models.apiextensions_v1 import CustomResourceDefinition
 from minik8s.api import kinds
 from minik8s.api.kind import Kind
 from minik8s.control.apiserver.cel import CelError
-from minik8s.control.apiserver.cel.checker import check as check_types
-from minik8s.control.apiserver.cel.environments import CONDITION_NAMES, POLICY_NAMES, declarations
-from minik8s.control.apiserver.cel.model_types import type_of
+from minik8s.control.apiserver.cel.checker import check_expression as check_types
+from minik8s.control.apiserver.cel.environments import CONDITION_NAMES, POLICY_NAMES, variable_types
+from minik8s.control.apiserver.cel.model_types import model_cel_type
 from minik8s.control.apiserver.cel.types import DYN, CelType, object_of
 from minik8s.control.apiserver.resource import Document
 
@@ -27,29 +27,29 @@ _WARNINGS_CHARS_MAX = 1 << 16  # the last warning can exceed it; each contains i
 _WHOLE = {"CustomResourceDefinition": CustomResourceDefinition}
 
 
-def check(spec: Document) -> Document:
+def type_check_policy(spec: Document) -> Document:
     """Returns the field typeChecking of the policy's status."""
     count = len(spec.get("variables", ())) + len(spec.get("validations", ()))
     kinds_max = min(_KINDS_MAX, _CHECKS_MAX // max(count, 1))
-    declared = [(kind, _declared(kind, spec)) for kind in _kinds(spec)[:kinds_max]]
+    declared = [(kind, _declarations_for_kind(kind, spec)) for kind in _matched_kinds(spec)[:kinds_max]]
     warnings, size = [], 0
     for index, validation in enumerate(spec.get("validations", ())):
         for field in ("expression", "messageExpression"):
             expression = validation.get(field, "") if size < _WARNINGS_CHARS_MAX else ""
-            if expression and (warning := "\n".join(_warnings(expression, declared))):
+            if expression and (warning := "\n".join(_type_warnings(expression, declared))):
                 warnings.append({"fieldRef": f"spec.validations[{index}].{field}", "warning": warning})
                 size += len(warning)
     return {"expressionWarnings": warnings} if warnings else {}
 
 
-def _kinds(spec: Document) -> list[Kind[Any]]:
+def _matched_kinds(spec: Document) -> list[Kind[Any]]:
     """Returns the built-in kinds that the rules name, in upstream's order."""
     rules = spec.get("matchConstraints", {}).get("resourceRules", ())
-    matching = [each for each in kinds.ALL.values() if any(_names(rule, each) for rule in rules)]
+    matching = [each for each in kinds.ALL.values() if any(_rule_names_kind(rule, each) for rule in rules)]
     return sorted(matching, key=lambda each: (each.group, each.version, each.name))
 
 
-def _names(rule: Document, kind: Kind[Any]) -> bool:
+def _rule_names_kind(rule: Document, kind: Kind[Any]) -> bool:
     return (
         kind.group in rule.get("apiGroups", ())
         and kind.version in rule.get("apiVersions", ())
@@ -57,15 +57,15 @@ def _names(rule: Document, kind: Kind[Any]) -> bool:
     )
 
 
-def _declared(kind: Kind[Any], spec: Document) -> Mapping[str, CelType]:
+def _declarations_for_kind(kind: Kind[Any], spec: Document) -> Mapping[str, CelType]:
     """Returns the types of an expression's variables for objects of this kind."""
-    object_type = type_of(_WHOLE.get(kind.name, kind.model))
+    object_type = model_cel_type(_WHOLE.get(kind.name, kind.model))
     names = POLICY_NAMES if spec.get("paramKind") else CONDITION_NAMES
-    declared = declarations(names) | {"object": object_type, "oldObject": object_type}
-    return declared | {"variables": object_of(_variables(spec, declared), "kubernetes.variables")}
+    declared = variable_types(names) | {"object": object_type, "oldObject": object_type}
+    return declared | {"variables": object_of(_policy_variable_types(spec, declared), "kubernetes.variables")}
 
 
-def _warnings(expression: str, seen: list[tuple[Kind[Any], Mapping[str, CelType]]]) -> Iterator[str]:
+def _type_warnings(expression: str, seen: list[tuple[Kind[Any], Mapping[str, CelType]]]) -> Iterator[str]:
     for kind, declared in seen:
         try:
             check_types(expression, declared)
@@ -73,13 +73,13 @@ def _warnings(expression: str, seen: list[tuple[Kind[Any], Mapping[str, CelType]
             yield f"{kind.api_version}, Kind={kind.name}: {error.message}\n"
 
 
-def _variables(spec: Document, declared: Mapping[str, CelType]) -> Mapping[str, CelType]:
+def _policy_variable_types(spec: Document, declared: Mapping[str, CelType]) -> Mapping[str, CelType]:
     """Returns the types of the policy's variables. Invalid ones have dynamic types."""
     types: dict[str, CelType] = {}
     sees = {**declared, "variables": object_of(types, "kubernetes.variables")}
     for variable in spec.get("variables", ()):
         try:
-            types[variable.get("name", "")] = check_types(variable.get("expression", ""), sees).result
+            types[variable.get("name", "")] = check_types(variable.get("expression", ""), sees).result_type
         except CelError:
             types[variable.get("name", "")] = DYN
     return types

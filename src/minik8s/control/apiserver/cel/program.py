@@ -9,28 +9,30 @@ from collections.abc import Iterable, Mapping
 from functools import cache, lru_cache
 from typing import Any
 
-from minik8s.control.apiserver.cel.checker import check
-from minik8s.control.apiserver.cel.code import Code
+from minik8s.control.apiserver.cel.checker import check_expression
+from minik8s.control.apiserver.cel.compiled_node import CompiledNode
 from minik8s.control.apiserver.cel.compiler import MISSING, Compiler
-from minik8s.control.apiserver.cel.errors import Budget, CelError, located
-from minik8s.control.apiserver.cel.functions import Overload, by_name
-from minik8s.control.apiserver.cel.syntax import parse
+from minik8s.control.apiserver.cel.errors import CelError, CostBudget, error_at_position
+from minik8s.control.apiserver.cel.functions import Overload, overloads_by_name
+from minik8s.control.apiserver.cel.parser import parse
 from minik8s.control.apiserver.cel.types import DYN, CelType
 
 
 class Program:
     """A compiled CEL expression, ready for evaluation."""
 
-    def __init__(self, source: str, names: tuple[str, ...], code: Code, size: int, result: CelType = DYN) -> None:
+    def __init__(
+        self, source: str, names: tuple[str, ...], code: CompiledNode, size: int, result: CelType = DYN
+    ) -> None:
         self.source = source
         self.result = result  # the type of the value, if it is known
         self._names = names
         self._code = code
         self._blank = [MISSING] * (size - 1 - len(names))
 
-    def evaluate(self, bindings: Mapping[str, Any], budget: Budget | None = None) -> Any:
+    def evaluate(self, bindings: Mapping[str, Any], budget: CostBudget | None = None) -> Any:
         """Returns the value. Raises CelError, or CostExceeded beyond `budget` (default: COST_MAX)."""
-        budget = budget or Budget()
+        budget = budget or CostBudget()
         budget.spend(self._code.cost)
         frame = [budget, *[bindings.get(name, MISSING) for name in self._names], *self._blank]
         try:
@@ -45,7 +47,7 @@ class Program:
 def compile(source: str, declarations: Mapping[str, CelType] | None = None) -> Program:
     """Type-checks and compiles a new expression. Raises CelError for all errors."""
     declarations = declarations or {}
-    result = check(source, declarations).result
+    result = check_expression(source, declarations).result_type
     return compile_stored(source, declarations, result)
 
 
@@ -56,10 +58,10 @@ def compile_stored(source: str, names: Iterable[str], result: CelType = DYN) -> 
     """
     names = tuple(names)
     try:
-        compiler = Compiler(source, names, functions())
+        compiler = Compiler(source, names, function_overloads())
         code = compiler.compile(parse(source))
     except RecursionError:
-        raise located(source, 0, "expression recursion limit exceeded") from None
+        raise error_at_position(source, 0, "expression recursion limit exceeded") from None
     return Program(source, names, code, compiler.size, result)
 
 
@@ -70,14 +72,14 @@ def compile_cached(source: str, names: tuple[str, ...]) -> Program:
 
 
 @cache
-def functions() -> Mapping[str, tuple[Overload, ...]]:
+def function_overloads() -> Mapping[str, tuple[Overload, ...]]:
     """Returns the overloads of all functions by name. The libraries are loaded for the first expression."""
     from minik8s.control.apiserver.cel.authorization import AUTHORIZATION
     from minik8s.control.apiserver.cel.collections import COLLECTIONS
-    from minik8s.control.apiserver.cel.kubernetes import KUBERNETES
+    from minik8s.control.apiserver.cel.kubernetes_library import KUBERNETES
     from minik8s.control.apiserver.cel.network import NETWORK
-    from minik8s.control.apiserver.cel.standard import STANDARD
+    from minik8s.control.apiserver.cel.standard_library import STANDARD
     from minik8s.control.apiserver.cel.strings import STRINGS
     from minik8s.control.apiserver.cel.times import TIMES
 
-    return by_name(STANDARD, TIMES, STRINGS, COLLECTIONS, NETWORK, KUBERNETES, AUTHORIZATION)
+    return overloads_by_name(STANDARD, TIMES, STRINGS, COLLECTIONS, NETWORK, KUBERNETES, AUTHORIZATION)

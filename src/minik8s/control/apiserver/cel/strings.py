@@ -10,11 +10,11 @@ from typing import Any
 
 import re2
 
-from minik8s.control.apiserver.cel.errors import Budget, CelError
-from minik8s.control.apiserver.cel.functions import Overload, function, method
-from minik8s.control.apiserver.cel.standard import shown_double, to_string
+from minik8s.control.apiserver.cel.errors import CelError, CostBudget
+from minik8s.control.apiserver.cel.functions import Overload, function_overload, method_overload
+from minik8s.control.apiserver.cel.standard_library import format_double, to_string
 from minik8s.control.apiserver.cel.types import STRING, CelType
-from minik8s.control.apiserver.cel.values import CelDuration, LibraryValue, Timestamp, TypeValue, type_name
+from minik8s.control.apiserver.cel.values import CelDuration, LibraryTypeValue, Timestamp, TypeValue, type_name
 
 _PATTERN_CHARS_MAX = 10_000
 _SUPERSCRIPT = str.maketrans("-0123456789", "⁻⁰¹²³⁴⁵⁶⁷⁸⁹")
@@ -24,7 +24,7 @@ _OPTIONS.max_mem = 1 << 20
 
 
 @lru_cache(maxsize=256)
-def pattern(text: str) -> Any:
+def compile_regex(text: str) -> Any:
     """Compiles a regular expression. Raises CelError."""
     if len(text) > _PATTERN_CHARS_MAX:
         raise CelError("regex: expression too long")
@@ -36,22 +36,22 @@ def pattern(text: str) -> Any:
         raise CelError(f"error parsing regexp: {why}: `{where}`") from None
 
 
-def matches(budget: Budget, text: str, regex: str) -> bool:
+def matches_regex(budget: CostBudget, text: str, regex: str) -> bool:
     """Whether the text contains a match."""
     budget.spend(1 + len(text) * (1 + len(regex) // 10) // 10)
-    return pattern(regex).search(text) is not None
+    return compile_regex(regex).search(text) is not None
 
 
-def _find(budget: Budget, text: str, regex: str) -> str:
+def _find_regex(budget: CostBudget, text: str, regex: str) -> str:
     budget.spend(1 + len(text) * (1 + len(regex) // 10) // 10)
-    match = pattern(regex).search(text)
+    match = compile_regex(regex).search(text)
     return match[0] if match else ""
 
 
-def _find_all(budget: Budget, text: str, regex: str, limit: int = -1) -> list[str]:
+def _find_all_regex(budget: CostBudget, text: str, regex: str, limit: int = -1) -> list[str]:
     budget.spend(1 + len(text) * (1 + len(regex) // 10) // 5)
     texts: list[str] = []
-    for match in pattern(regex).finditer(text):
+    for match in compile_regex(regex).finditer(text):
         if 0 <= limit <= len(texts):
             break
         budget.spend(1)
@@ -65,14 +65,14 @@ def _char_at(text: str, index: int) -> str:
     return text[index : index + 1]
 
 
-def _index_of(budget: Budget, text: str, part: str, start: int = 0) -> int:
+def _index_of(budget: CostBudget, text: str, part: str, start: int = 0) -> int:
     budget.spend(len(text) // 10)
     if start < 0:
         raise CelError(f"index out of range: {start}")
     return text.find(part, start) if part else start
 
 
-def _last_index_of(budget: Budget, text: str, part: str, end: int | None = None) -> int:
+def _last_index_of(budget: CostBudget, text: str, part: str, end: int | None = None) -> int:
     budget.spend(len(text) // 10)
     if end is None:
         return text.rfind(part)
@@ -94,14 +94,14 @@ def _substring(text: str, start: int, end: int | None = None) -> str:
     return text[start:end]
 
 
-def _replace(budget: Budget, text: str, old: str, new: str, count: int = -1) -> str:
+def _replace(budget: CostBudget, text: str, old: str, new: str, count: int = -1) -> str:
     places = len(text) + 1 if not old else text.count(old)
     places = places if count < 0 else min(places, count)
     budget.spend((len(text) + places * len(new)) // 10)
     return text.replace(old, new, count)
 
 
-def _split(budget: Budget, text: str, separator: str, limit: int = -1) -> list[str]:
+def _split(budget: CostBudget, text: str, separator: str, limit: int = -1) -> list[str]:
     budget.spend(1 + len(text) // 10 + (text.count(separator) if separator else len(text)))
     if limit == 0:
         return []
@@ -111,7 +111,7 @@ def _split(budget: Budget, text: str, separator: str, limit: int = -1) -> list[s
     return text.split(separator, limit - 1 if limit > 0 else -1)
 
 
-def _join(budget: Budget, parts: Any, separator: str = "") -> str:
+def _join(budget: CostBudget, parts: Any, separator: str = "") -> str:
     for part in parts:
         if not isinstance(part, str):
             raise CelError("no such overload")
@@ -125,7 +125,7 @@ def _quote(text: str) -> str:
     return '"' + "".join(escapes.get(char, char) for char in text) + '"'
 
 
-def _format(budget: Budget, text: str, arguments: Any) -> str:
+def _format_string(budget: CostBudget, text: str, arguments: Any) -> str:
     """Implements `format`: %s %d %f %e %b %o %x %X %%, with a precision for f. Numbers are English: `1,000.5`,
     `1×10³`.
     """
@@ -151,20 +151,20 @@ def _format(budget: Budget, text: str, arguments: Any) -> str:
             value = next(values)
         except StopIteration:
             raise CelError(f"could not parse formatting clause: index {len(arguments)} out of range") from None
-        parts.append(_clause(budget, clause, precision, value))
+        parts.append(_format_clause(budget, clause, precision, value))
         at += 1
     parts.append(text[at:])
     return "".join(parts)
 
 
-def _clause(budget: Budget, clause: str, precision: int, value: Any) -> str:
+def _format_clause(budget: CostBudget, clause: str, precision: int, value: Any) -> str:
     kind = type_name(value)
     if clause == "s":
-        return _shown(budget, value)
+        return _format_value(budget, value)
     if clause == "d" and kind in ("int", "uint"):
         return str(int(value))
     if clause == "d" and kind == "double":
-        return shown_double(value)
+        return format_double(value)
     if clause == "f" and kind in ("double", "int", "uint"):
         return f"{float(value):,.{precision}f}"
     if clause == "e" and kind in ("double", "int", "uint"):
@@ -182,7 +182,7 @@ def _clause(budget: Budget, clause: str, precision: int, value: Any) -> str:
     raise CelError(f"error during formatting: no such overload: %{clause} of {kind}")
 
 
-def _literal(budget: Budget, value: Any) -> str:
+def _format_as_literal(budget: CostBudget, value: Any) -> str:
     """Formats a value in a list or map like a literal."""
     match value:
         case str():
@@ -190,26 +190,28 @@ def _literal(budget: Budget, value: Any) -> str:
         case bytes():
             return f"b{json.dumps(to_string(value), ensure_ascii=False)}"
         case float():
-            return f"{value:.6f}" if isfinite(value) else f'"{shown_double(value)}"'
+            return f"{value:.6f}" if isfinite(value) else f'"{format_double(value)}"'
         case Timestamp():
             return f'timestamp("{to_string(value)}")'
         case CelDuration():
             return f'duration("{to_string(value)}")'
-    return _shown(budget, value)
+    return _format_value(budget, value)
 
 
-def _shown(budget: Budget, value: Any) -> str:
+def _format_value(budget: CostBudget, value: Any) -> str:
     budget.spend(1)
     if isinstance(value, Mapping):
-        entries = sorted((_literal(budget, key), _literal(budget, each)) for key, each in value.items())
+        entries = sorted(
+            (_format_as_literal(budget, key), _format_as_literal(budget, each)) for key, each in value.items()
+        )
         return "{" + ", ".join(f"{key}:{each}" for key, each in entries) + "}"
     if isinstance(value, list | tuple):
-        return "[" + ", ".join(_literal(budget, each) for each in value) + "]"
+        return "[" + ", ".join(_format_as_literal(budget, each) for each in value) + "]"
     if value is None:
         return "null"
     if isinstance(value, TypeValue):
         return value.name
-    if isinstance(value, LibraryValue):
+    if isinstance(value, LibraryTypeValue):
         return str(value)
     if isinstance(value, str):
         budget.spend(len(value) // 10)
@@ -218,50 +220,50 @@ def _shown(budget: Budget, value: Any) -> str:
     return to_string(value)
 
 
-def decode(text: str) -> bytes:
+def base64_to_bytes(text: str) -> bytes:
     try:
         return base64.b64decode(text + "=" * (-len(text) % 4), validate=True)
     except (binascii.Error, ValueError):
         raise CelError("illegal base64 data") from None
 
 
-def _ascii(text: str, change: int) -> str:
+def _shift_ascii_case(text: str, change: int) -> str:
     first = "A" if change > 0 else "a"
     return "".join(chr(ord(char) + change) if first <= char <= chr(ord(first) + 25) else char for char in text)
 
 
-def _of_text(name: str, call: Any, result: CelType = STRING) -> Overload:
-    return method(name, "string", call)
+def _string_method_overload(name: str, call: Any, result: CelType = STRING) -> Overload:
+    return method_overload(name, "string", call)
 
 
 STRINGS = (
-    method("startsWith", "string string", str.startswith),
-    method("endsWith", "string string", str.endswith),
-    method("contains", "string string", lambda text, part: part in text),
-    method("matches", "string string", matches, charged=True),
-    function("matches", "string string", matches, charged=True),
-    method("find", "string string", _find, charged=True),
-    method("findAll", "string string", _find_all, charged=True),
-    method("findAll", "string string int", _find_all, charged=True),
-    method("charAt", "string int", _char_at),
-    method("indexOf", "string string", _index_of, charged=True),
-    method("indexOf", "string string int", _index_of, charged=True),
-    method("lastIndexOf", "string string", _last_index_of, charged=True),
-    method("lastIndexOf", "string string int", _last_index_of, charged=True),
-    method("substring", "string int", _substring),
-    method("substring", "string int int", _substring),
-    method("replace", "string string string", _replace, charged=True),
-    method("replace", "string string string int", _replace, charged=True),
-    method("split", "string string", _split, charged=True),
-    method("split", "string string int", _split, charged=True),
-    method("join", "list", _join, charged=True),
-    method("join", "list string", _join, charged=True),
-    method("format", "string list", _format, charged=True),
-    _of_text("lowerAscii", lambda text: _ascii(text, 32)),
-    _of_text("upperAscii", lambda text: _ascii(text, -32)),
-    _of_text("trim", str.strip),
-    _of_text("reverse", lambda text: text[::-1]),
-    function("strings.quote", "string", _quote),
-    function("base64.encode", "bytes", lambda value: base64.b64encode(value).decode()),
-    function("base64.decode", "string", decode),
+    method_overload("startsWith", "string string", str.startswith),
+    method_overload("endsWith", "string string", str.endswith),
+    method_overload("contains", "string string", lambda text, part: part in text),
+    method_overload("matches", "string string", matches_regex, charged=True),
+    function_overload("matches", "string string", matches_regex, charged=True),
+    method_overload("find", "string string", _find_regex, charged=True),
+    method_overload("findAll", "string string", _find_all_regex, charged=True),
+    method_overload("findAll", "string string int", _find_all_regex, charged=True),
+    method_overload("charAt", "string int", _char_at),
+    method_overload("indexOf", "string string", _index_of, charged=True),
+    method_overload("indexOf", "string string int", _index_of, charged=True),
+    method_overload("lastIndexOf", "string string", _last_index_of, charged=True),
+    method_overload("lastIndexOf", "string string int", _last_index_of, charged=True),
+    method_overload("substring", "string int", _substring),
+    method_overload("substring", "string int int", _substring),
+    method_overload("replace", "string string string", _replace, charged=True),
+    method_overload("replace", "string string string int", _replace, charged=True),
+    method_overload("split", "string string", _split, charged=True),
+    method_overload("split", "string string int", _split, charged=True),
+    method_overload("join", "list", _join, charged=True),
+    method_overload("join", "list string", _join, charged=True),
+    method_overload("format", "string list", _format_string, charged=True),
+    _string_method_overload("lowerAscii", lambda text: _shift_ascii_case(text, 32)),
+    _string_method_overload("upperAscii", lambda text: _shift_ascii_case(text, -32)),
+    _string_method_overload("trim", str.strip),
+    _string_method_overload("reverse", lambda text: text[::-1]),
+    function_overload("strings.quote", "string", _quote),
+    function_overload("base64.encode", "bytes", lambda value: base64.b64encode(value).decode()),
+    function_overload("base64.decode", "string", base64_to_bytes),
 )

@@ -4,9 +4,9 @@ import re
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from zoneinfo import ZoneInfo
 
-from minik8s.api.syntax.duration import duration_ns
+from minik8s.api.syntax.duration import parse_duration_ns
 from minik8s.control.apiserver.cel.errors import CelError
-from minik8s.control.apiserver.cel.functions import Overload, method
+from minik8s.control.apiserver.cel.functions import Overload, method_overload
 from minik8s.control.apiserver.cel.types import DURATION, TIMESTAMP
 from minik8s.control.apiserver.cel.values import INT_MAX, INT_MIN, CelDuration, Timestamp
 
@@ -16,21 +16,21 @@ _FIRST_S, _LAST_S = -62135596800, 253402300799  # of the years 1 and 9999
 _MOMENT = re.compile(r"(\d{4}-\d\d-\d\d)[Tt](\d\d:\d\d:\d\d)(?:\.(\d{1,30}))?([Zz]|[+-]\d\d:\d\d)", re.ASCII)
 
 
-def moment(ns: int) -> Timestamp:
+def make_timestamp(ns: int) -> Timestamp:
     """Returns a Timestamp. Raises CelError if it is out of range."""
     if not _FIRST_S <= ns // _S <= _LAST_S:
         raise CelError("timestamp overflow")
     return Timestamp(ns)
 
 
-def span(ns: int) -> CelDuration:
+def make_duration(ns: int) -> CelDuration:
     """Returns a duration. Raises CelError if it is out of range."""
     if not INT_MIN <= ns <= INT_MAX:
         raise CelError("duration overflow")
     return CelDuration(ns)
 
 
-def parse_moment(text: str) -> Timestamp:
+def parse_timestamp(text: str) -> Timestamp:
     """Parses a timestamp in RFC 3339 format. Raises CelError."""
     match = _MOMENT.fullmatch(text)
     try:
@@ -41,37 +41,37 @@ def parse_moment(text: str) -> Timestamp:
     except ValueError:
         raise CelError(f"type conversion error from 'string' to 'google.protobuf.Timestamp': {text[:64]!r}") from None
     since = at - _EPOCH
-    return moment((since.days * 86400 + since.seconds) * _S + int(f"{fraction or '':0<9.9}"))
+    return make_timestamp((since.days * 86400 + since.seconds) * _S + int(f"{fraction or '':0<9.9}"))
 
 
-def parse_span(text: str) -> CelDuration:
+def parse_duration(text: str) -> CelDuration:
     """Parses a Go duration such as `1h30m`. Raises CelError."""
     try:
-        return CelDuration(duration_ns(text))
+        return CelDuration(parse_duration_ns(text))
     except ValueError:
         message = f"type conversion error from 'string' to 'google.protobuf.Duration': \"{text[:64]}\""
         raise CelError(message) from None
 
 
-def show_moment(at: Timestamp) -> str:
+def format_timestamp(at: Timestamp) -> str:
     """Formats a timestamp in RFC 3339, with as many decimal places as needed."""
     seconds, fraction = divmod(at.ns, _S)
     text = (_EPOCH + timedelta(seconds=seconds)).strftime("%Y-%m-%dT%H:%M:%S").rjust(19, "0")
     return text + (f".{fraction:09}".rstrip("0") if fraction else "") + "Z"
 
 
-def show_span(of: CelDuration) -> str:
+def format_duration(of: CelDuration) -> str:
     """Formats a duration in seconds, as cel-go does: `5400s`."""
     seconds, fraction = divmod(abs(of.ns), _S)
     sign = "-" if of.ns < 0 else ""
     return f"{sign}{seconds}" + (f".{fraction:09}".rstrip("0") if fraction else "") + "s"
 
 
-def _local(at: Timestamp, zone: str) -> datetime:
-    return (_EPOCH + timedelta(microseconds=at.ns // 1000)).astimezone(_zone(zone))
+def _local_datetime(at: Timestamp, zone: str) -> datetime:
+    return (_EPOCH + timedelta(microseconds=at.ns // 1000)).astimezone(_parse_time_zone(zone))
 
 
-def _zone(name: str) -> tzinfo:
+def _parse_time_zone(name: str) -> tzinfo:
     if match := re.fullmatch(r"([+-]?)(\d\d):(\d\d)", name, re.ASCII):
         offset = timedelta(hours=int(match[2]), minutes=int(match[3]))
         return timezone(-offset if match[1] == "-" else offset)
@@ -100,22 +100,22 @@ _OF_MOMENTS = {
 _OF_SPANS = {"getHours": 3600 * _S, "getMinutes": 60 * _S, "getSeconds": _S, "getMilliseconds": 10**6}
 
 
-def _library() -> list[Overload]:
+def _time_overloads() -> list[Overload]:
     overloads = []
     for name, part in _OF_MOMENTS.items():
 
         def get(at: Timestamp, zone: str = "UTC", part=part) -> int:  # type: ignore[no-untyped-def]
-            return part(_local(at, zone))
+            return part(_local_datetime(at, zone))
 
-        overloads.append(method(name, TIMESTAMP.name, get))
-        overloads.append(method(name, f"{TIMESTAMP.name} string", get))
+        overloads.append(method_overload(name, TIMESTAMP.name, get))
+        overloads.append(method_overload(name, f"{TIMESTAMP.name} string", get))
     for name, unit in _OF_SPANS.items():
 
         def count(of: CelDuration, unit: int = unit) -> int:
             return abs(of.ns) // unit * (-1 if of.ns < 0 else 1)
 
-        overloads.append(method(name, DURATION.name, count))
+        overloads.append(method_overload(name, DURATION.name, count))
     return overloads
 
 
-TIMES = tuple(_library())
+TIMES = tuple(_time_overloads())

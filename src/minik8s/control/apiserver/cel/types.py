@@ -67,7 +67,7 @@ def object_of(fields: Mapping[str, CelType], name: str = "object") -> CelType:
     return CelType(name, fields=fields)
 
 
-def variable(name: str) -> CelType:
+def type_variable(name: str) -> CelType:
     """Returns a type variable."""
     return CelType(name, is_variable=True)
 
@@ -79,9 +79,9 @@ _NAMED = "bool bytes double google.protobuf.Duration int null_type string google
 _NAMED += " kubernetes.URL kubernetes.Quantity kubernetes.Semver kubernetes.NamedFormat net.IP net.CIDR"
 TYPE_NAMES: Mapping[str, CelType] = {
     **{name: CelType("type", (CelType(name),)) for name in _NAMED.split()},
-    "list": CelType("type", (list_of(variable("A")),)),
-    "map": CelType("type", (map_of(variable("B"), variable("A")),)),
-    "optional_type": CelType("type", (optional_of(variable("V")),)),
+    "list": CelType("type", (list_of(type_variable("A")),)),
+    "map": CelType("type", (map_of(type_variable("B"), type_variable("A")),)),
+    "optional_type": CelType("type", (optional_of(type_variable("V")),)),
     "type": CelType("type", (TYPE,)),
 }
 """The type names that are values in expressions, as in `type(x) == string`."""

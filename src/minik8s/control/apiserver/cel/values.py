@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from minik8s.control.apiserver.cel.errors import Budget, CelError
+from minik8s.control.apiserver.cel.errors import CelError, CostBudget
 
 INT_MIN, INT_MAX, UINT_MAX = -(2**63), 2**63 - 1, 2**64 - 1
 
@@ -51,7 +51,7 @@ class Optional:
 NONE = Optional(None, is_present=False)
 
 
-class LibraryValue:
+class LibraryTypeValue:
     """The base class for CEL values of library types, such as IP addresses and quantities.
 
     Subclasses define the type name, and equality.
@@ -61,7 +61,7 @@ class LibraryValue:
 
     type_name = "opaque"
 
-    def field(self, name: str) -> Any:
+    def field_value(self, name: str) -> Any:
         """Returns a field of the value. By default, there are none. Raises CelError."""
         raise CelError(f"no such field: {name}")
 
@@ -72,7 +72,7 @@ class CelMessage(dict[str, Any]):
     type_name = "object"
 
 
-class KeyedList(list[Any]):
+class UnorderedList(list[Any]):
     """A list that the schema defines as a set or map, so that comparisons ignore the order of its items."""
 
     def __init__(self, items: Iterable[Any], fields: Sequence[str] = ()) -> None:
@@ -80,11 +80,11 @@ class KeyedList(list[Any]):
         super().__init__(items)
         self.fields = fields
 
-    def by_key(self, items: Iterable[Any]) -> dict[Any, Any]:
+    def items_by_key(self, items: Iterable[Any]) -> dict[Any, Any]:
         """Returns items by the keys that they have in this list."""
-        return {self._key(item): item for item in items}
+        return {self._item_key(item): item for item in items}
 
-    def _key(self, item: Any) -> Any:
+    def _item_key(self, item: Any) -> Any:
         if self.fields and isinstance(item, Mapping):
             return tuple(item.get(field) for field in self.fields)
         return msgspec.json.encode(item, order="deterministic") if isinstance(item, Mapping | list) else item
@@ -113,7 +113,7 @@ def type_name(value: Any) -> str:
     """Returns the name of a value's type, as in `type()` and error messages."""
     if name := _NAMES.get(type(value)):
         return name
-    if isinstance(value, LibraryValue):
+    if isinstance(value, LibraryTypeValue):
         return value.type_name
     if isinstance(value, Mapping):
         return "map"
@@ -125,7 +125,7 @@ def type_name(value: Any) -> str:
 NUMBERS = frozenset({"int", "uint", "double"})
 
 
-def equal(left: Any, right: Any, budget: Budget) -> bool:
+def are_equal(left: Any, right: Any, budget: CostBudget) -> bool:
     """Whether two values are equal. Numbers of different types are compared by value; other types must match."""
     budget.spend(1)
     kind, right_kind = type_name(left), type_name(right)
@@ -135,40 +135,40 @@ def equal(left: Any, right: Any, budget: Budget) -> bool:
         return False
     match kind:
         case "list":
-            if isinstance(left, KeyedList) and len(left) == len(right):
+            if isinstance(left, UnorderedList) and len(left) == len(right):
                 budget.spend(len(left))
-                mine, right_items = left.by_key(left), left.by_key(right)
+                mine, right_items = left.items_by_key(left), left.items_by_key(right)
                 return mine.keys() == right_items.keys() and all(
-                    equal(mine[key], right_items[key], budget) for key in mine
+                    are_equal(mine[key], right_items[key], budget) for key in mine
                 )
-            return len(left) == len(right) and all(equal(a, b, budget) for a, b in zip(left, right, strict=True))
+            return len(left) == len(right) and all(are_equal(a, b, budget) for a, b in zip(left, right, strict=True))
         case "map":
-            if len(left) != len(right) or _unnamed(left) != _unnamed(right):
+            if len(left) != len(right) or _unnamed_fields(left) != _unnamed_fields(right):
                 return False
-            return all(key in right and equal(value, right[key], budget) for key, value in left.items())
+            return all(key in right and are_equal(value, right[key], budget) for key, value in left.items())
         case "optional_type":
             if not (left.is_present and right.is_present):
                 return left.is_present == right.is_present
-            return equal(left.value, right.value, budget)
+            return are_equal(left.value, right.value, budget)
         case "string" | "bytes":
             budget.spend(len(left) // 10)
     return bool(left == right)
 
 
-def _unnamed(value: Any) -> Any:
+def _unnamed_fields(value: Any) -> Any:
     return getattr(value, "unnamed", None) or None
 
 
-def contains(values: Any, element: Any, budget: Budget) -> bool:
+def contains(values: Any, element: Any, budget: CostBudget) -> bool:
     """Implements the operator `in`: an element of a list, or a key of a map."""
     if isinstance(values, Mapping):
         return has_key(values, element)
     if isinstance(values, list | tuple):
-        return any(equal(element, value, budget) for value in values)
+        return any(are_equal(element, value, budget) for value in values)
     raise CelError("no such overload")
 
 
-def is_key(value: Any) -> bool:
+def is_valid_map_key(value: Any) -> bool:
     """Whether a value can be the key of a map."""
     return isinstance(value, str | int | float)
 
@@ -184,23 +184,25 @@ def has_key(values: Mapping[Any, Any], key: Any) -> bool:
     """Whether a map has a key. Numbers are compared by value, but true does not equal 1."""
     if isinstance(key, str):
         return key in values
-    return is_key(key) and any(each == key and isinstance(each, bool) == isinstance(key, bool) for each in values)
+    return is_valid_map_key(key) and any(
+        each == key and isinstance(each, bool) == isinstance(key, bool) for each in values
+    )
 
 
-def integer(value: int) -> int:
+def require_int64(value: int) -> int:
     """Returns `value` if it fits in 64 bits. Raises CelError."""
     if INT_MIN <= value <= INT_MAX:
         return value
     raise CelError("integer overflow")
 
 
-def unsigned(value: int) -> UInt:
+def require_uint64(value: int) -> UInt:
     """Returns `value` if it fits in 64 unsigned bits. Raises CelError."""
     if 0 <= value <= UINT_MAX:
         return UInt(value)
     raise CelError("unsigned integer overflow")
 
 
-def no_overload(name: str, *arguments: Any) -> CelError:
+def no_overload_error(name: str, *arguments: Any) -> CelError:
     """The error for a conversion that does not support these values."""
     return CelError(f"no such overload: {name}({', '.join(type_name(value) for value in arguments)})")

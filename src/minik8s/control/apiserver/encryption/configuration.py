@@ -10,49 +10,49 @@ import msgspec
 from minik8s.api.encoding import config_files
 
 
-class _Strict(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class _StrictStruct(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A part of the file that rejects unknown fields."""
 
 
-class Key(_Strict, frozen=True):
+class Key(_StrictStruct, frozen=True):
     """A named encryption key. The name is part of the stored values."""
 
     name: str = ""
     secret: str = ""
 
 
-class Keys(_Strict, frozen=True):
+class KeysConfiguration(_StrictStruct, frozen=True):
     """The keys of one encryption algorithm. The first one encrypts, and all can decrypt."""
 
     keys: tuple[Key, ...] = ()
 
 
-class Identity(_Strict, frozen=True):
+class Identity(_StrictStruct, frozen=True):
     """The provider `identity`, which does not encrypt. It has no settings."""
 
 
-class Provider(_Strict, frozen=True):
+class Provider(_StrictStruct, frozen=True):
     """One encryption provider: exactly one of the fields is set."""
 
-    aesgcm: Keys | None = None
-    aescbc: Keys | None = None
-    secretbox: Keys | None = None
+    aesgcm: KeysConfiguration | None = None
+    aescbc: KeysConfiguration | None = None
+    secretbox: KeysConfiguration | None = None
     identity: Identity | None = None
     kms: dict[str, Any] | None = None
 
-    def names(self) -> list[str]:
+    def configured_names(self) -> list[str]:
         """The names of the providers that are set. A valid element has exactly one."""
         return [name for name in self.__struct_fields__ if getattr(self, name) is not None]
 
 
-class Resources(_Strict, frozen=True):
+class ResourceConfiguration(_StrictStruct, frozen=True):
     """A list of resources, with their providers: the first one encrypts them, and all can decrypt them."""
 
     resources: tuple[str, ...] = ()
     providers: tuple[Provider, ...] = ()
 
 
-class Configuration(config_files.Versioned, frozen=True):
+class Configuration(config_files.VersionedConfig, frozen=True):
     """The content of an EncryptionConfiguration file: the resources to encrypt, with their providers."""
 
-    resources: tuple[Resources, ...] = ()
+    resources: tuple[ResourceConfiguration, ...] = ()

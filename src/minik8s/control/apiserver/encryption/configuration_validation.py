@@ -16,44 +16,44 @@ _KEY_BYTES = {"aesgcm": (16, 24, 32), "aescbc": (16, 24, 32), "secretbox": (32,)
 _NO_API = ("apiserveripinfo", "serviceipallocations", "servicenodeportallocations")
 
 
-def faults_of(config: Configuration) -> Iterator[Cause]:
+def configuration_errors(config: Configuration) -> Iterator[Cause]:
     """Returns the errors in a configuration."""
     if not config.resources:
-        yield _needs_one("resources")
+        yield _at_least_one_error("resources")
     for index, each in enumerate(config.resources):
         path = f"resources[{index}]"
         if not each.resources:
-            yield _needs_one(f"{path}.resources")
-        yield from _overlaps(each.resources, f"{path}.resources")
+            yield _at_least_one_error(f"{path}.resources")
+        yield from _resource_overlap_errors(each.resources, f"{path}.resources")
         for position, name in enumerate(each.resources):
-            if why := _name_fault(name):
+            if why := _resource_name_error(name):
                 yield invalid(f"{path}.resources[{position}]", name, why)
         if not each.providers:
-            yield _needs_one(f"{path}.providers")
+            yield _at_least_one_error(f"{path}.providers")
         for position, provider in enumerate(each.providers):
-            yield from _provider_faults(provider, f"{path}.providers[{position}]")
+            yield from _provider_errors(provider, f"{path}.providers[{position}]")
 
 
-def _needs_one(path: str) -> Cause:
+def _at_least_one_error(path: str) -> Cause:
     return required(path, f"at least one {path} is required")
 
 
-def _overlaps(names: Sequence[str], path: str) -> Iterator[Cause]:
+def _resource_overlap_errors(names: Sequence[str], path: str) -> Iterator[Cause]:
     """Returns errors for resources that are listed twice, by name or by a wildcard."""
     pairs = list(itertools.permutations([name.partition(".")[::2] for name in names], 2))
     if any(left == right for left, right in pairs):
         yield invalid(path, list(names), "the same resource cannot be specified multiple times")
-    if any(left != right and _masks(left, right) for left, right in pairs):
+    if any(left != right and _masks_resource(left, right) for left, right in pairs):
         why = "using overlapping resources such as 'secrets' and '*.' in the same resource list is not allowed"
         yield invalid(path, list(names), f"{why} as they will be masked")
 
 
-def _masks(pattern: tuple[str, ...], resource: tuple[str, ...]) -> bool:
+def _masks_resource(pattern: tuple[str, ...], resource: tuple[str, ...]) -> bool:
     """Whether one (resource, group) includes another."""
     return pattern == ("*", "*") or (pattern[1] == resource[1] and pattern[0] == "*")
 
 
-def _name_fault(name: str) -> str:
+def _resource_name_error(name: str) -> str:
     """Returns the error in a resource name, or ""."""
     resource, _, group = name.partition(".")
     if name != name.lower():
@@ -72,29 +72,29 @@ def _name_fault(name: str) -> str:
     return ""
 
 
-def _provider_faults(provider: Provider, path: str) -> Iterator[Cause]:
-    names = provider.names()
+def _provider_errors(provider: Provider, path: str) -> Iterator[Cause]:
+    names = provider.configured_names()
     if not names:
         expected = "KMS, AESGCM, AESCBC, Secretbox, Identity"
-        yield _inconsistent(path, f"provider does not contain any of the expected providers: {expected}")
+        yield _redacted_error(path, f"provider does not contain any of the expected providers: {expected}")
     if len(names) > 1:
         why = "more than one provider specified in a single element, should split into different list elements"
-        yield _inconsistent(path, why)
+        yield _redacted_error(path, why)
     for name in names:
         if sizes := _KEY_BYTES.get(name):
             keys = getattr(provider, name).keys
             if not keys:
                 yield required(f"{path}.{name}.keys", "at least one keys is required")
             for index, key in enumerate(keys):
-                yield from _key_faults(key, f"{path}.{name}.keys[{index}]", sizes)
+                yield from _key_errors(key, f"{path}.{name}.keys[{index}]", sizes)
 
 
-def _inconsistent(path: str, why: str) -> Cause:
+def _redacted_error(path: str, why: str) -> Cause:
     """Creates an error without the value, because it contains keys."""
     return Cause("FieldValueInvalid", f"Invalid value: {why}", path)
 
 
-def _key_faults(key: Key, path: str, sizes: Sequence[int]) -> Iterator[Cause]:
+def _key_errors(key: Key, path: str, sizes: Sequence[int]) -> Iterator[Cause]:
     if not key.name:
         yield required(f"{path}.name", "name is a mandatory field for a key")
     if ":" in key.name:  # A colon ends the name in stored values.

@@ -15,7 +15,7 @@ from minik8s.api.encoding import config_files
 from minik8s.control.apiserver.encryption import configuration
 from minik8s.control.apiserver.encryption.ciphers import ALGORITHMS, DecryptionFailed, EncryptionAlgorithm, RandomBytes
 from minik8s.control.apiserver.encryption.configuration import Configuration
-from minik8s.control.apiserver.encryption.configuration_validation import faults_of
+from minik8s.control.apiserver.encryption.configuration_validation import configuration_errors
 
 _PREFIX = b"k8s:enc:"
 _KINDS = ("apiserver.config.k8s.io/v1 EncryptionConfiguration", "v1 EncryptionConfig")  # as upstream
@@ -48,7 +48,7 @@ class Keyring(msgspec.Struct, frozen=True):
         first = self.providers[0]
         return first.prefix + first.algorithm.encrypt(place, value) if first.algorithm else value
 
-    def open(self, place: bytes, stored: bytes) -> DecryptedValue:
+    def decrypt(self, place: bytes, stored: bytes) -> DecryptedValue:
         """Decrypts a value. Raises DecryptionFailed with upstream's message."""
         failures = []
         for index, provider in enumerate(self.providers):
@@ -66,29 +66,29 @@ class Keyring(msgspec.Struct, frozen=True):
         raise DecryptionFailed(", ".join(failures) or "no matching prefix found")
 
 
-def parse(document: Any, random_bytes: RandomBytes) -> dict[str, Keyring]:
+def parse_keyrings(document: Any, random_bytes: RandomBytes) -> dict[str, Keyring]:
     """Returns keyrings by resource (`secrets`, `widgets.example.com`, `*.`). Raises ValueError with the path and the
     error.
     """
     config_files.check_kind(document, *_KINDS)
-    config_files.check_names(document)
-    config = config_files.convert(document, Configuration)
-    if errors := [f"{error.field}: {error.message}" for error in faults_of(config)]:
+    config_files.check_duplicate_fields(document)
+    config = config_files.convert_to_model(document, Configuration)
+    if errors := [f"{error.field}: {error.message}" for error in configuration_errors(config)]:
         raise ValueError(errors[0] if len(errors) == 1 else f"[{', '.join(errors)}]")
     keyrings: dict[str, Keyring] = {}
     for index, each in enumerate(config.resources):
         providers = [
             provider
             for position, entry in enumerate(each.providers)
-            for provider in _providers(entry, f"resources[{index}].providers[{position}]", random_bytes)
+            for provider in _build_providers(entry, f"resources[{index}].providers[{position}]", random_bytes)
         ]
         for name in each.resources:
             keyrings.setdefault(name, Keyring(tuple(providers)))
     return keyrings
 
 
-def _providers(entry: configuration.Provider, where: str, random_bytes: RandomBytes) -> list[EncryptionProvider]:
-    (name,) = entry.names()
+def _build_providers(entry: configuration.Provider, where: str, random_bytes: RandomBytes) -> list[EncryptionProvider]:
+    (name,) = entry.configured_names()
     if name == "identity":
         return [EncryptionProvider(b"", None)]
     algorithm = ALGORITHMS.get(name)

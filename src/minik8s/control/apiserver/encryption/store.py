@@ -40,48 +40,48 @@ class EncryptedStore:
                 if is_everything:
                     self._try_to_open(kv)
                 else:
-                    self._open(kv)
+                    self._decrypt_value(kv)
         return response
 
     async def txn(self, request: rpc.TxnRequest) -> rpc.TxnResponse:
         sealed = rpc.TxnRequest()
         sealed.CopyFrom(request)
         for operation in (*sealed.success, *sealed.failure):
-            if operation.HasField("request_put") and (keyring := self._keyring(operation.request_put.key)):
+            if operation.HasField("request_put") and (keyring := self._keyring_for_key(operation.request_put.key)):
                 put = operation.request_put
                 put.value = keyring.encrypt(put.key, put.value)
         response = await self._store.txn(sealed)
         for result in response.responses:
             if result.HasField("response_range"):
                 for kv in result.response_range.kvs:
-                    self._open(kv)
+                    self._decrypt_value(kv)
         return response
 
     def watch(self, request: rpc.WatchCreateRequest) -> StoreWatch:
         return _EncryptedWatch(self._store.watch(request), self)
 
-    def open_events(self, response: rpc.WatchResponse) -> None:
+    def decrypt_events(self, response: rpc.WatchResponse) -> None:
         """Decrypts the values in a watch response, in place. Values that cannot be decrypted become UNREADABLE."""
         for event in response.events:
             self._try_to_open(event.kv)
             self._try_to_open(event.prev_kv)
 
-    def _keyring(self, key: bytes) -> Keyring | None:
+    def _keyring_for_key(self, key: bytes) -> Keyring | None:
         return next((keyring for prefix, keyring in self._keyrings.items() if key.startswith(prefix)), None)
 
     def _try_to_open(self, kv: Any) -> None:
         try:
-            self._open(kv)
+            self._decrypt_value(kv)
         except StoreError as error:
             log.error("cannot decrypt a value in the store", error=error.text)
             kv.value = UNREADABLE
 
-    def _open(self, kv: Any) -> None:
-        keyring = self._keyring(kv.key)
+    def _decrypt_value(self, kv: Any) -> None:
+        keyring = self._keyring_for_key(kv.key)
         if keyring is None or not kv.value:
             return
         try:
-            opened = keyring.open(kv.key, kv.value)
+            opened = keyring.decrypt(kv.key, kv.value)
         except DecryptionFailed as error:
             text = f'unable to transform key "{kv.key.decode(errors="replace")}": {error}'
             raise StoreError("DATA_LOSS", text) from error
@@ -99,7 +99,7 @@ class _EncryptedWatch:
 
     async def __aiter__(self) -> AsyncIterator[rpc.WatchResponse]:
         async for response in self._watch:
-            self._store.open_events(response)
+            self._store.decrypt_events(response)
             yield response
 
 

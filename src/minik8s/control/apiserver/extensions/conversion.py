@@ -62,21 +62,21 @@ class ConversionWebhook:
         description = f"conversion webhook for {documents[0]['apiVersion']}, Kind={self._kind}"
         try:
             body = await self._client.post(self._client_config, msgspec.json.encode(review), timeout_s=TIMEOUT_S)
-            converted = self._answer(body, uid)
+            converted = self._parse_review_response(body, uid)
         except PodsNotRunning:
             return await NoConversion().convert(documents, api_version)
         except (WebhookFailed, msgspec.DecodeError) as error:
-            raise _failure(f"{description} failed: {error}") from error
+            raise _conversion_error(f"{description} failed: {error}") from error
         if len(converted) != len(documents):
-            raise _failure(f"{description} returned {len(converted)} objects, expected {len(documents)}")
+            raise _conversion_error(f"{description} returned {len(converted)} objects, expected {len(documents)}")
         results = []
         for index, (original, document) in enumerate(zip(documents, converted, strict=True)):
-            if problem := _fault(original, document, api_version):
-                raise _failure(f"{description} returned invalid converted object at index {index}: {problem}")
-            results.append(document | {"metadata": _metadata(original, document)})
+            if problem := _converted_object_error(original, document, api_version):
+                raise _conversion_error(f"{description} returned invalid converted object at index {index}: {problem}")
+            results.append(document | {"metadata": _converted_metadata(original, document)})
         return results
 
-    def _answer(self, body: bytes, uid: str) -> list[Any]:
+    def _parse_review_response(self, body: bytes, uid: str) -> list[Any]:
         """Returns the converted objects in a ConversionReview response. Raises WebhookFailed."""
         review = msgspec.json.decode(body)
         if not isinstance(review, dict) or review.get("kind") != "ConversionReview":
@@ -96,7 +96,7 @@ class ConversionWebhook:
         return objects if isinstance(objects, list) else []
 
 
-def _fault(original: Document, converted: Any, api_version: str) -> str | None:
+def _converted_object_error(original: Document, converted: Any, api_version: str) -> str | None:
     """Returns what is wrong with an object that a webhook converted, or None."""
     if not isinstance(converted, dict) or not isinstance(converted.get("metadata"), dict):
         return "it is not an object"
@@ -115,11 +115,11 @@ def _fault(original: Document, converted: Any, api_version: str) -> str | None:
     return None
 
 
-def _metadata(original: Document, converted: Document) -> Document:
+def _converted_metadata(original: Document, converted: Document) -> Document:
     """Returns the metadata of a converted object: the original, with labels and annotations of the webhook."""
     metadata = {name: value for name, value in original["metadata"].items() if name not in _ITS_OWN}
     return metadata | {name: converted["metadata"][name] for name in _ITS_OWN if converted["metadata"].get(name)}
 
 
-def _failure(message: str) -> StatusError:
+def _conversion_error(message: str) -> StatusError:
     return StatusError("", message, code=500)

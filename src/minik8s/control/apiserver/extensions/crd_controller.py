@@ -13,16 +13,16 @@ import msgspec
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.client.transport import Transport
-from minik8s.control.apiserver.extensions import naming
-from minik8s.control.apiserver.extensions.definitions import Definitions, served_versions
+from minik8s.control.apiserver.extensions import crd_name_status
+from minik8s.control.apiserver.extensions.definitions import CrdTracker, served_versions
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.customresourcedefinition import (
     CLEANUP_FINALIZER,
     CUSTOMRESOURCEDEFINITIONS,
     ESTABLISHED,
     TERMINATING,
-    condition,
-    has_condition,
+    find_condition,
+    is_condition_true,
 )
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process.log import get_logger
@@ -44,7 +44,7 @@ class CrdController:
     It reconciles all definitions after each change of one.
     """
 
-    def __init__(self, definitions: Definitions, api: Transport, *, clock: Clock, rng: random.Random) -> None:
+    def __init__(self, definitions: CrdTracker, api: Transport, *, clock: Clock, rng: random.Random) -> None:
         self._definitions = definitions
         self._api = api
         self._clock = clock
@@ -61,7 +61,7 @@ class CrdController:
             is_done = True
             for name in list(self._definitions.current):
                 try:
-                    is_done = await self._look(name) and is_done
+                    is_done = await self._reconcile_definition(name) and is_done
                 except StatusError as error:
                     if error.reason not in _REFUSED:
                         log.info("will retry the CustomResourceDefinition", name=name, error=error.message)
@@ -69,10 +69,10 @@ class CrdController:
             if is_done:
                 backoff.reset()
             else:
-                await sleep(backoff.next_s())
+                await sleep(backoff.next_delay_s())
                 self._changed.set()
 
-    async def _look(self, name: str) -> bool:
+    async def _reconcile_definition(self, name: str) -> bool:
         """Reconciles one definition. Returns False if it must be retried even if the definition does not change."""
         definition = self._definitions.current.get(name)
         if definition is None:
@@ -80,32 +80,34 @@ class CrdController:
         if "deletionTimestamp" in definition["metadata"]:
             if CLEANUP_FINALIZER not in (definition["metadata"].get("finalizers") or ()):
                 return True
-            return await self._clean_up(definition)
-        judged = naming.judged(definition, self._definitions.current.values(), timestamp(self._clock))
+            return await self._finalize_definition(definition)
+        judged = crd_name_status.with_naming_status(
+            definition, self._definitions.current.values(), timestamp(self._clock)
+        )
         if judged != definition:
-            await self._write(judged, "status")
+            await self._update_definition(judged, "status")
         return True
 
-    async def _clean_up(self, definition: Document) -> bool:
+    async def _finalize_definition(self, definition: Document) -> bool:
         """Deletes the custom objects of a definition that is being deleted.
 
         Removes its finalizer when none are left.
         """
         now = timestamp(self._clock)
-        terminating = condition(definition, TERMINATING)
+        terminating = find_condition(definition, TERMINATING)
         if terminating is None or terminating["reason"] == "InstanceDeletionPending":
             marked = msgspec.json.decode(msgspec.json.encode(definition))
             message = "CustomResource deletion is in progress"
-            naming.set_condition(marked, TERMINATING, "True", "InstanceDeletionInProgress", message, now)
-            await self._write(marked, "status")
+            crd_name_status.set_condition(marked, TERMINATING, "True", "InstanceDeletionInProgress", message, now)
+            await self._update_definition(marked, "status")
             return True  # This write triggers the next reconciliation.
         try:
-            left = await self._delete_all(definition) if has_condition(definition, ESTABLISHED) else 0
+            left = await self._delete_custom_objects(definition) if is_condition_true(definition, ESTABLISHED) else 0
         except _DeletionFailed as error:
             marked = msgspec.json.decode(msgspec.json.encode(definition))
-            naming.set_condition(marked, TERMINATING, "True", "InstanceDeletionFailed", str(error), now)
+            crd_name_status.set_condition(marked, TERMINATING, "True", "InstanceDeletionFailed", str(error), now)
             if marked != definition:
-                await self._write(marked, "status")
+                await self._update_definition(marked, "status")
             return False
         if left:
             log.info("waiting for custom objects to be deleted", definition=definition["metadata"]["name"], left=left)
@@ -114,15 +116,15 @@ class CrdController:
         freed["metadata"]["finalizers"] = [
             each for each in freed["metadata"]["finalizers"] if each != CLEANUP_FINALIZER
         ]
-        await self._write(freed, "")
+        await self._update_definition(freed, "")
         return True
 
-    async def _delete_all(self, definition: Document) -> int:
+    async def _delete_custom_objects(self, definition: Document) -> int:
         """Deletes every object of a definition. Returns how many still exist. Raises _DeletionFailed."""
         spec = definition["spec"]
         place = (spec["group"], served_versions(definition)[0], spec["names"]["plural"])
         errors: dict[str, None] = {}
-        for item in await self._list(Request("list", *place)):
+        for item in await self._list_objects(Request("list", *place)):
             metadata = item["metadata"]
             if "deletionTimestamp" in metadata:
                 continue
@@ -134,9 +136,9 @@ class CrdController:
                     errors[error.message] = None
         if errors:
             raise _DeletionFailed(f"could not issue all deletes: {', '.join(errors)}")
-        return len(await self._list(Request("list", *place, query={"limit": "1"})))
+        return len(await self._list_objects(Request("list", *place, query={"limit": "1"})))
 
-    async def _list(self, request: Request) -> list[Document]:
+    async def _list_objects(self, request: Request) -> list[Document]:
         try:
             listed = await self._api.call(request)
         except StatusError as error:
@@ -144,7 +146,7 @@ class CrdController:
         items: list[Document] = msgspec.json.decode(listed.body)["items"]
         return items
 
-    async def _write(self, definition: Document, subresource: str) -> None:
+    async def _update_definition(self, definition: Document, subresource: str) -> None:
         body = msgspec.json.encode(definition)
         name = definition["metadata"]["name"]
         await self._api.call(Request("update", *_PLACE, name=name, subresource=subresource, body=body))

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from typing import Any
 
 from minik8s.api.syntax import jsonpath
-from minik8s.api.syntax.duration import since
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.api.syntax.duration import format_time_since
 from minik8s.control.apiserver.resource import Document
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _VALUES_MAX = 10_000  # values that one step of a JSONPath may return
 _AGE = {
@@ -20,7 +20,7 @@ _AGE = {
 }
 
 
-def columns_of(definitions: Sequence[Document]) -> tuple[Column, ...]:
+def printer_columns(definitions: Sequence[Document]) -> tuple[Column, ...]:
     """Returns the columns for additionalPrinterColumns.
 
     As upstream, they end before the first one with an invalid JSONPath.
@@ -32,11 +32,11 @@ def columns_of(definitions: Sequence[Document]) -> tuple[Column, ...]:
             jsonpath.parse(template, _VALUES_MAX)
         except jsonpath.JsonpathSyntaxError:
             break
-        columns.append(_column(each, template))
+        columns.append(_build_column(each, template))
     return tuple(columns)
 
 
-def _column(column: Document, template: str) -> Column:
+def _build_column(column: Document, template: str) -> Column:
     type_ = column["type"]
     return Column(
         column["name"],
@@ -44,11 +44,11 @@ def _column(column: Document, template: str) -> Column:
         column.get("format", ""),
         int(column.get("priority", 0)),
         column.get("description") or f"Custom resource definition column (in JSONPath format): {column['jsonPath']}",
-        lambda document, now_s: _cell(document, type_, template, now_s),
+        lambda document, now_s: _cell_value(document, type_, template, now_s),
     )
 
 
-def _cell(document: Document, type_: str, template: str, now_s: float) -> Any:
+def _cell_value(document: Document, type_: str, template: str, now_s: float) -> Any:
     try:
         results = jsonpath.find(template, document, _VALUES_MAX)
     except jsonpath.JsonpathLookupError:
@@ -57,7 +57,7 @@ def _cell(document: Document, type_: str, template: str, now_s: float) -> Any:
         return None
     value = results[0][0]
     if type_ == "string":
-        return "<no value>" if value is None else jsonpath.shown(value)
+        return "<no value>" if value is None else jsonpath.format_value(value)
     match type_:
         case "integer":
             is_number = isinstance(value, int | float) and not isinstance(value, bool)
@@ -67,14 +67,14 @@ def _cell(document: Document, type_: str, template: str, now_s: float) -> Any:
         case "boolean":
             return value if isinstance(value, bool) else None
         case "date":
-            return _age(value, now_s)
+            return _age_cell(value, now_s)
     return None
 
 
-def _age(value: Any, now_s: float) -> str | None:
+def _age_cell(value: Any, now_s: float) -> str | None:
     if not isinstance(value, str):
         return None
     try:
-        return since(value, now_s)
+        return format_time_since(value, now_s)
     except (ValueError, OverflowError):
         return "<invalid>"

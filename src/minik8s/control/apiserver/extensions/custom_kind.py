@@ -7,16 +7,16 @@ definition that passed validation. One that did not (written to the store direct
 from collections.abc import Awaitable, Callable, Mapping
 
 from minik8s.api import errors
-from minik8s.api.encoding.go_format import go_text
+from minik8s.api.encoding.go_format import format_go_value
 from minik8s.api.kind import Kind
 from minik8s.api.syntax.jsonpath import find
 from minik8s.control.apiserver.extensions import defaulting
 from minik8s.control.apiserver.extensions.conversion import Converter
-from minik8s.control.apiserver.extensions.custom_columns import columns_of
+from minik8s.control.apiserver.extensions.custom_columns import printer_columns
 from minik8s.control.apiserver.extensions.custom_object_decoding import ConversionCache, CustomObjectDecoder
-from minik8s.control.apiserver.extensions.custom_validation import CustomObjectValidator, warnings
+from minik8s.control.apiserver.extensions.custom_validation import CustomObjectValidator, finalizer_warnings
 from minik8s.control.apiserver.resource import CustomKindDetails, Document, Resource
-from minik8s.control.apiserver.resource_registry import version_order
+from minik8s.control.apiserver.resource_registry import version_sort_key
 from minik8s.control.apiserver.schemas import pruning, structural
 from minik8s.control.apiserver.schemas.custom_object import CustomObject
 from minik8s.control.apiserver.schemas.structural import SchemaNode
@@ -24,23 +24,23 @@ from minik8s.control.apiserver.schemas.structural import SchemaNode
 _OPEN = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
 
 
-def resources_of(definition: Document, converter: Converter, memory: ConversionCache) -> list[Resource]:
+def build_resources(definition: Document, converter: Converter, memory: ConversionCache) -> list[Resource]:
     """Returns a Resource for each version, the storage version first, including versions that are not served."""
     spec = definition["spec"]
     versions = sorted(spec["versions"], key=lambda version: not version["storage"])
-    nodes = {f"{spec['group']}/{version['name']}": _node(spec, version) for version in versions}
-    return [_resource(definition, version, nodes, converter, memory) for version in versions]
+    nodes = {f"{spec['group']}/{version['name']}": _version_schema_node(spec, version) for version in versions}
+    return [_build_version_resource(definition, version, nodes, converter, memory) for version in versions]
 
 
-def _node(spec: Document, version: Document) -> SchemaNode:
-    root = structural.build((version.get("schema") or {}).get("openAPIV3Schema") or _OPEN)
+def _version_schema_node(spec: Document, version: Document) -> SchemaNode:
+    root = structural.build_schema_tree((version.get("schema") or {}).get("openAPIV3Schema") or _OPEN)
     if spec.get("preserveUnknownFields"):  # Only definitions that were written in v1beta1 can have this.
-        for node in root.nodes():
+        for node in root.walk_nodes():
             node.preserves = True
     return root
 
 
-def _resource(
+def _build_version_resource(
     definition: Document,
     version: Document,
     nodes: Mapping[str, SchemaNode],
@@ -68,35 +68,35 @@ def _resource(
         short_names=tuple(names.get("shortNames") or ()),
         categories=tuple(names.get("categories") or ()),
         subresources=tuple(name for name in ("status", "scale") if subresources.get(name) is not None),
-        columns=columns_of(columns),
-        default=lambda document: defaulting.default(document, node),
+        columns=printer_columns(columns),
+        default=lambda document: defaulting.apply_defaults(document, node),
         first_status=None,
-        on_create=_on_create(definition, has_status=has_status),
-        on_update=_count_status,
+        on_create=_make_create_hook(definition, has_status=has_status),
+        on_update=_bump_generation_on_status,
         field_names=selectable,
-        warn=warnings,
+        warn=finalizer_warnings,
         custom=CustomKindDetails(
             schema=node.schema,
             prune=lambda document, problems: pruning.prune(document, node, problems),
-            read=reading.documents,
-            show=reading.bodies,
-            write=_writer(stored_api_version, nodes[stored_api_version], converter),
+            read=reading.decode_documents,
+            show=reading.convert_bodies,
+            write=_storage_version_converter(stored_api_version, nodes[stored_api_version], converter),
             stored_api_version=stored_api_version,
-            validate=CustomObjectValidator(node, subresources.get("scale")).causes,
-            fields=lambda document: {path: _field(document, path) for path in selectable},
+            validate=CustomObjectValidator(node, subresources.get("scale")).validation_errors,
+            fields=lambda document: {path: _selectable_field_value(document, path) for path in selectable},
             scale=subresources.get("scale"),
             list_kind=names.get("listKind", ""),
-            deprecation=_deprecation(spec, version),
+            deprecation=_deprecation_warning(spec, version),
         ),
     )
 
 
-def _field(document: Document, path: str) -> str:
+def _selectable_field_value(document: Document, path: str) -> str:
     values = find(f"{{.{path}}}", document)[0]
-    return go_text(values[0]) if values and values[0] is not None else ""
+    return format_go_value(values[0]) if values and values[0] is not None else ""
 
 
-def _deprecation(spec: Document, version: Document) -> str:
+def _deprecation_warning(spec: Document, version: Document) -> str:
     """Returns the warning for a deprecated version: the definition's own, or else upstream's text."""
     if not version.get("deprecated"):
         return ""
@@ -105,16 +105,16 @@ def _deprecation(spec: Document, version: Document) -> str:
     kind, group = spec["names"]["kind"], spec["group"]
     better = [
         each["name"]
-        for each in sorted(spec["versions"], key=lambda each: version_order(each["name"]))
+        for each in sorted(spec["versions"], key=lambda each: version_sort_key(each["name"]))
         if each["served"]
         and not each.get("deprecated")
-        and version_order(each["name"]) < version_order(version["name"])
+        and version_sort_key(each["name"]) < version_sort_key(version["name"])
     ]
     instead = f"; use {group}/{better[0]} {kind}" if better else ""
     return f"{group}/{version['name']} {kind} is deprecated{instead}"
 
 
-def _count_status(new: Document, old: Document) -> None:
+def _bump_generation_on_status(new: Document, old: Document) -> None:
     """Increases the generation when the status changes: without a status subresource, it is a field like any other."""
     new_fields, had = (
         {name: value for name, value in each.items() if name not in ("metadata", "status")} for each in (new, old)
@@ -123,7 +123,9 @@ def _count_status(new: Document, old: Document) -> None:
         new["metadata"]["generation"] = old["metadata"]["generation"] + 1
 
 
-def _writer(api_version: str, node: SchemaNode, converter: Converter) -> Callable[[Document], Awaitable[Document]]:
+def _storage_version_converter(
+    api_version: str, node: SchemaNode, converter: Converter
+) -> Callable[[Document], Awaitable[Document]]:
     async def write(document: Document) -> Document:
         """Converts an object from this version to the storage version."""
         if document["apiVersion"] == api_version:
@@ -134,7 +136,7 @@ def _writer(api_version: str, node: SchemaNode, converter: Converter) -> Callabl
     return write
 
 
-def _on_create(definition: Document, *, has_status: bool) -> Callable[[Document], None]:
+def _make_create_hook(definition: Document, *, has_status: bool) -> Callable[[Document], None]:
     is_terminating = "deletionTimestamp" in definition["metadata"]
 
     def prepare(document: Document) -> None:

@@ -12,14 +12,14 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver.bodies.background_processing import offload
+from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
 from minik8s.control.apiserver.extensions import defaulting
 from minik8s.control.apiserver.extensions.conversion import Converter
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas import pruning
 from minik8s.control.apiserver.schemas.structural import SchemaNode
 from minik8s.control.apiserver.storage.stored_object import encode
-from minik8s.kit.data.bounded_cache import SizedCache
+from minik8s.kit.data.bounded_cache import SizeLimitedCache
 
 _BYTES_MAX = 64 * 1024 * 1024
 _BATCH = 200  # objects converted at once, so that other requests can run, and webhook responses stay small
@@ -34,13 +34,15 @@ class ConversionCache:
     """
 
     def __init__(self, bytes_max: int = _BYTES_MAX) -> None:
-        self._shown: SizedCache[tuple[CustomObjectDecoder, bytes], bytes] = SizedCache(bytes_max, _size_bytes)
+        self._shown: SizeLimitedCache[tuple[CustomObjectDecoder, bytes], bytes] = SizeLimitedCache(
+            bytes_max, _size_bytes
+        )
 
     def find(self, reading: "CustomObjectDecoder", stored: bytes) -> bytes | None:
         """Returns the converted form of a stored body, or None if it is not cached."""
         return self._shown.get((reading, stored))
 
-    def keep(self, reading: "CustomObjectDecoder", stored: bytes, shown: bytes) -> None:
+    def add(self, reading: "CustomObjectDecoder", stored: bytes, shown: bytes) -> None:
         """Adds the converted form of a stored body to the cache."""
         self._shown.put((reading, stored), shown)
 
@@ -62,12 +64,14 @@ class CustomObjectDecoder:
         self._converter = converter
         self._memory = memory
 
-    async def documents(self, stored: Sequence[Document], size_bytes: int = 0) -> list[Document]:
+    async def decode_documents(self, stored: Sequence[Document], size_bytes: int = 0) -> list[Document]:
         """Returns stored documents of any version in this version. Raises StatusError if one cannot be converted.
 
         `size_bytes` is the size of the largest document.
         """
-        shown = await offload(None, size_bytes, lambda: [self._in_own_version(document) for document in stored])
+        shown = await run_in_thread_if_large(
+            None, size_bytes, lambda: [self._in_own_version(document) for document in stored]
+        )
         if strange := [index for index, each in enumerate(shown) if each["apiVersion"] != self._api_version]:
             converted = await self._converter.convert([shown[index] for index in strange], self._api_version)
             for index, document in zip(strange, converted, strict=True):
@@ -84,10 +88,10 @@ class CustomObjectDecoder:
             why = f"request to convert CR from an invalid group/version: {document['apiVersion']}"
             raise StatusError("", why, code=500)
         pruned = pruning.prune(document, node, [])
-        defaulting.default(pruned, node)
+        defaulting.apply_defaults(pruned, node)
         return pruned
 
-    async def bodies(self, stored: Sequence[bytes]) -> list[bytes]:
+    async def convert_bodies(self, stored: Sequence[bytes]) -> list[bytes]:
         """Returns the JSON of stored objects in this version, with resourceVersion."""
         shown = [self._memory.find(self, body) or b"" for body in stored]
         unknown = [index for index, body in enumerate(shown) if not body]
@@ -95,19 +99,21 @@ class CustomObjectDecoder:
             if start:
                 await sleep(0)
             batch = unknown[start : start + _BATCH]
-            for index, body in zip(batch, await self._read([stored[index] for index in batch]), strict=True):
+            for index, body in zip(
+                batch, await self._convert_and_encode([stored[index] for index in batch]), strict=True
+            ):
                 shown[index] = body
         return shown
 
-    async def _read(self, stored: list[bytes]) -> list[bytes]:
+    async def _convert_and_encode(self, stored: list[bytes]) -> list[bytes]:
         originals = [_decode(body) for body in stored]
-        documents = await self.documents(originals, max(map(len, stored)))
+        documents = await self.decode_documents(originals, max(map(len, stored)))
         read = []
         for body, before, document in zip(stored, originals, documents, strict=True):
             shown = encode(document, document["metadata"]["resourceVersion"])
             if shown == body:
                 shown = body  # Share one copy in memory.
             if self._converter.is_pure or before["apiVersion"] == self._api_version:
-                self._memory.keep(self, body, shown)
+                self._memory.add(self, body, shown)
             read.append(shown)
         return read

@@ -13,18 +13,18 @@ from typing import Any
 import msgspec
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_1035_label_faults, group_of, label_key_faults
-from minik8s.control.apiserver.bodies.background_processing import offload
-from minik8s.control.apiserver.bodies.causes import invalid, required
+from minik8s.api.syntax.names import dns_1035_label_errors, label_key_errors, parse_api_group
+from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
+from minik8s.control.apiserver.bodies.validation_causes import invalid, required
 from minik8s.control.apiserver.cel.background_evaluation import evaluate_with_offload
-from minik8s.control.apiserver.cel.errors import REQUEST_COST_MAX, Budget, CelError
-from minik8s.control.apiserver.extensions.subresources import replicas_faults
+from minik8s.control.apiserver.cel.errors import REQUEST_COST_MAX, CelError, CostBudget
+from minik8s.control.apiserver.extensions.subresources import replicas_errors
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.objectmeta import STANDARD_FINALIZERS, validate_metadata
-from minik8s.control.apiserver.schemas import rules, validation
+from minik8s.control.apiserver.schemas import cel_rule_evaluation, validation
 from minik8s.control.apiserver.schemas.structural import SchemaNode
 from minik8s.control.apiserver.schemas.validation import ABSENT
-from minik8s.kit.data.tree import is_same
+from minik8s.kit.data.json_tree import is_same_json
 
 _encode = msgspec.json.Encoder().encode
 _BLOCKING = frozenset(
@@ -47,55 +47,57 @@ class CustomObjectValidator:
     def __init__(self, node: SchemaNode, scale: Document | None = None) -> None:
         """`scale` has the paths of the scale subresource, if there is one."""
         self._node = node
-        self._body_node = _without_metadata(node)
+        self._body_node = _schema_without_metadata(node)
         self._scale = scale
-        self._has_rules = any(each.rules for each in node.nodes())
-        self._place: rules.CompiledRules | None = None
+        self._has_rules = any(each.rules for each in node.walk_nodes())
+        self._place: cel_rule_evaluation.CompiledRules | None = None
 
-    async def causes(self, document: Document, old: Document | None, others: Sequence[Cause] = ()) -> list[Cause]:
+    async def validation_errors(
+        self, document: Document, old: Document | None, others: Sequence[Cause] = ()
+    ) -> list[Cause]:
         """Returns the errors in a document that replaces `old`. `others` are the errors in its metadata."""
-        causes = await offload(None, len(_encode(document)), partial(self._faults, document, old))
+        causes = await run_in_thread_if_large(None, len(_encode(document)), partial(self._schema_errors, document, old))
         if not self._has_rules:
             return causes
         if any(cause.reason in _BLOCKING for cause in (*others, *causes)):
             return [*causes, _NOT_CHECKED]
-        return causes + await self._rules(document, old)
+        return causes + await self._cel_rule_errors(document, old)
 
-    def _faults(self, document: Document, old: Document | None) -> list[Cause]:
+    def _schema_errors(self, document: Document, old: Document | None) -> list[Cause]:
         """Returns the errors in a document, apart from those of CEL rules."""
-        before = ABSENT if old is None else _body(old)
-        causes = validation.validate(_body(document), self._body_node, old=before)
+        before = ABSENT if old is None else _with_empty_metadata(old)
+        causes = validation.validate(_with_empty_metadata(document), self._body_node, old=before)
         if self._scale is not None:
-            causes += replicas_faults(document, old, self._scale)
-        causes += _embedded(document, self._node, "", old)
+            causes += replicas_errors(document, old, self._scale)
+        causes += _embedded_object_errors(document, self._node, "", old)
         lists = validation.validate_lists(document, self._node)
         if lists and old is not None and validation.validate_lists(old, self._node):
             lists = []
         return causes + lists
 
-    async def _rules(self, document: Document, old: Document | None) -> list[Cause]:
+    async def _cel_rule_errors(self, document: Document, old: Document | None) -> list[Cause]:
         if self._place is None:
             try:
-                self._place = rules.compile_rules(self._node)
+                self._place = cel_rule_evaluation.compile_rules(self._node)
             except CelError as error:
                 return [Cause("FieldValueInvalid", f"Invalid value: rule compile error: {error.message}", "<nil>")]
         if (place := self._place) is None:
             return []
-        budget = Budget(REQUEST_COST_MAX)
+        budget = CostBudget(REQUEST_COST_MAX)
         return await evaluate_with_offload(
-            budget, lambda: rules.check(place, document, old, budget, has_old=old is not None)
+            budget, lambda: cel_rule_evaluation.evaluate_rules(place, document, old, budget, has_old=old is not None)
         )
 
 
-def warnings(document: Document, old: Document | None) -> list[str]:
+def finalizer_warnings(document: Document, old: Document | None) -> list[str]:
     """Returns warnings for the client: new finalizers without a domain may conflict with those of other programs."""
     before = old["metadata"].get("finalizers") or () if old else ()
     added = sorted(set(document["metadata"].get("finalizers") or ()) - set(before))
-    return [f"metadata.finalizers: {json.dumps(name)}: {why}" for name in added for why in _finalizer_faults(name)]
+    return [f"metadata.finalizers: {json.dumps(name)}: {why}" for name in added for why in _finalizer_errors(name)]
 
 
-def _finalizer_faults(name: str) -> list[str]:
-    errors = label_key_faults(name)
+def _finalizer_errors(name: str) -> list[str]:
+    errors = label_key_errors(name)
     if "/" not in name and name not in STANDARD_FINALIZERS:
         what = "finalizer name including a path (/)" if "." in name else "finalizer name"
         errors = [
@@ -105,11 +107,11 @@ def _finalizer_faults(name: str) -> list[str]:
     return errors
 
 
-def _body(document: Document) -> Document:
+def _with_empty_metadata(document: Document) -> Document:
     return document | {"metadata": {}}
 
 
-def _without_metadata(node: SchemaNode) -> SchemaNode:
+def _schema_without_metadata(node: SchemaNode) -> SchemaNode:
     """Returns the schema without metadata, which is validated as for every object."""
     properties = node.schema.get("properties") or {}
     if "metadata" not in properties:
@@ -118,9 +120,9 @@ def _without_metadata(node: SchemaNode) -> SchemaNode:
     return SchemaNode(node.schema | {"properties": kept})
 
 
-def _identity_faults(value: Document, path: str) -> list[Cause]:
+def _type_meta_errors(value: Document, path: str) -> list[Cause]:
     causes = [required(f"{path}.{name}") for name in ("apiVersion", "kind") if name not in value]
-    for name, errors in (("apiVersion", _version_faults), ("kind", _kind_faults)):
+    for name, errors in (("apiVersion", _api_version_error), ("kind", _kind_error)):
         if name not in value:
             continue
         if not isinstance(text := value[name], str):
@@ -130,37 +132,37 @@ def _identity_faults(value: Document, path: str) -> list[Cause]:
     return causes
 
 
-def _version_faults(api_version: str) -> str:
+def _api_version_error(api_version: str) -> str:
     try:
-        group_of(api_version)
+        parse_api_group(api_version)
     except ValueError as error:
         return str(error)
     return ""
 
 
-def _kind_faults(kind: str) -> str:
-    errors = dns_1035_label_faults(kind.lower())
+def _kind_error(kind: str) -> str:
+    errors = dns_1035_label_errors(kind.lower())
     return f"may have mixed case, but should otherwise match: {','.join(errors)}" if errors else ""
 
 
-def _embedded(value: Any, node: SchemaNode, path: str, old: Any) -> list[Cause]:
+def _embedded_object_errors(value: Any, node: SchemaNode, path: str, old: Any) -> list[Cause]:
     """Returns errors in embedded objects: each needs apiVersion, kind and valid metadata.
 
     Unchanged objects are skipped.
     """
     causes: list[Cause] = []
-    if not node.holds_resources or (old is not None and is_same(value, old)):
+    if not node.holds_resources or (old is not None and is_same_json(value, old)):
         return causes
     if isinstance(value, dict):
         if node.is_resource:
-            causes += _identity_faults(value, path)
+            causes += _type_meta_errors(value, path)
             if isinstance(metadata := value.get("metadata"), dict):
                 causes += validate_metadata(metadata, f"{path}.metadata", is_builtin=False)
         for name, item in value.items():
             if (child := node.child(name)) is not None:
                 before = old.get(name) if isinstance(old, dict) else None
-                causes += _embedded(item, child, f"{path}.{name}" if path else name, before)
+                causes += _embedded_object_errors(item, child, f"{path}.{name}" if path else name, before)
     elif isinstance(value, list) and node.items is not None:
         for index, item in enumerate(value):
-            causes += _embedded(item, node.items, f"{path}[{index}]", None)
+            causes += _embedded_object_errors(item, node.items, f"{path}[{index}]", None)
     return causes

@@ -11,33 +11,33 @@ from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas.structural import OBJECT_META, SchemaNode
 
 
-def default(document: Document, node: SchemaNode) -> None:
+def apply_defaults(document: Document, node: SchemaNode) -> None:
     """Fills in the defaults of an object. apiVersion, kind and metadata have none."""
-    _object(document, node, is_resource=True)
+    _default_object(document, node, is_resource=True)
 
 
-def _value(value: Any, node: SchemaNode) -> None:
+def _default_value(value: Any, node: SchemaNode) -> None:
     if not node.has_defaults_below:
         return
     if isinstance(value, dict):
-        _object(value, node, is_resource=node.is_resource)
+        _default_object(value, node, is_resource=node.is_resource)
     elif isinstance(value, list) and node.items is not None:
         for index, item in enumerate(value):
             if item is None and node.items.has_default and not node.items.is_nullable:
-                value[index] = copy.deepcopy(node.items.default)
+                value[index] = copy.deepcopy(node.items.default_value)
             else:
-                _value(item, node.items)
+                _default_value(item, node.items)
 
 
-def _object(value: Document, node: SchemaNode, *, is_resource: bool) -> None:
+def _default_object(value: Document, node: SchemaNode, *, is_resource: bool) -> None:
     for name, child in node.properties.items():
         if is_resource and name in OBJECT_META:
             continue
         if child.has_default and (name not in value or (value[name] is None and not child.is_nullable)):
-            value[name] = copy.deepcopy(child.default)
+            value[name] = copy.deepcopy(child.default_value)
         if child.has_defaults_below and name in value:
-            _value(value[name], child)
+            _default_value(value[name], child)
     if node.additional is not None:
         for name, item in value.items():
             if name not in node.properties and not (is_resource and name in OBJECT_META):
-                _value(item, node.additional)
+                _default_value(item, node.additional)

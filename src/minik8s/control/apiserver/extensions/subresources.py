@@ -7,19 +7,19 @@ subresource changes nothing but the status.
 from typing import Any
 
 from minik8s.api import errors
-from minik8s.api.encoding.go_format import go_text, go_type
+from minik8s.api.encoding.go_format import format_go_value, go_type_name
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import invalid
+from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.resources.scale import SCALES, scale_of
-from minik8s.kit.data.tree import copied
+from minik8s.control.apiserver.resources.scale import SCALES, build_scale
+from minik8s.kit.data.json_tree import deep_copy
 
 _INT32_MAX = 2**31 - 1
 _CONDITIONS = ("uid", "resourceVersion")  # They make a write conditional.
 
 
-def view_of(resource: Resource, subresource: str) -> SubresourceView | None:
+def subresource_view(resource: Resource, subresource: str) -> SubresourceView | None:
     """Returns how a subresource of a custom kind is read and written, or None if the kind does not have it."""
     assert resource.custom
     match subresource:
@@ -37,7 +37,7 @@ def _write_status(old: Document, update: Document) -> Document:
     new.pop("status", None)
     if "status" in update:
         new["status"] = update["status"]
-    return _on_conditions(new, update)
+    return _copy_preconditions(new, update)
 
 
 STATUS = SubresourceView(write=_write_status, parts=("status",))
@@ -47,49 +47,49 @@ def scale_view(paths: Document) -> SubresourceView:
     """Returns the view of the scale subresource, given the paths of replicas and selector in the object."""
 
     def read(document: Document) -> Document:
-        desired, there = (_at(document, paths[name]) for name in ("specReplicasPath", "statusReplicasPath"))
-        selector = _at(document, paths.get("labelSelectorPath") or "")
-        return scale_of(
+        desired, there = (_value_at_path(document, paths[name]) for name in ("specReplicasPath", "statusReplicasPath"))
+        selector = _value_at_path(document, paths.get("labelSelectorPath") or "")
+        return build_scale(
             document,
-            desired=desired if _is_count(desired) else 0,
-            there=there if _is_count(there) else 0,
+            desired=desired if _is_integer(desired) else 0,
+            there=there if _is_integer(there) else 0,
             selector=selector if isinstance(selector, str) else "",
         )
 
     def get(document: Document) -> Document:
-        if _at(document, path := paths["specReplicasPath"]) is None:
+        if _value_at_path(document, path := paths["specReplicasPath"]) is None:
             raise errors.internal(f'the spec replicas field "{path}" does not exist')
         return read(document)
 
     def write(document: Document, scale: Document) -> Document:
         replicas = scale.get("spec", {}).get("replicas", 0)  # validated with the object
-        new = copied(document)
-        *parents, last = _steps(paths["specReplicasPath"]) or ["spec", "replicas"]
+        new = deep_copy(document)
+        *parents, last = _split_field_path(paths["specReplicasPath"]) or ["spec", "replicas"]
         node = new
         for step in parents:
             if not isinstance(node.get(step), dict):
                 node[step] = {}
             node = node[step]
         node[last] = replicas
-        return _on_conditions(new, scale)
+        return _copy_preconditions(new, scale)
 
     return SubresourceView(read, write, SCALES, get=get)
 
 
-def replicas_faults(document: Document, old: Document | None, scale: Document) -> list[Cause]:
+def replicas_errors(document: Document, old: Document | None, scale: Document) -> list[Cause]:
     """Returns errors for invalid replica counts in an object; those in the spec only if they are new."""
     causes: list[Cause] = []
     if old is None or document.get("spec") != old.get("spec"):
-        causes += _count_faults(document, scale["specReplicasPath"])
-    causes += _count_faults(document, scale["statusReplicasPath"])
+        causes += _replica_count_errors(document, scale["specReplicasPath"])
+    causes += _replica_count_errors(document, scale["statusReplicasPath"])
     if path := scale.get("labelSelectorPath"):
-        value, why = _typed(document, path, str, "string")
+        value, why = _typed_value_at(document, path, str, "string")
         causes += [invalid(path, value, why)] if why else []
     return causes
 
 
-def _count_faults(document: Document, path: str) -> list[Cause]:
-    value, why = _typed(document, path, int, "int64")
+def _replica_count_errors(document: Document, path: str) -> list[Cause]:
+    value, why = _typed_value_at(document, path, int, "int64")
     if not why and value < 0:
         why = "should be a non-negative integer"
     elif not why and value > _INT32_MAX:
@@ -97,10 +97,10 @@ def _count_faults(document: Document, path: str) -> list[Cause]:
     return [invalid(path, value, why)] if why else []
 
 
-def _typed(document: Document, path: str, kind: type[Any], name: str) -> tuple[Any, str]:
+def _typed_value_at(document: Document, path: str, kind: type[Any], name: str) -> tuple[Any, str]:
     """Returns the value at a path (or the empty value of its type), and an error message if it has another type."""
     node: Any = document
-    for step in _steps(path) or ():
+    for step in _split_field_path(path) or ():
         if not isinstance(node, dict):
             return kind(), _accessor_error(path, node, "map[string]interface {}")
         if step not in node:
@@ -110,28 +110,28 @@ def _typed(document: Document, path: str, kind: type[Any], name: str) -> tuple[A
 
 
 def _accessor_error(path: str, value: Any, expected: str) -> str:
-    return f"{path} accessor error: {go_text(value)} is of the type {go_type(value)}, expected {expected}"
+    return f"{path} accessor error: {format_go_value(value)} is of the type {go_type_name(value)}, expected {expected}"
 
 
-def _on_conditions(new: Document, update: Document) -> Document:
+def _copy_preconditions(new: Document, update: Document) -> Document:
     for name in _CONDITIONS:
         if update["metadata"].get(name):
             new["metadata"][name] = update["metadata"][name]
     return new
 
 
-def _steps(path: str) -> list[str] | None:
+def _split_field_path(path: str) -> list[str] | None:
     """Returns the field names in a simple path such as `.spec.replicas`, or None for any other path."""
     steps = path.removeprefix(".").split(".")
     return steps if path.startswith(".") and all(steps) and "[" not in path else None
 
 
-def _at(document: Document, path: str) -> Any:
+def _value_at_path(document: Document, path: str) -> Any:
     node: Any = document
-    for step in _steps(path) or ():
+    for step in _split_field_path(path) or ():
         node = node.get(step) if isinstance(node, dict) else None
     return node if path else None
 
 
-def _is_count(value: Any) -> bool:
+def _is_integer(value: Any) -> bool:
     return isinstance(value, int) and not isinstance(value, bool)

@@ -8,7 +8,7 @@ WAITS_S = (0.0, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 15.0, 30.
 
 
 @dataclass(slots=True)
-class QueueTimes:
+class QueueWaitHistogram:
     """A histogram of the time that requests spent in a queue."""
 
     counts: list[int] = field(default_factory=lambda: [0] * (len(WAITS_S) + 1))
@@ -25,10 +25,10 @@ class FlowCounters:
     seats: int = 0
     waiting: int = 0
     seats_waiting: int = 0
-    ran: QueueTimes = field(default_factory=QueueTimes)  # queue times of dispatched requests
-    gave_up: QueueTimes = field(default_factory=QueueTimes)
+    ran: QueueWaitHistogram = field(default_factory=QueueWaitHistogram)  # queue times of dispatched requests
+    gave_up: QueueWaitHistogram = field(default_factory=QueueWaitHistogram)
 
-    def note_wait(self, seconds: float, *, ran: bool) -> None:
+    def record_wait(self, seconds: float, *, ran: bool) -> None:
         """Records the queue time of a request that left its queue; `ran` is whether it was dispatched."""
         waits = self.ran if ran else self.gave_up
         waits.counts[bisect_left(WAITS_S, seconds)] += 1

@@ -56,11 +56,11 @@ catch-all catch-all 10000 ByUser %system:unauthenticated %system:authenticated
 """
 
 
-def _metadata(name: str) -> Document:
+def _auto_update_metadata(name: str) -> Document:
     return {"name": name, "annotations": {AUTOUPDATE: "true"}}
 
 
-def _level(line: str) -> Document:
+def _parse_priority_level(line: str) -> Document:
     name, *numbers = line.split()
     shares, lendable, *queuing = map(int, numbers)
     response: Document = {"type": "Reject"}
@@ -68,12 +68,12 @@ def _level(line: str) -> Document:
         queues, hand = queuing
         response = {"type": "Queue", "queuing": {"queues": queues, "handSize": hand, "queueLengthLimit": 50}}
     limited = {"nominalConcurrencyShares": shares, "lendablePercent": lendable, "limitResponse": response}
-    return {"metadata": _metadata(name), "spec": {"type": "Limited", "limited": limited}}
+    return {"metadata": _auto_update_metadata(name), "spec": {"type": "Limited", "limited": limited}}
 
 
-def _schema(head: str, lines: list[str]) -> Document:
+def _parse_flow_schema(head: str, lines: list[str]) -> Document:
     name, level, precedence, flows, *subjects = head.split()
-    rule: Document = {"subjects": [_subject(word) for word in subjects]}
+    rule: Document = {"subjects": [_parse_subject(word) for word in subjects]}
     for line in lines:
         verbs, *words = line.split()
         if len(words) == 1:
@@ -91,10 +91,10 @@ def _schema(head: str, lines: list[str]) -> Document:
     spec: Document = {"priorityLevelConfiguration": {"name": level}, "matchingPrecedence": int(precedence)}
     if flows != "-":
         spec["distinguisherMethod"] = {"type": flows}
-    return {"metadata": _metadata(name), "spec": spec | {"rules": [rule]}}
+    return {"metadata": _auto_update_metadata(name), "spec": spec | {"rules": [rule]}}
 
 
-def _subject(word: str) -> Document:
+def _parse_subject(word: str) -> Document:
     if word.startswith("%"):
         return {"kind": "Group", "group": {"name": word[1:]}}
     if "/" in word:
@@ -103,7 +103,7 @@ def _subject(word: str) -> Document:
     return {"kind": "User", "user": {"name": word}}
 
 
-def _schemas(text: str) -> list[Document]:
+def _parse_flow_schemas(text: str) -> list[Document]:
     """Parses FlowSchemas from text. Each line without indentation begins a new one."""
     blocks: list[list[str]] = []
     for line in filter(None, text.splitlines()):
@@ -111,15 +111,18 @@ def _schemas(text: str) -> list[Document]:
             blocks[-1].append(line)
         else:
             blocks.append([line])
-    return [_schema(head, rest) for head, *rest in blocks]
+    return [_parse_flow_schema(head, rest) for head, *rest in blocks]
 
 
 _EXEMPT: Document = {
-    "metadata": _metadata("exempt"),
+    "metadata": _auto_update_metadata("exempt"),
     "spec": {"type": "Exempt", "exempt": {"nominalConcurrencyShares": 0, "lendablePercent": 0}},
 }
-LEVELS = {level["metadata"]["name"]: level for level in (_EXEMPT, *map(_level, filter(None, _LEVELS.splitlines())))}
-SCHEMAS = {schema["metadata"]["name"]: schema for schema in _schemas(_SCHEMAS)}
+LEVELS = {
+    level["metadata"]["name"]: level
+    for level in (_EXEMPT, *map(_parse_priority_level, filter(None, _LEVELS.splitlines())))
+}
+SCHEMAS = {schema["metadata"]["name"]: schema for schema in _parse_flow_schemas(_SCHEMAS)}
 COMPONENT_SCHEMAS = frozenset(
     {"system-leader-election", "system-node-high", "system-nodes", "kube-controller-manager", "kube-scheduler"}
 )

@@ -12,7 +12,7 @@ from typing import Any
 
 from minik8s.control.apiserver.fairness import seat_shares
 from minik8s.control.apiserver.fairness.counters import FlowCounters
-from minik8s.control.apiserver.fairness.flow_schema import CATCH_ALL, EXEMPT, FlowSchemaMatcher, in_order
+from minik8s.control.apiserver.fairness.flow_schema import CATCH_ALL, EXEMPT, FlowSchemaMatcher, sort_by_precedence
 from minik8s.control.apiserver.fairness.priority_level import Flow, PriorityLevel, QueuedRequest
 from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.resource import Document
@@ -39,7 +39,7 @@ class Dispatcher:
 
     def configure(self, schemas: Iterable[FlowSchemaMatcher], levels: Mapping[str, Document], now_s: float) -> None:
         """Applies a new configuration. Removed priority levels keep their seats until their last request has ended."""
-        self._schemas = in_order(schema for schema in schemas if schema.level in levels)
+        self._schemas = sort_by_precedence(schema for schema in schemas if schema.level in levels)
         self.configured = frozenset(levels)
         old, self.levels = self.levels, {}
         for name, document in levels.items():
@@ -50,37 +50,39 @@ class Dispatcher:
         self._specs = {name: document["spec"] for name, document in levels.items()} | {
             name: self._specs[name] for name in left
         }
-        for name, bounds in seat_shares.bounds_of(self._specs, self._seats).items():
+        for name, bounds in seat_shares.seat_bounds_by_level(self._specs, self._seats).items():
             self.levels[name].bounds = bounds
         self._flows.clear()
-        self._adjust(now_s)
+        self._rebalance_seats(now_s)
 
-    def flow_of(self, intent: Attributes) -> Flow:
+    def flow_for_request(self, intent: Attributes) -> Flow:
         """Returns the flow of a request: its FlowSchema, priority level, and user or namespace."""
         user = intent.user
         place = (
             (intent.group, intent.resource, intent.subresource, intent.namespace) if not intent.path else intent.path
         )
         key = (user.name, user.groups, intent.verb, place)
-        return self._flows.get(key) or self._flows.put(key, self._classify(intent))
+        return self._flows.get(key) or self._flows.put(key, self._classify_request(intent))
 
-    def arrive(self, flow: Flow, seats: int, now_s: float, *, is_free: bool = True) -> QueuedRequest | None:
+    def dispatch_or_enqueue(
+        self, flow: Flow, seats: int, now_s: float, *, is_free: bool = True
+    ) -> QueuedRequest | None:
         """Dispatches or queues a request; returns None if its queue is full.
 
         `is_free`: whether another may run at once.
         """
         if now_s - self._adjusted_s >= ADJUSTMENT_S:
-            self._adjust(now_s)
+            self._rebalance_seats(now_s)
         level, ticket = flow.level, QueuedRequest(flow, seats, now_s)
-        if level.is_exempt or (not level.waiting and (is_free or not level.queues) and level.has_room(seats)):
+        if level.is_exempt or (not level.waiting and (is_free or not level.queues) and level.has_free_seats(seats)):
             level.demand.add(seats, now_s)
-            self._run(ticket)
+            self._occupy_seats(ticket)
             return ticket
         if not level.queues:
             flow.tally.rejected["concurrency-limit"] += 1
             return None
         if not flow.hand:
-            flow.hand = hand_of(flow.schema.name, flow.key, queues=level.queues, size=level.hand_size)
+            flow.hand = shuffle_shard_queues(flow.schema.name, flow.key, queues=level.queues, size=level.hand_size)
         if not level.waiting:
             level.progress = max(level.progress, self._progress)
         if not level.enqueue(ticket, flow.hand):
@@ -92,11 +94,11 @@ class Dispatcher:
         flow.tally.seats_waiting += seats
         return ticket
 
-    def next(self, now_s: float) -> QueuedRequest | None:
+    def dispatch_next(self, now_s: float) -> QueuedRequest | None:
         """Dispatches the next queued request and returns it, or None if none can run."""
         ready = []
         for level in self.levels.values():
-            if level.waiting and level.has_room(level.first().seats):
+            if level.waiting and level.has_free_seats(level.peek_next().seats):
                 ready.append(level)
             elif level.waiting:  # Skipped turns are not made up for later: other levels would have to wait for them.
                 level.progress = max(level.progress, self._progress)
@@ -107,10 +109,10 @@ class Dispatcher:
         self._progress = level.progress
         level.progress += ticket.seats / max(1, level.bounds.nominal)
         self._waits_no_more(ticket, now_s, ran=True)
-        self._run(ticket)
+        self._occupy_seats(ticket)
         return ticket
 
-    def leave(self, ticket: QueuedRequest, now_s: float) -> None:
+    def finish_request(self, ticket: QueuedRequest, now_s: float) -> None:
         """Removes a request that has ended, or that was cancelled in its queue. Further calls for it have no effect."""
         if not ticket.seats:
             return
@@ -127,7 +129,7 @@ class Dispatcher:
             self._waits_no_more(ticket, now_s, ran=False)
         ticket.seats = 0
 
-    def _run(self, ticket: QueuedRequest) -> None:
+    def _occupy_seats(self, ticket: QueuedRequest) -> None:
         ticket.runs = True
         self.running += 1
         ticket.flow.level.in_use += ticket.seats
@@ -141,36 +143,36 @@ class Dispatcher:
         self.waiting -= 1
         tally.waiting -= 1
         tally.seats_waiting -= ticket.seats
-        tally.note_wait(now_s - ticket.arrived_s, ran=ran)
+        tally.record_wait(now_s - ticket.arrived_s, ran=ran)
 
-    def _classify(self, intent: Attributes) -> Flow:
+    def _classify_request(self, intent: Attributes) -> Flow:
         matching = next((schema for schema in self._schemas if schema.matches(intent)), None)
         schema = matching or next(schema for schema in self._schemas if schema.name == CATCH_ALL)
         tally = self.tallies.setdefault((schema.level, schema.name), FlowCounters())
-        return Flow(schema, self.levels[schema.level], tally, schema.flow_of(intent))
+        return Flow(schema, self.levels[schema.level], tally, schema.flow_distinguisher(intent))
 
-    def _adjust(self, now_s: float) -> None:
+    def _rebalance_seats(self, now_s: float) -> None:
         """Recomputes how many seats each priority level has, by lending unused seats to other levels."""
         self._adjusted_s = now_s
         for level in self.levels.values():
             level.demand.close_period(now_s)
         bounds = {name: level.bounds for name, level in self.levels.items()}
         demands = {name: level.demand for name, level in self.levels.items()}
-        for name, limit in seat_shares.current(bounds, demands, EXEMPT).items():
+        for name, limit in seat_shares.allocate_seats(bounds, demands, EXEMPT).items():
             # A level with few seats could lend them all, and would get none back before the next adjustment.
             self.levels[name].limit = max(limit, 1) if bounds[name].nominal else limit
 
 
-def hand_of(schema: str, flow: str, *, queues: int, size: int) -> tuple[int, ...]:
+def shuffle_shard_queues(schema: str, flow: str, *, queues: int, size: int) -> tuple[int, ...]:
     """Returns `size` different queue numbers below `queues` for a flow. The result is the same on every API server.
 
     This is upstream's shuffle sharding. Two flows rarely have the same queues, so one cannot fill all those of another.
     """
     digest = hashlib.sha256(f"{schema}\0{flow}".encode()).digest()
-    return deal(int.from_bytes(digest[:8], "little"), queues, size)
+    return deal_hand(int.from_bytes(digest[:8], "little"), queues, size)
 
 
-def deal(entropy: int, deck: int, size: int) -> tuple[int, ...]:
+def deal_hand(entropy: int, deck: int, size: int) -> tuple[int, ...]:
     """Selects `size` different numbers below `deck`, given a hash."""
     dealt: list[int] = []
     for taken in range(size):

@@ -27,16 +27,16 @@ class FlowSchemaMatcher(msgspec.Struct, frozen=True):
 
     def matches(self, intent: Attributes) -> bool:
         """Whether a request matches the rules of this FlowSchema."""
-        return any(_matches(rule, intent) for rule in self.rules)
+        return any(_rule_matches(rule, intent) for rule in self.rules)
 
-    def flow_of(self, intent: Attributes) -> str:
+    def flow_distinguisher(self, intent: Attributes) -> str:
         """Returns the flow distinguisher of a request: its user, its namespace, or ""."""
         if self.distinguisher == "ByUser":
             return intent.user.name
         return intent.namespace if self.distinguisher == "ByNamespace" else ""
 
 
-def of_document(document: Document) -> FlowSchemaMatcher:
+def matcher_from_document(document: Document) -> FlowSchemaMatcher:
     """Returns the matcher for a FlowSchema object."""
     metadata, spec = document["metadata"], document["spec"]
     return FlowSchemaMatcher(
@@ -49,23 +49,24 @@ def of_document(document: Document) -> FlowSchemaMatcher:
     )
 
 
-def in_order(schemas: Iterable[FlowSchemaMatcher]) -> list[FlowSchemaMatcher]:
+def sort_by_precedence(schemas: Iterable[FlowSchemaMatcher]) -> list[FlowSchemaMatcher]:
     """Sorts FlowSchemas by matching precedence: the first match counts."""
     return sorted(schemas, key=lambda schema: (schema.precedence, schema.name))
 
 
-def _matches(rule: Document, intent: Attributes) -> bool:
-    if not any(_is_meant(subject, intent.user) for subject in rule.get("subjects") or ()):
+def _rule_matches(rule: Document, intent: Attributes) -> bool:
+    if not any(_subject_matches(subject, intent.user) for subject in rule.get("subjects") or ()):
         return False
-    if intent.is_resource:
-        return any(_has_resource(each, intent) for each in rule.get("resourceRules") or ())
+    if intent.is_resource_request:
+        return any(_resource_rule_matches(each, intent) for each in rule.get("resourceRules") or ())
     return any(
-        _has(each["verbs"], intent.verb) and any(_has_path(path, intent.path) for path in each["nonResourceURLs"])
+        _has_name_or_wildcard(each["verbs"], intent.verb)
+        and any(_path_matches(path, intent.path) for path in each["nonResourceURLs"])
         for each in rule.get("nonResourceRules") or ()
     )
 
 
-def _is_meant(subject: dict[str, Any], user: User) -> bool:
+def _subject_matches(subject: dict[str, Any], user: User) -> bool:
     match subject:
         case {"kind": "User", "user": {"name": name}}:
             return name in ("*", user.name)
@@ -78,22 +79,22 @@ def _is_meant(subject: dict[str, Any], user: User) -> bool:
     return False
 
 
-def _has_resource(rule: Document, intent: Attributes) -> bool:
+def _resource_rule_matches(rule: Document, intent: Attributes) -> bool:
     if not (
-        _has(rule["verbs"], intent.verb)
-        and _has(rule["resources"], intent.full_resource)
-        and _has(rule["apiGroups"], intent.group)
+        _has_name_or_wildcard(rule["verbs"], intent.verb)
+        and _has_name_or_wildcard(rule["resources"], intent.full_resource)
+        and _has_name_or_wildcard(rule["apiGroups"], intent.group)
     ):
         return False
     if not intent.namespace:
         return bool(rule.get("clusterScope"))
-    return _has(rule.get("namespaces") or (), intent.namespace)
+    return _has_name_or_wildcard(rule.get("namespaces") or (), intent.namespace)
 
 
-def _has(names: Sequence[str], name: str) -> bool:
+def _has_name_or_wildcard(names: Sequence[str], name: str) -> bool:
     return name in names or "*" in names
 
 
-def _has_path(rule: str, path: str) -> bool:
+def _path_matches(rule: str, path: str) -> bool:
     """Whether a path matches a nonResourceURL. As upstream, `/healthz` also matches the paths below it."""
     return rule in ("*", path) or path.startswith(f"{rule.removesuffix('*').removesuffix('/')}/")

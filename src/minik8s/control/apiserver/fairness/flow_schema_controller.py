@@ -29,7 +29,7 @@ _encode = msgspec.json.Encoder().encode
 _decode = msgspec.json.Decoder().decode
 
 
-def revised(stored: Document, first: Document) -> Document | None:
+def updated_default_object(stored: Document, first: Document) -> Document | None:
     """Returns the new content of a stored default object, or None if it is up to date."""
     metadata, name = stored["metadata"], stored["metadata"]["name"]
     annotations = metadata.get("annotations") or {}
@@ -54,7 +54,7 @@ def outdated_defaults(stored: Iterable[Document], firsts: Mapping[str, Document]
     ]
 
 
-def dangling(schema: Document, levels: Collection[str], now: str) -> Document | None:
+def with_dangling_condition(schema: Document, levels: Collection[str], now: str) -> Document | None:
     """Returns a FlowSchema with a corrected Dangling condition (its priority level is missing), or None."""
     level = schema["spec"]["priorityLevelConfiguration"]["name"]
     about = f'This FlowSchema references the PriorityLevelConfiguration object named "{level}"'
@@ -84,38 +84,42 @@ class FlowSchemaController:
         while True:
             self._changed.clear()
             try:
-                await self.look()
+                await self.reconcile_all()
             except StatusError as error:
                 log.warning("cannot update the default FlowSchemas", error=error.message)
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(_EVERY_S):
                     await self._changed.wait()
 
-    async def look(self) -> None:
+    async def reconcile_all(self) -> None:
         """Reconciles all objects once. Raises StatusError."""
         for plural, firsts in _FIRSTS.items():
-            stored = {each["metadata"]["name"]: each for each in await self._list(plural)}
+            stored = {each["metadata"]["name"]: each for each in await self._list_objects(plural)}
             missing = [first for name, first in firsts.items() if name not in stored]
-            await asyncio.gather(*(self._write("create", plural, "", first) for first in missing))
+            await asyncio.gather(*(self._write_object("create", plural, "", first) for first in missing))
             for name, first in firsts.items():
-                if name in stored and (better := revised(stored[name], first)):
-                    await self._write("update", plural, name, better)
+                if name in stored and (better := updated_default_object(stored[name], first)):
+                    await self._write_object("update", plural, name, better)
             for each in outdated_defaults(stored.values(), firsts):
-                await self._write("delete", plural, each["metadata"]["name"])
-        levels = {each["metadata"]["name"] for each in await self._list("prioritylevelconfigurations")}
-        await asyncio.gather(*(self._write_condition(schema, levels) for schema in await self._list("flowschemas")))
+                await self._write_object("delete", plural, each["metadata"]["name"])
+        levels = {each["metadata"]["name"] for each in await self._list_objects("prioritylevelconfigurations")}
+        await asyncio.gather(
+            *(self._update_dangling_condition(schema, levels) for schema in await self._list_objects("flowschemas"))
+        )
 
-    async def _write_condition(self, schema: Document, levels: Collection[str]) -> None:
-        if says := dangling(schema, levels, timestamp(self._clock)):
+    async def _update_dangling_condition(self, schema: Document, levels: Collection[str]) -> None:
+        if says := with_dangling_condition(schema, levels, timestamp(self._clock)):
             place = ("patch", _GROUP, "v1", "flowschemas", "", schema["metadata"]["name"], "status")
             body = _encode({"status": {"conditions": [says]}})
-            await self._call(Request(*place, {"fieldManager": CONSUMER}, body, MERGE_PATCH))
+            await self._send_ignoring_races(Request(*place, {"fieldManager": CONSUMER}, body, MERGE_PATCH))
 
-    async def _write(self, verb: str, plural: str, name: str, document: Document | None = None) -> None:
+    async def _write_object(self, verb: str, plural: str, name: str, document: Document | None = None) -> None:
         body = _encode(document) if document else b""
-        await self._call(Request(verb, _GROUP, "v1", plural, "", name, query={"fieldManager": PRODUCER}, body=body))
+        await self._send_ignoring_races(
+            Request(verb, _GROUP, "v1", plural, "", name, query={"fieldManager": PRODUCER}, body=body)
+        )
 
-    async def _call(self, request: Request) -> None:
+    async def _send_ignoring_races(self, request: Request) -> None:
         """Sends a request. Ignores errors that mean that another API server has already made the change."""
         try:
             await self._api.call(request)
@@ -123,6 +127,6 @@ class FlowSchemaController:
             if error.reason not in ("AlreadyExists", "Conflict", "NotFound"):
                 raise
 
-    async def _list(self, plural: str) -> list[Document]:
+    async def _list_objects(self, plural: str) -> list[Document]:
         items: list[Document] = _decode((await self._api.call(Request("list", _GROUP, "v1", plural))).body)["items"]
         return items

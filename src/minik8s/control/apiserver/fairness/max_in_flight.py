@@ -22,12 +22,12 @@ class MaxInFlightConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     mutating_max: int = 200
 
     @property
-    def total(self) -> int:
+    def total_limit(self) -> int:
         """The sum of both limits."""
         return self.read_only_max + self.mutating_max
 
 
-class MaxInFlight:
+class MaxInFlightLimiter:
     """Counts the requests in flight, and rejects requests beyond the limits."""
 
     def __init__(self, config: MaxInFlightConfig) -> None:
@@ -38,7 +38,7 @@ class MaxInFlight:
         """Counts a request. Returns its kind, which `request_ended` needs. Raises StatusError TooManyRequests."""
         kind = "readOnly" if verb in READ_VERBS else "mutating"
         limit = self._limits[kind]
-        if limit and self.counts[kind] >= limit and not user.is_in("system:masters"):
+        if limit and self.counts[kind] >= limit and not user.is_in_group("system:masters"):
             raise too_many_requests()
         self.counts[kind] += 1
         return kind
@@ -48,7 +48,7 @@ class MaxInFlight:
         self.counts[kind] -= 1
 
     @property
-    def total(self) -> int:
+    def total_in_flight(self) -> int:
         """The number of requests in flight."""
         return sum(self.counts.values())
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from minik8s.control.apiserver.fairness.counters import WAITS_S, QueueTimes
+from minik8s.control.apiserver.fairness.counters import WAITS_S, QueueWaitHistogram
 from minik8s.control.apiserver.fairness.dispatcher import Dispatcher
 
 _PREFIX = "apiserver_flowcontrol_"
@@ -60,7 +60,7 @@ class FairnessMetrics(Collector):
                 rejected.add_metric((*place, reason), count)
             at_once = tally.dispatched - sum(tally.ran.counts)
             for execute, each, more in (("true", tally.ran, at_once), ("false", tally.gave_up, 0)):
-                waits.add_metric((*place, execute), _buckets(each, more), each.total_s)
+                waits.add_metric((*place, execute), _cumulative_buckets(each, more), each.total_s)
         yield from (dispatched, rejected, waits)
 
     def describe(self) -> Iterable[Metric]:
@@ -68,7 +68,7 @@ class FairnessMetrics(Collector):
         return ()
 
 
-def _buckets(waits: QueueTimes, at_once: int) -> list[tuple[str, float]]:
+def _cumulative_buckets(waits: QueueWaitHistogram, at_once: int) -> list[tuple[str, float]]:
     """Returns cumulative histogram buckets. `at_once` is the number of requests that were not queued."""
     buckets, total = [], at_once
     for limit, count in zip((*WAITS_S, "+Inf"), waits.counts, strict=True):

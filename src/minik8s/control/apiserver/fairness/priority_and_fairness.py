@@ -1,7 +1,7 @@
 """Applies API Priority and Fairness to requests: starts, queues or rejects them.
 
 `request_lifecycle` calls it around each request, and `rest/deferred_parsing` before a request is parsed. `dispatcher`
-decides which request is next, and `loop_load` when it may start.
+decides which request is next, and `event_loop_load` when it may start.
 
 All requests share one thread, so limiting the number of running requests is not enough: a client that sends many would
 get most of the thread's time. Therefore only a few requests are processed at a time. The next one starts when these
@@ -22,11 +22,11 @@ import msgspec
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
-from minik8s.control.apiserver.authz.cache_changes import CacheChanges
+from minik8s.control.apiserver.authz.cache_changes import CacheChangeNotifier
 from minik8s.control.apiserver.fairness import debug_pages, defaults, work_estimate
 from minik8s.control.apiserver.fairness.dispatcher import Dispatcher
-from minik8s.control.apiserver.fairness.flow_schema import FlowSchemaMatcher, of_document
-from minik8s.control.apiserver.fairness.loop_load import LoopLoad
+from minik8s.control.apiserver.fairness.event_loop_load import EventLoopLoadMeter
+from minik8s.control.apiserver.fairness.flow_schema import FlowSchemaMatcher, matcher_from_document
 from minik8s.control.apiserver.fairness.max_in_flight import too_many_requests
 from minik8s.control.apiserver.fairness.priority_level import Flow, QueuedRequest
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
@@ -62,7 +62,7 @@ class FairQueueing:
         seats: int,
         timeout_s: float,
         clock: Clock,
-        pace: LoopLoad | None = None,
+        pace: EventLoopLoadMeter | None = None,
     ) -> None:
         self.dispatcher = Dispatcher(seats, clock.monotonic_s())
         self.wait_s = min(timeout_s / 4, _WAIT_S_MAX)
@@ -70,39 +70,39 @@ class FairQueueing:
         self._cache = cache
         self._served = served
         self._clock = clock
-        self._pace = pace or LoopLoad()
+        self._pace = pace or EventLoopLoadMeter()
         self._is_turning = False
         self._turns = 0
         self._flow: Flow | None = None  # flow of the last request
         self._flow_changed_s = 0.0  # when the client last changed
         self._refused: deque[QueuedRequest] = deque()  # requests to reject
-        self._patience: dict[str, RetryAfter] = {}  # by level
+        self._patience: dict[str, AdaptiveRetryAfter] = {}  # by level
         self._schemas: dict[str, FlowSchemaMatcher] = {}
         self._levels: dict[str, Document] = {}
         self._is_new = True
         self.changed = asyncio.Event()
         """Set when the configuration has changed. `flow_schema_controller` clears it."""
-        kinds = [(FLOWSCHEMAS, self._apply_schema), (PRIORITYLEVELCONFIGURATIONS, self._apply_level)]
-        self._follower = CacheChanges(cache, kinds)
+        kinds = [(FLOWSCHEMAS, self._apply_flow_schema), (PRIORITYLEVELCONFIGURATIONS, self._apply_priority_level)]
+        self._follower = CacheChangeNotifier(cache, kinds)
 
-    def flow_of(self, intent: Attributes) -> Flow:
+    def flow_for_request(self, intent: Attributes) -> Flow:
         """Returns the flow of a request by the newest configuration."""
-        self._follower.catch_up()
+        self._follower.apply_pending_changes()
         if self._is_new:
-            self._configure()
-        return self.dispatcher.flow_of(intent)
+            self._configure_dispatcher()
+        return self.dispatcher.flow_for_request(intent)
 
     @property
-    def waiting(self) -> int:
+    def queued_count(self) -> int:
         """The number of queued requests."""
         return self.dispatcher.waiting + len(self._refused)
 
     @property
     def is_busy(self) -> bool:
         """Whether a request that arrives now must be queued."""
-        return self.dispatcher.waiting > 0 or self._room() <= 0
+        return self.dispatcher.waiting > 0 or self._free_start_slots() <= 0
 
-    def enqueue_unread(
+    def enqueue_unparsed(
         self, flow: Flow, intent: Attributes, request: Request | None, begin: Callable[[], None]
     ) -> QueuedRequest:
         """Queues a request that has not been parsed yet. `begin` is called later, when it may be parsed.
@@ -111,7 +111,7 @@ class FairQueueing:
         """
         now_s = self._clock.monotonic_s()
         try:
-            ticket = self.enter(flow, request, now_s)
+            ticket = self.admit_or_enqueue(flow, request, now_s)
         except StatusError as error:
             ticket = QueuedRequest(flow, 0, now_s, refusal=error)
             self._refused.append(ticket)
@@ -119,18 +119,18 @@ class FairQueueing:
         if ticket.runs:
             asyncio.get_running_loop().call_soon(begin)
         else:
-            self._go_round()
+            self._schedule_dispatch()
         return ticket
 
-    def enter(
+    def admit_or_enqueue(
         self, flow: Flow, request: Request | None, now_s: float, brought: QueuedRequest | None = None
     ) -> QueuedRequest:
-        """Admits a request, or queues it: then call `wait`. Raises StatusError TooManyRequests.
+        """Admits a request, or queues it: then call `wait_for_dispatch`. Raises StatusError TooManyRequests.
 
         `brought` is the ticket that the request got before it was parsed.
         """
         if flow is not self._flow:
-            if self._flow is None or _client_of(flow) != _client_of(self._flow):
+            if self._flow is None or _client_identity(flow) != _client_identity(self._flow):
                 self._flow_changed_s = now_s
             self._flow = flow
         if brought and brought.flow.name == flow.name:
@@ -139,122 +139,130 @@ class FairQueueing:
             if brought.seats:
                 return brought
         if brought:
-            self.leave(brought, now_s)
-        seats = self._width(flow, request) if request is not None and work_estimate.is_wide(request) else 1
-        is_free = brought is not None or self._room() > 0
-        ticket = self.dispatcher.arrive(flow, seats, now_s, is_free=is_free)
+            self.release_seats(brought, now_s)
+        seats = (
+            self._estimate_seats(flow, request)
+            if request is not None and work_estimate.needs_seat_estimate(request)
+            else 1
+        )
+        is_free = brought is not None or self._free_start_slots() > 0
+        ticket = self.dispatcher.dispatch_or_enqueue(flow, seats, now_s, is_free=is_free)
         if self.dispatcher.waiting:  # The level may have borrowed seats meanwhile.
-            self._go_round()
+            self._schedule_dispatch()
         if ticket is None:
-            raise self._refusal(flow, now_s)
+            raise self._too_many_requests_error(flow, now_s)
         return ticket
 
-    async def wait(self, ticket: QueuedRequest, intent: Attributes) -> None:
+    async def wait_for_dispatch(self, ticket: QueuedRequest, intent: Attributes) -> None:
         """Returns when a queued request may run. Raises StatusError TooManyRequests."""
         turn = asyncio.get_running_loop().create_future()
-        ticket.intent, ticket.begin = intent, partial(_wake, turn)
-        self._go_round()
+        ticket.intent, ticket.begin = intent, partial(_wake_waiter, turn)
+        self._schedule_dispatch()
         try:
             async with asyncio.timeout(self.wait_s):
                 await turn
         except TimeoutError:
-            raise self.give_up(ticket) from None
+            raise self.reject_timed_out(ticket) from None
         except BaseException:
-            self.forget(ticket)
+            self.cancel_queued(ticket)
             raise
 
-    def give_up(self, ticket: QueuedRequest) -> StatusError:
+    def reject_timed_out(self, ticket: QueuedRequest) -> StatusError:
         """Removes a request that was queued for too long. Returns the error for its client."""
         now_s = self._clock.monotonic_s()
-        self.leave(ticket, now_s)
-        ticket.refusal = self._refusal(ticket.flow, now_s)
+        self.release_seats(ticket, now_s)
+        ticket.refusal = self._too_many_requests_error(ticket.flow, now_s)
         return ticket.refusal
 
-    def forget(self, ticket: QueuedRequest) -> None:
+    def cancel_queued(self, ticket: QueuedRequest) -> None:
         """Removes a queued request whose client has disconnected."""
-        self.leave(ticket, self._clock.monotonic_s())
+        self.release_seats(ticket, self._clock.monotonic_s())
 
-    def leave(self, ticket: QueuedRequest, now_s: float) -> None:
+    def release_seats(self, ticket: QueuedRequest, now_s: float) -> None:
         """Frees the seats of a request that has ended, or of a watch that has sent its initial events."""
-        self.dispatcher.leave(ticket, now_s)
+        self.dispatcher.finish_request(ticket, now_s)
         if ticket.flow.level.waiting:
-            self._go_round()
+            self._schedule_dispatch()
 
-    def page(self, path: str, *, is_detailed: bool = False) -> str | None:
+    def debug_page(self, path: str, *, is_detailed: bool = False) -> str | None:
         """Returns the debug page at a path below `debug_pages.PATH`, or None."""
         began_s = self._clock.now_s() - self._clock.monotonic_s()
         return debug_pages.render(path, self.dispatcher, began_s=began_s, is_detailed=is_detailed)
 
-    def _is_alone(self) -> bool:
+    def _has_single_client(self) -> bool:
         """Whether all recent requests are from the same client."""
         return self._clock.monotonic_s() - self._flow_changed_s > _CONTENTION_WINDOW_S
 
-    def _room(self) -> int:
+    def _free_start_slots(self) -> int:
         """Returns how many more requests may start without waiting."""
         running = self.dispatcher.running
-        return _AT_ONCE - running if running < _AT_ONCE or not self._is_alone() else _ALONE - running
+        return _AT_ONCE - running if running < _AT_ONCE or not self._has_single_client() else _ALONE - running
 
-    def _go_round(self) -> None:
+    def _schedule_dispatch(self) -> None:
         """Schedules one check of the queues for the next iteration of the event loop."""
         if not self._is_turning:
             self._is_turning = True
-            asyncio.get_running_loop().call_soon(self._turn)
+            asyncio.get_running_loop().call_soon(self._dispatch_if_loop_free)
 
-    def _turn(self) -> None:
+    def _dispatch_if_loop_free(self) -> None:
         """Starts the next queued request if the event loop has time."""
-        if self.waiting and not self._pace.has_time():  # A busy server comes here several times for each request.
-            asyncio.get_running_loop().call_soon(self._turn)
+        if (
+            self.queued_count and not self._pace.has_spare_capacity()
+        ):  # A busy server comes here several times for each request.
+            asyncio.get_running_loop().call_soon(self._dispatch_if_loop_free)
             return
         self._is_turning = False
-        if not self.waiting:
+        if not self.queued_count:
             return
-        for _ in range(max(1, self._room() if self._is_alone() else 1)):
-            if not self._begin_next():
+        for _ in range(max(1, self._free_start_slots() if self._has_single_client() else 1)):
+            if not self._start_next_request():
                 return  # No level has free seats; the next request that ends checks again.
-        self._go_round()
+        self._schedule_dispatch()
 
-    def _begin_next(self) -> bool:
+    def _start_next_request(self) -> bool:
         self._turns += 1
         ticket = None
         if not self._refused or self._turns % _REFUSED_EVERY:
-            ticket = self.dispatcher.next(self._clock.monotonic_s())
+            ticket = self.dispatcher.dispatch_next(self._clock.monotonic_s())
         if ticket is None and self._refused:
             ticket = self._refused.popleft()
         if ticket:
             ticket.begin()
         return ticket is not None
 
-    def _refusal(self, flow: Flow, now_s: float) -> StatusError:
-        patience = self._patience.setdefault(flow.level.name, RetryAfter())
-        return too_many_requests(patience.refuse(now_s))
+    def _too_many_requests_error(self, flow: Flow, now_s: float) -> StatusError:
+        patience = self._patience.setdefault(flow.level.name, AdaptiveRetryAfter())
+        return too_many_requests(patience.record_rejection(now_s))
 
-    def _width(self, flow: Flow, request: Request) -> int:
+    def _estimate_seats(self, flow: Flow, request: Request) -> int:
         resource = self._served.find(request.group, request.version, request.resource)
         if resource is None or not resource.is_stored:
             return 1
         try:
-            entries = self._cache.kind(resource).entries
+            entries = self._cache.kind_cache(resource).entries
         except StatusError:  # The CustomResourceDefinition was deleted.
             return 1
         sizes = [len(entry.body) for entry in itertools.islice(entries.values(), _SAMPLED)]
         average = sum(sizes) / len(sizes) if sizes else 0.0
-        return work_estimate.seats_of(request, objects=len(entries), object_bytes=average, most=flow.level.seats_max)
+        return work_estimate.estimate_seats(
+            request, objects=len(entries), object_bytes=average, most=flow.level.seats_max
+        )
 
-    def _apply_schema(self, after: CachedObject | None, before: CachedObject | None) -> None:
+    def _apply_flow_schema(self, after: CachedObject | None, before: CachedObject | None) -> None:
         self._is_new = True
         if after:
-            self._schemas[after.name] = of_document(_decode(after.body))
+            self._schemas[after.name] = matcher_from_document(_decode(after.body))
         elif before:
             self._schemas.pop(before.name, None)
 
-    def _apply_level(self, after: CachedObject | None, before: CachedObject | None) -> None:
+    def _apply_priority_level(self, after: CachedObject | None, before: CachedObject | None) -> None:
         self._is_new = True
         if after:
             self._levels[after.name] = _decode(after.body)
         elif before:
             self._levels.pop(before.name, None)
 
-    def _configure(self) -> None:
+    def _configure_dispatcher(self) -> None:
         """Applies the FlowSchemas and priority levels of the API.
 
         Mandatory objects apply even while the API lacks them; in a new cluster, so do all default objects.
@@ -264,18 +272,18 @@ class FairQueueing:
         first_levels = defaults.LEVELS if is_first else defaults.MANDATORY_LEVELS
         first_schemas = defaults.SCHEMAS if is_first else defaults.MANDATORY_SCHEMAS
         levels: dict[str, Any] = first_levels | self._levels
-        schemas = {name: of_document(each) for name, each in first_schemas.items()} | self._schemas
+        schemas = {name: matcher_from_document(each) for name, each in first_schemas.items()} | self._schemas
         self.dispatcher.configure(schemas.values(), levels, self._clock.monotonic_s())
         self.changed.set()
 
 
-def _client_of(flow: Flow) -> tuple[str, str] | None:
+def _client_identity(flow: Flow) -> tuple[str, str] | None:
     """Returns what identifies the client of a flow: its name, or None for all components of the cluster."""
     is_component = flow.schema.name in defaults.COMPONENT_SCHEMAS or flow.key == _CLOUD_CONTROLLERS
     return None if is_component else flow.name
 
 
-def _wake(turn: asyncio.Future[None]) -> None:
+def _wake_waiter(turn: asyncio.Future[None]) -> None:
     if not turn.done():
         turn.set_result(None)
 
@@ -283,7 +291,7 @@ def _wake(turn: asyncio.Future[None]) -> None:
 _RETRY_AFTER_MAX_S = 32
 
 
-class RetryAfter:
+class AdaptiveRetryAfter:
     """The Retry-After delay of one priority level, adapted to its rate of rejected requests.
 
     As upstream: the delay doubles while many requests are rejected, and shrinks by a second when few are.
@@ -294,16 +302,16 @@ class RetryAfter:
         self._refused: deque[list[int]] = deque(maxlen=_RETRY_AFTER_MAX_S)  # [second, how many]
         self._raised_s = -_RETRY_AFTER_MAX_S
 
-    def refuse(self, now_s: float) -> int:
+    def record_rejection(self, now_s: float) -> int:
         """Counts a rejected request. Returns the number of seconds for its Retry-After header."""
         second = int(now_s)
         if not self._refused or self._refused[-1][0] != second:
-            self._adapt(second)
+            self._adapt_delay(second)
             self._refused.append([second, 0])
         self._refused[-1][1] += 1
         return self.retry_after_s
 
-    def _adapt(self, second: int) -> None:
+    def _adapt_delay(self, second: int) -> None:
         current_s = self.retry_after_s
         refused = sum(count for at, count in self._refused if second - at <= current_s)
         if refused >= 3 * current_s and second - self._raised_s >= current_s:

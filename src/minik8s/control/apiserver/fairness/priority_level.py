@@ -13,8 +13,8 @@ from dataclasses import dataclass, field
 
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.fairness.counters import FlowCounters
-from minik8s.control.apiserver.fairness.demand import Demand
 from minik8s.control.apiserver.fairness.flow_schema import FlowSchemaMatcher
+from minik8s.control.apiserver.fairness.seat_demand import SeatDemandTracker
 from minik8s.control.apiserver.fairness.seat_shares import SeatBounds
 from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.resource import Document
@@ -44,7 +44,7 @@ class PriorityLevel:
         self.limit = 0  # seats at present
         self.in_use = 0  # seats
         self.waiting = 0  # requests
-        self.demand = Demand(now_s)
+        self.demand = SeatDemandTracker(now_s)
         self.progress = 0.0  # seats used, relative to its size: the level with the least is next
         self._queues: dict[int, Queue] = {}
         self._start = 0.0  # virtual start of the last dispatched request
@@ -67,7 +67,7 @@ class PriorityLevel:
         nominal = self.bounds.nominal
         return max(1, min(-(-nominal * _PERCENT_MAX // 100), nominal // self.hand_size))
 
-    def has_room(self, seats: int) -> bool:
+    def has_free_seats(self, seats: int) -> bool:
         """Whether a request may run now. A request with more seats than the level has runs alone."""
         return self.in_use + seats <= self.limit or (not self.in_use and self.limit > 0) or self.is_exempt
 
@@ -87,13 +87,13 @@ class PriorityLevel:
         self.waiting += 1
         return True
 
-    def first(self) -> "QueuedRequest":
+    def peek_next(self) -> "QueuedRequest":
         """Returns the next request without removing it from its queue."""
-        return self._next().waiting[0]
+        return self._next_queue().waiting[0]
 
     def dequeue(self) -> "QueuedRequest":
         """Removes the next request from its queue and returns it."""
-        queue = self._next()
+        queue = self._next_queue()
         ticket = queue.waiting[0]
         self._start = max(self._start, queue.start)
         queue.start += ticket.cost
@@ -115,11 +115,11 @@ class PriorityLevel:
         if not self.waiting:
             self._left.clear()
 
-    def in_queues(self) -> dict[int, tuple["QueuedRequest", ...]]:
+    def requests_by_queue(self) -> dict[int, tuple["QueuedRequest", ...]]:
         """Returns the queued requests by queue number."""
         return {number: tuple(queue.waiting) for number, queue in self._queues.items()}
 
-    def _next(self) -> Queue:
+    def _next_queue(self) -> Queue:
         return min(self._queues.values(), key=lambda queue: queue.start + queue.waiting[0].cost)
 
 

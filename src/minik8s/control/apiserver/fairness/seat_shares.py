@@ -8,7 +8,7 @@ import math
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from minik8s.control.apiserver.fairness.demand import Demand
+from minik8s.control.apiserver.fairness.seat_demand import SeatDemandTracker
 from minik8s.control.apiserver.resource import Document
 
 
@@ -20,7 +20,7 @@ class SeatBounds(NamedTuple):
     most: int = 0  # including all seats that it may borrow
 
 
-def bounds_of(specs: Mapping[str, Document], total: int) -> dict[str, SeatBounds]:
+def seat_bounds_by_level(specs: Mapping[str, Document], total: int) -> dict[str, SeatBounds]:
     """Returns the bounds of each level, from the specs of PriorityLevelConfigurations."""
     parts = {name: spec.get("limited") or spec.get("exempt") or {} for name, spec in specs.items()}
     shares = {name: part.get("nominalConcurrencyShares") or 0 for name, part in parts.items()}
@@ -29,12 +29,16 @@ def bounds_of(specs: Mapping[str, Document], total: int) -> dict[str, SeatBounds
     for name, part in parts.items():
         nominal = math.ceil(total * shares[name] / every) if every else 0
         borrowed = part.get("borrowingLimitPercent")
-        most = nominal + (total if borrowed is None else _percent(nominal, borrowed))
-        bounds[name] = SeatBounds(nominal, nominal - _percent(nominal, part.get("lendablePercent") or 0), most)
+        most = nominal + (total if borrowed is None else _rounded_percent_of(nominal, borrowed))
+        bounds[name] = SeatBounds(
+            nominal, nominal - _rounded_percent_of(nominal, part.get("lendablePercent") or 0), most
+        )
     return bounds
 
 
-def current(bounds: Mapping[str, SeatBounds], demands: Mapping[str, Demand], exempt: str) -> dict[str, int]:
+def allocate_seats(
+    bounds: Mapping[str, SeatBounds], demands: Mapping[str, SeatDemandTracker], exempt: str
+) -> dict[str, int]:
     """Returns the seats of each level for the next period, based on its demand in the last one."""
     total = sum(each.nominal for each in bounds.values())
     seats = {exempt: max(bounds[exempt].least, demands[exempt].highest)} if exempt in bounds else {}
@@ -46,13 +50,13 @@ def current(bounds: Mapping[str, SeatBounds], demands: Mapping[str, Demand], exe
         return seats | dict(zip(names, least, strict=True))
     if left <= sum(needed):
         part = (left - sum(least)) / (sum(needed) - sum(least))
-        assigned = [low + _rounded(part * (need - low)) for low, need in zip(least, needed, strict=True)]
+        assigned = [low + _round_half_up(part * (need - low)) for low, need in zip(least, needed, strict=True)]
         return seats | dict(zip(names, assigned, strict=True))
     seat_demands = [
         SeatDemand(need, max(need, demands[name].smoothed), bounds[name].most)
         for name, need in zip(names, needed, strict=True)
     ]
-    return seats | dict(zip(names, map(_rounded, divide(total, seat_demands)), strict=True))
+    return seats | dict(zip(names, map(_round_half_up, divide_seats(total, seat_demands)), strict=True))
 
 
 class SeatDemand(NamedTuple):
@@ -63,31 +67,31 @@ class SeatDemand(NamedTuple):
     most: float
 
 
-def divide(total: float, demands: Sequence[SeatDemand]) -> list[float]:
+def divide_seats(total: float, demands: Sequence[SeatDemand]) -> list[float]:
     """Divides `total`: each gets the same fraction of its target, within its bounds, as far as possible."""
-    low, high = 0.0, max((demand.most / _target(demand) for demand in demands), default=0.0)
+    low, high = 0.0, max((demand.most / _target_seats(demand) for demand in demands), default=0.0)
     for _ in range(_HALVINGS):
         part = (low + high) / 2
-        if sum(_share_of(demand, part) for demand in demands) < total:
+        if sum(_bounded_share(demand, part) for demand in demands) < total:
             low = part
         else:
             high = part
-    return [_share_of(demand, high) for demand in demands]
+    return [_bounded_share(demand, high) for demand in demands]
 
 
-def _share_of(demand: SeatDemand, part: float) -> float:
-    return min(max(part * _target(demand), demand.least), demand.most)
+def _bounded_share(demand: SeatDemand, part: float) -> float:
+    return min(max(part * _target_seats(demand), demand.least), demand.most)
 
 
-def _target(demand: SeatDemand) -> float:
+def _target_seats(demand: SeatDemand) -> float:
     return max(demand.target, _TARGET_MIN)
 
 
-def _percent(of: int, percent: int) -> int:
-    return _rounded(of * percent / 100)
+def _rounded_percent_of(of: int, percent: int) -> int:
+    return _round_half_up(of * percent / 100)
 
 
-def _rounded(number: float) -> int:
+def _round_half_up(number: float) -> int:
     """Rounds half up, as Go does."""
     return math.floor(number + 0.5)
 

@@ -13,7 +13,7 @@ _SEAT_BYTES = 100_000
 _CACHED_BYTES_MAX = 1_000_000  # responses from the cache are sent in chunks
 
 
-def is_wide(request: Request) -> bool:
+def needs_seat_estimate(request: Request) -> bool:
     """Whether the number of seats of a request depends on the stored objects."""
     if request.name or ("fieldSelector" in request.query and "metadata.name=" in request.query["fieldSelector"]):
         return False
@@ -22,7 +22,7 @@ def is_wide(request: Request) -> bool:
     return request.query.get("sendInitialEvents") == "true" or request.query.get("resourceVersion", "") in ("", "0")
 
 
-def seats_of(request: Request, *, objects: int, object_bytes: float, most: int) -> int:
+def estimate_seats(request: Request, *, objects: int, object_bytes: float, most: int) -> int:
     """Returns the seats of a list or watch, given the number of `objects` of its kind and their average size.
 
     `most` is the limit of the priority level.

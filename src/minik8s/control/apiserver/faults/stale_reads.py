@@ -8,16 +8,16 @@ from msgspec.structs import replace
 from minik8s.api import errors
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.request import Request, Response, WatchEvent
-from minik8s.control.apiserver.handler import Handler
-from minik8s.control.apiserver.reads.converted import ConvertedWatcher
+from minik8s.control.apiserver.handler import UserRequestHandler
 from minik8s.control.apiserver.reads.reader import INITIAL_EVENTS_END
+from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher, bookmark_event
 
 _NOT_FOR_LISTS = ("allowWatchBookmarks", "sendInitialEvents", "timeoutSeconds", "watch")
 _INITIAL = ("sendInitialEvents", "resourceVersionMatch")
 
 
-class _Items(msgspec.Struct):
+class _RawListItems(msgspec.Struct):
     """The objects of a list, each as JSON."""
 
     kind: str
@@ -25,22 +25,26 @@ class _Items(msgspec.Struct):
     items: list[msgspec.Raw]
 
 
-async def read(handler: Handler, request: Request, fault: Fault) -> Response:
+async def serve_stale_read(handler: UserRequestHandler, request: Request, fault: Fault) -> Response:
     """Returns the response to a get or list at the revision of the fault. Raises StatusError."""
     if request.verb == "list":
-        return await handler.call(_exact(request, fault))
-    await handler.resolve(request)  # Raises StatusError if the user may not read the object.
-    listed = _decode((await handler.call(replace(_exact(request, fault), verb="list"))).body)
+        return await handler.call(_request_at_fault_revision(request, fault))
+    await handler.authorize_and_resolve(request)  # Raises StatusError if the user may not read the object.
+    listed = _decode_list_items(
+        (await handler.call(replace(_request_at_fault_revision(request, fault), verb="list"))).body
+    )
     if not listed.items:
         raise errors.not_found(request.resource, request.group, request.name)
     kind = {"kind": listed.kind.removesuffix("List"), "apiVersion": listed.apiVersion}
     return Response(msgspec.json.encode(kind | msgspec.json.decode(listed.items[0])), fault.revision)
 
 
-async def watch(handler: Handler, request: Request, fault: Fault) -> "StaleWatcher":
+async def open_stale_watch(handler: UserRequestHandler, request: Request, fault: Fault) -> "StaleWatcher":
     """Opens a watch that begins with the objects at the revision of the fault. Raises StatusError."""
     query = {name: value for name, value in request.query.items() if name not in _NOT_FOR_LISTS}
-    listed = _decode((await handler.call(replace(_exact(request, fault, query), verb="list"))).body)
+    listed = _decode_list_items(
+        (await handler.call(replace(_request_at_fault_revision(request, fault, query), verb="list"))).body
+    )
     kind = listed.kind.removesuffix("List")
     initial = [WatchEvent("ADDED", bytes(item), fault.revision) for item in listed.items]
     if request.query.get("allowWatchBookmarks") == "true":
@@ -53,7 +57,7 @@ async def watch(handler: Handler, request: Request, fault: Fault) -> "StaleWatch
 class StaleWatcher:
     """A watch that delivers old objects first, and then all changes since."""
 
-    def __init__(self, initial: list[WatchEvent], watcher: Watcher | ConvertedWatcher) -> None:
+    def __init__(self, initial: list[WatchEvent], watcher: Watcher | VersionConvertingWatcher) -> None:
         self._initial = initial
         self._watcher = watcher
         self.close = watcher.close
@@ -65,10 +69,10 @@ class StaleWatcher:
             yield events
 
 
-def _exact(request: Request, fault: Fault, query: dict[str, str] | None = None) -> Request:
+def _request_at_fault_revision(request: Request, fault: Fault, query: dict[str, str] | None = None) -> Request:
     exact = {"resourceVersion": str(fault.revision), "resourceVersionMatch": "Exact"}
     return replace(request, query={**(request.query if query is None else query), **exact})
 
 
-def _decode(body: bytes) -> _Items:
-    return msgspec.json.decode(body, type=_Items)
+def _decode_list_items(body: bytes) -> _RawListItems:
+    return msgspec.json.decode(body, type=_RawListItems)

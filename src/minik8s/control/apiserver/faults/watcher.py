@@ -10,11 +10,11 @@ from minik8s.api import errors
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.request import WatchEvent
 from minik8s.control.apiserver.faults.stale_reads import StaleWatcher
-from minik8s.control.apiserver.reads.converted import ConvertedWatcher
+from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher
 
 
-def newest(events: Sequence[WatchEvent]) -> list[WatchEvent]:
+def last_event_per_object(events: Sequence[WatchEvent]) -> list[WatchEvent]:
     """Returns what a client sees of these events if it only learns the last state of each object."""
     seen: dict[str, WatchEvent] = {}
     for event in events:
@@ -28,10 +28,10 @@ def newest(events: Sequence[WatchEvent]) -> list[WatchEvent]:
     return [*seen.values()]
 
 
-class FaultyWatcher:
+class FaultInjectingWatcher:
     """Wraps a Watcher and injects faults into its events."""
 
-    def __init__(self, watcher: Watcher | ConvertedWatcher | StaleWatcher, faults: Sequence[Fault]) -> None:
+    def __init__(self, watcher: Watcher | VersionConvertingWatcher | StaleWatcher, faults: Sequence[Fault]) -> None:
         self._watcher = watcher
         self._delay_s = sum(fault.delay_s for fault in faults if fault.kind in ("watch-slow", "watch-skipped"))
         self._skips = any(fault.kind == "watch-skipped" for fault in faults)
@@ -48,7 +48,7 @@ class FaultyWatcher:
                 if self._delay_s:
                     await sleep(self._delay_s)
                 if self._skips:
-                    events = newest(events)
+                    events = last_event_per_object(events)
                 changes = [event for event in events for _ in range(1 if event.type == "BOOKMARK" else self._copies)]
                 yield changes[:left]
                 if left is not None:

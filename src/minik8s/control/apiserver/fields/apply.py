@@ -13,19 +13,19 @@ from msgspec.structs import replace
 
 from minik8s.api import errors
 from minik8s.api.errors import Cause, StatusError
-from minik8s.control.apiserver.fields import field_set, managed_fields, typed
-from minik8s.control.apiserver.fields.field_set import FieldSet, difference, intersection, union, without
-from minik8s.control.apiserver.fields.managed_fields import Changes, Entry, FieldContext, FieldManager
+from minik8s.control.apiserver.fields import field_set, managed_fields, typed_values
+from minik8s.control.apiserver.fields.field_set import FieldSet, difference, intersection, recursive_difference, union
+from minik8s.control.apiserver.fields.managed_fields import ChangedFields, Entry, FieldManager, FieldTrackingRules
 from minik8s.control.apiserver.fields.topology import MissingListKey
 from minik8s.control.apiserver.resource import Document
-from minik8s.kit.data import tree
+from minik8s.kit.data import json_tree
 
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _BEFORE_FIRST = "before-first-apply"
 _ANNOTATIONS_BYTES_MAX = 256 * 1024
 
 
-class _Conflict(Exception):
+class _ApplyConflict(Exception):
     """An apply would change fields that other managers own."""
 
     def __init__(self, taken: list[tuple[Entry, FieldSet]]) -> None:
@@ -38,7 +38,7 @@ def apply(
     live: Document | None,
     config: Document,
     writer: FieldManager,
-    terms: FieldContext,
+    terms: FieldTrackingRules,
     *,
     force: bool,
     now: str,
@@ -48,7 +48,7 @@ def apply(
 
     Conflicts are reported in the version `told_version`, if that is not the version of the entries.
 
-    Both results may share data with the arguments. Raises StatusError BadRequest or Conflict, and one without a reason
+    Both results may share data with the arguments. Raises StatusError InvalidCsr or Conflict, and one without a reason
     if the configuration does not match the schema of its kind.
     """
     if config.get("apiVersion") != writer.api_version:
@@ -60,20 +60,22 @@ def apply(
         raise errors.bad_request("metadata.managedFields must be nil")
     here = terms.beginning if live is None else live
     try:
-        config_fields = typed.field_set(terms.topology, config)
+        config_fields = typed_values.to_field_set(terms.topology, config)
         if live is not None and not entries:
             # As upstream: fields without a recorded manager get a default one.
             first = FieldManager(_BEFORE_FIRST, managed_fields.UPDATE, writer.api_version)
-            entries = managed_fields.after_update([], None, live, first, terms, "")
+            entries = managed_fields.entries_after_update([], None, live, first, terms, "")
         try:
-            merged, entries = _applied(entries, here, config, config_fields, writer, terms, force, now)
-        except _Conflict as conflict:
-            if writer.manager != "kubectl" or (left := _unexplained(conflict, live, terms)):
-                raise _refusal(left if writer.manager == "kubectl" else conflict.taken, told_version) from None
-            merged, entries = _applied(entries, here, config, config_fields, writer, terms, True, now)
-    except typed.SchemaMismatch as error:
+            merged, entries = _merge_configuration(entries, here, config, config_fields, writer, terms, force, now)
+        except _ApplyConflict as conflict:
+            if writer.manager != "kubectl" or (left := _without_last_applied(conflict, live, terms)):
+                raise _conflict_error(left if writer.manager == "kubectl" else conflict.taken, told_version) from None
+            merged, entries = _merge_configuration(entries, here, config, config_fields, writer, terms, True, now)
+    except typed_values.SchemaMismatch as error:
         # As upstream: 500, without a reason.
-        raise StatusError("", f"failed to create typed patch object ({_named(config)}): {error}", code=500) from None
+        raise StatusError(
+            "", f"failed to create typed patch object ({_describe_object(config)}): {error}", code=500
+        ) from None
     except MissingListKey as error:
         raise StatusError("", f"failed to create typed live object: {error}", code=500) from None
     if writer.manager == "kubectl":
@@ -81,39 +83,41 @@ def apply(
     return merged, entries
 
 
-def _applied(
+def _merge_configuration(
     entries: list[Entry],
     live: Document,
     config: Document,
     config_fields: FieldSet,
     writer: FieldManager,
-    terms: FieldContext,
+    terms: FieldTrackingRules,
     force: bool,
     now: str,
 ) -> tuple[Document, list[Entry]]:
-    config_fields = without(config_fields, terms.ignored)
-    mine = next((entry for entry in entries if writer.owns(entry)), None)
+    config_fields = recursive_difference(config_fields, terms.ignored)
+    mine = next((entry for entry in entries if writer.owns_entry(entry)), None)
     other_entries = [entry for entry in entries if entry is not mine]
     before = mine["fieldsV1"] if mine else None
     if before == config_fields:
         config_fields = before  # Most applies have the same fields as the last one, which are already sorted.
-    merged: Document = typed.merge(terms.topology, live, config)
+    merged: Document = typed_values.merge(terms.topology, live, config)
     if mine and config_fields is not before and difference(mine["fieldsV1"], config_fields):
-        last, *others = (_translated(entry, merged, writer, terms) for entry in (mine, *other_entries))
-        merged = _pruned(merged, last, config_fields, others, terms)
-    changes = Changes(terms, live, merged, writer.api_version)
-    if not force and (taken := _taken(other_entries, changes)):
-        raise _Conflict(taken)
-    kept = managed_fields.shrunk(other_entries, changes)
+        last, *others = (_fields_in_request_version(entry, merged, writer, terms) for entry in (mine, *other_entries))
+        merged = _prune_abandoned_fields(merged, last, config_fields, others, terms)
+    changes = ChangedFields(terms, live, merged, writer.api_version)
+    if not force and (taken := _conflicting_fields(other_entries, changes)):
+        raise _ApplyConflict(taken)
+    kept = managed_fields.remove_changed_fields(other_entries, changes)
     is_same = mine is not None and config_fields is before and mine["apiVersion"] == writer.api_version
-    if mine and is_same and not changes.own and tree.is_same(merged, live):  # `changes` takes 1 for true.
+    if mine and is_same and not changes.own and json_tree.is_same_json(merged, live):  # `changes` takes 1 for true.
         return live, entries
     if config_fields:
-        kept.append(writer.entry(config_fields, now, before))
-    return merged, managed_fields.ordered(kept)
+        kept.append(writer.make_entry(config_fields, now, before))
+    return merged, managed_fields.sort_entries(kept)
 
 
-def _translated(entry: Entry, merged: Document, writer: FieldManager, terms: FieldContext) -> FieldSet:
+def _fields_in_request_version(
+    entry: Entry, merged: Document, writer: FieldManager, terms: FieldTrackingRules
+) -> FieldSet:
     """Returns the fields of an entry in the requested version.
 
     Those are the fields that change if the entry's fields are removed in its own version. The metadata is the same in
@@ -128,16 +132,16 @@ def _translated(entry: Entry, merged: Document, writer: FieldManager, terms: Fie
     if topology is terms.topology:
         return fields
     own_metadata = {name: below for name, below in fields.items() if name == "f:metadata"}
-    others = typed.with_objects(topology, difference(fields, own_metadata))
-    left = typed.remove(topology, document, others) or {}
+    others = typed_values.with_parent_fields(topology, difference(fields, own_metadata))
+    left = typed_values.remove_fields(topology, document, others) or {}
     changes = terms.topology.compare(merged, terms.restore(left, entry["apiVersion"]))
     assert changes
     changed = union(changes.removed, changes.modified)
     return {name: below for name, below in changed.items() if name != "f:metadata"} | own_metadata
 
 
-def _pruned(
-    merged: Document, last: FieldSet, config_fields: FieldSet, others: list[FieldSet], terms: FieldContext
+def _prune_abandoned_fields(
+    merged: Document, last: FieldSet, config_fields: FieldSet, others: list[FieldSet], terms: FieldTrackingRules
 ) -> Document:
     """Removes the fields that the manager gave up and that no other manager owns."""
     topology = terms.topology
@@ -146,34 +150,40 @@ def _pruned(
         owned = union(owned, fields)
 
     def has(document: Document) -> FieldSet:
-        fields = typed.with_objects(topology, typed.field_set(topology, document, strict=False))
+        fields = typed_values.with_parent_fields(topology, typed_values.to_field_set(topology, document, strict=False))
         return union(fields, {"f:metadata": {}})  # Metadata always has a name, which has no owner.
 
-    last, owned, all_fields = typed.with_objects(topology, last), typed.with_objects(topology, owned), has(merged)
-    pruned = typed.remove(topology, merged, last) or {}
-    pruned = typed.remove(topology, merged, difference(all_fields, union(has(pruned), owned))) or {}
-    return typed.remove(topology, merged, intersection(difference(all_fields, has(pruned)), last)) or {}
+    last, owned, all_fields = (
+        typed_values.with_parent_fields(topology, last),
+        typed_values.with_parent_fields(topology, owned),
+        has(merged),
+    )
+    pruned = typed_values.remove_fields(topology, merged, last) or {}
+    pruned = typed_values.remove_fields(topology, merged, difference(all_fields, union(has(pruned), owned))) or {}
+    return typed_values.remove_fields(topology, merged, intersection(difference(all_fields, has(pruned)), last)) or {}
 
 
-def _taken(other_entries: list[Entry], changes: Changes) -> list[tuple[Entry, FieldSet]]:
+def _conflicting_fields(other_entries: list[Entry], changes: ChangedFields) -> list[tuple[Entry, FieldSet]]:
     """Returns which fields of each other manager the changes affect."""
     taken = []
     for entry in other_entries:
-        if (at := changes.at(entry["apiVersion"])) and (
+        if (at := changes.in_version(entry["apiVersion"])) and (
             fields := intersection(entry["fieldsV1"], union(at.modified, at.added))
         ):
             taken.append((entry, fields))
     return taken
 
 
-def _unexplained(conflict: _Conflict, live: Document | None, terms: FieldContext) -> list[tuple[Entry, FieldSet]]:
+def _without_last_applied(
+    conflict: _ApplyConflict, live: Document | None, terms: FieldTrackingRules
+) -> list[tuple[Entry, FieldSet]]:
     """Returns the conflicts, without those with the user's own client-side applies (by the last-applied annotation)."""
     allowed = _last_applied_fields(live, terms) if live else {}
     left = [(entry, difference(fields, allowed)) for entry, fields in conflict.taken]
     return [(entry, fields) for entry, fields in left if fields]
 
 
-def _last_applied_fields(live: Document, terms: FieldContext) -> FieldSet:
+def _last_applied_fields(live: Document, terms: FieldTrackingRules) -> FieldSet:
     """Returns the fields that kubectl last applied client-side, and that have not changed since."""
     text = live["metadata"].get("annotations", {}).get(LAST_APPLIED)
     try:
@@ -181,9 +191,9 @@ def _last_applied_fields(live: Document, terms: FieldContext) -> FieldSet:
         if not isinstance(applied, dict):
             return {}
         applied.setdefault("metadata", {})
-        fields = typed.field_set(terms.topology, applied)
-        changes = Changes(replace(terms, ignored={}), applied, live, "")
-    except (ValueError, RecursionError, typed.SchemaMismatch, MissingListKey):
+        fields = typed_values.to_field_set(terms.topology, applied)
+        changes = ChangedFields(replace(terms, ignored={}), applied, live, "")
+    except (ValueError, RecursionError, typed_values.SchemaMismatch, MissingListKey):
         return {}
     for gone in (changes.own.modified, changes.own.added, changes.own.removed):
         fields = difference(fields, gone)
@@ -206,19 +216,19 @@ def _with_last_applied(merged: Document, config: Document) -> Document:
     return merged | {"metadata": metadata}
 
 
-def _named(config: Document) -> str:
+def _describe_object(config: Document) -> str:
     metadata = config["metadata"]
     name = f"{metadata.get('namespace') or ''}/{metadata.get('name') or ''}"
     api_version = config["apiVersion"] if "/" in config["apiVersion"] else "/" + config["apiVersion"]
     return f"{name}; {api_version}, Kind={config.get('kind', '')}"
 
 
-def _refusal(taken: list[tuple[Entry, FieldSet]], reported_version: str) -> StatusError:
+def _conflict_error(taken: list[tuple[Entry, FieldSet]], reported_version: str) -> StatusError:
     """Returns the 409 Conflict error with upstream's message, to which kubectl adds advice."""
     listed = [
-        (_shown(entry, reported_version or entry["apiVersion"]), path)
+        (_describe_manager(entry, reported_version or entry["apiVersion"]), path)
         for entry, fields in taken
-        for path in sorted(field_set.paths(fields))
+        for path in sorted(field_set.member_paths(fields))
     ]
     causes = [Cause("FieldManagerConflict", f"conflict with {manager}", path) for manager, path in listed]
     if len(listed) == 1:
@@ -233,7 +243,7 @@ def _refusal(taken: list[tuple[Entry, FieldSet]], reported_version: str) -> Stat
     return error
 
 
-def _shown(entry: Entry, api_version: str) -> Any:
+def _describe_manager(entry: Entry, api_version: str) -> Any:
     manager = json.dumps(entry["manager"], ensure_ascii=False)
     if entry.get("subresource"):
         manager += f" with subresource {json.dumps(entry['subresource'])}"

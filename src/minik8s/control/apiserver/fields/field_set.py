@@ -53,18 +53,18 @@ def difference(left: FieldSet, right: FieldSet) -> FieldSet:
         theirs = right.get(element)
         if theirs is None:
             rest[element] = ours
-        elif element != SELF and (kept := _subtract(ours, theirs)) is not None:
+        elif element != SELF and (kept := _subtract_subtree(ours, theirs)) is not None:
             rest[element] = kept
     return rest
 
 
-def _subtract(ours: FieldSet, theirs: FieldSet) -> FieldSet | None:
+def _subtract_subtree(ours: FieldSet, theirs: FieldSet) -> FieldSet | None:
     """Does the same below the root, where `{}` is a member. Returns None if nothing is left."""
     if not ours:
         return None if not theirs or SELF in theirs else ours
     if not theirs:
         return {element: below for element, below in ours.items() if element != SELF} or None
-    return _tidy(difference(ours, theirs))
+    return _normalize_subtree(difference(ours, theirs))
 
 
 def intersection(left: FieldSet, right: FieldSet) -> FieldSet:
@@ -77,13 +77,13 @@ def intersection(left: FieldSet, right: FieldSet) -> FieldSet:
         if not ours or not theirs:
             common: FieldSet | None = {} if (not ours or SELF in ours) and (not theirs or SELF in theirs) else None
         else:
-            common = _tidy(intersection(ours, theirs))
+            common = _normalize_subtree(intersection(ours, theirs))
         if common is not None:
             both[element] = common
     return both
 
 
-def without(left: FieldSet, right: FieldSet) -> FieldSet:
+def recursive_difference(left: FieldSet, right: FieldSet) -> FieldSet:
     """Returns the fields of `left` that are neither in `right` nor below a member of it."""
     rest = {}
     for element, ours in left.items():
@@ -91,20 +91,20 @@ def without(left: FieldSet, right: FieldSet) -> FieldSet:
         if theirs is None:
             rest[element] = ours
         elif theirs and SELF not in theirs:
-            kept = _tidy(without(ours, theirs)) if ours else ours
+            kept = _normalize_subtree(recursive_difference(ours, theirs)) if ours else ours
             if kept is not None:
                 rest[element] = kept
     return rest
 
 
-def _tidy(below: FieldSet) -> FieldSet | None:
+def _normalize_subtree(below: FieldSet) -> FieldSet | None:
     """Normalizes a subtree: a lone `.` becomes `{}`, and an empty subtree None."""
     if not below:
         return None
     return {} if len(below) == 1 and SELF in below else below
 
 
-def ordered(fields: FieldSet, previous: FieldSet | None = None) -> FieldSet:
+def sort_fields(fields: FieldSet, previous: FieldSet | None = None) -> FieldSet:
     """Sorts a set in upstream's order: names, keys, values.
 
     `previous` and its subtrees are already sorted.
@@ -113,13 +113,13 @@ def ordered(fields: FieldSet, previous: FieldSet | None = None) -> FieldSet:
         return fields
     elements = sorted(fields)
     if elements and elements[-1][0] in "kv" and any(map(_has_number, elements)):
-        elements.sort(key=_order)
+        elements.sort(key=_element_sort_key)
     sorted_fields = {}
     for element in elements:
         below = fields[element]
         if below:
             before = previous.get(element) if previous else None
-            below = below if below is before else ordered(below, before)
+            below = below if below is before else sort_fields(below, before)
         sorted_fields[element] = below
     return sorted_fields
 
@@ -127,7 +127,7 @@ def ordered(fields: FieldSet, previous: FieldSet | None = None) -> FieldSet:
 _has_number = re.compile(r"v:[-\d]|k:.*\":[-\d]").match  # Numbers must not be sorted as text.
 
 
-def _order(element: str) -> tuple[Any, ...]:
+def _element_sort_key(element: str) -> tuple[Any, ...]:
     kind, _, text = element.partition(":")
     if kind not in ("k", "v"):
         return (kind, text)
@@ -139,12 +139,14 @@ def _order(element: str) -> tuple[Any, ...]:
 _KINDS = {float: 0, int: 0, str: 1, bool: 2}  # numbers before strings before booleans, as upstream compares values
 
 
-def is_sound(fields: Any) -> bool:
+def is_valid_field_set(fields: Any) -> bool:
     """Whether decoded JSON is a valid set of fields."""
-    return isinstance(fields, dict) and all(_is_element(key) and is_sound(below) for key, below in fields.items())
+    return isinstance(fields, dict) and all(
+        _is_path_element(key) and is_valid_field_set(below) for key, below in fields.items()
+    )
 
 
-def _is_element(text: str) -> bool:
+def _is_path_element(text: str) -> bool:
     kind, colon, rest = text.partition(":")
     if not colon or kind == "f":
         return text == SELF or kind == "f"
@@ -160,20 +162,20 @@ def _is_element(text: str) -> bool:
     return kind == "v" and not isinstance(value, dict | list)
 
 
-def paths(fields: FieldSet, prefix: str = "") -> Iterator[str]:
+def member_paths(fields: FieldSet, prefix: str = "") -> Iterator[str]:
     """Returns the members as upstream formats paths: `.spec.containers[name="web"].image`."""
     for element, below in fields.items():
         if element == SELF:
             yield prefix
             continue
-        path = prefix + path_of(element)
+        path = prefix + format_path_element(element)
         if below:
-            yield from paths(below, path)
+            yield from member_paths(below, path)
         else:
             yield path
 
 
-def path_of(element: str) -> str:
+def format_path_element(element: str) -> str:
     """Formats one path element for messages."""
     kind, _, text = element.partition(":")
     match kind:
@@ -181,26 +183,26 @@ def path_of(element: str) -> str:
             return f".{text}"
         case "k":
             keys = json.loads(text)
-            return "[" + ",".join(f"{name}={_json(keys[name])}" for name in sorted(keys)) + "]"
+            return "[" + ",".join(f"{name}={_encode_json(keys[name])}" for name in sorted(keys)) + "]"
         case "v":
             return f"[={text}]"
     return f"[{text}]"
 
 
-def _json(value: Any) -> str:
+def _encode_json(value: Any) -> str:
     return _encode(value).decode()
 
 
-def quoted(text: str) -> str:
+def quote_as_json(text: str) -> str:
     """Returns a string as JSON."""
-    return f'"{text}"' if text.isidentifier() else _json(text)
+    return f'"{text}"' if text.isidentifier() else _encode_json(text)
 
 
 def key_element(keys: dict[str, Any]) -> str:
     """Returns the path element of a list element with these keys."""
-    return "k:" + _json(dict(sorted(keys.items())))
+    return "k:" + _encode_json(dict(sorted(keys.items())))
 
 
 def value_element(value: Any) -> str:
     """Returns the path element of a member in a set of scalars."""
-    return "v:" + _json(value)
+    return "v:" + _encode_json(value)

@@ -11,11 +11,11 @@ from typing import Any
 import msgspec
 
 from minik8s.control.apiserver.fields import field_set
-from minik8s.control.apiserver.fields.field_set import FieldSet, difference, union, without
-from minik8s.control.apiserver.fields.topology import IDENTITY, Comparison, MissingListKey, ObjectFields
+from minik8s.control.apiserver.fields.field_set import FieldSet, difference, recursive_difference, union
+from minik8s.control.apiserver.fields.topology import IDENTITY, FieldDiff, MissingListKey, ObjectTopology
 from minik8s.control.apiserver.resource import Document
 from minik8s.kit.data.document_result_cache import DocumentResultCache
-from minik8s.kit.data.tree import is_same
+from minik8s.kit.data.json_tree import is_same_json
 
 UPDATE, APPLY = "Update", "Apply"
 UPDATERS_MAX = 10  # as upstream; fields of older updaters move to _ANCIENT
@@ -23,14 +23,14 @@ _ANCIENT = "ancient-changes"
 
 Entry = dict[str, Any]
 # Converts an object to another apiVersion: (object, topology), or None if that version is not served.
-Convert = Callable[[Document, str], tuple[Document, ObjectFields] | None]
+Convert = Callable[[Document, str], tuple[Document, ObjectTopology] | None]
 
 
 def _served_in_no_other(document: Document, api_version: str) -> None:
     """The conversion function for kinds with a single version."""
 
 
-def _same(document: Document, api_version: str) -> Document:
+def _no_conversion(document: Document, api_version: str) -> Document:
     return document
 
 
@@ -42,7 +42,7 @@ class FieldManager(msgspec.Struct, frozen=True):
     api_version: str
     subresource: str = ""
 
-    def owns(self, entry: Entry) -> bool:
+    def owns_entry(self, entry: Entry) -> bool:
         """Whether an entry belongs to this manager. For server-side apply, the version does not matter."""
         return (
             entry["manager"] == self.manager
@@ -51,7 +51,7 @@ class FieldManager(msgspec.Struct, frozen=True):
             and (self.operation == APPLY or entry["apiVersion"] == self.api_version)
         )
 
-    def entry(self, fields: FieldSet, now: str | None, before: FieldSet | None = None) -> Entry:
+    def make_entry(self, fields: FieldSet, now: str | None, before: FieldSet | None = None) -> Entry:
         """Returns a new entry.
 
         `before` has the fields of the previous one. As upstream, entries of `scale` have no time.
@@ -59,34 +59,34 @@ class FieldManager(msgspec.Struct, frozen=True):
         entry: Entry = {"manager": self.manager, "operation": self.operation, "apiVersion": self.api_version}
         if now and self.subresource != "scale":
             entry["time"] = now
-        entry |= {"fieldsType": "FieldsV1", "fieldsV1": field_set.ordered(fields, before)}
+        entry |= {"fieldsType": "FieldsV1", "fieldsV1": field_set.sort_fields(fields, before)}
         if self.subresource:
             entry["subresource"] = self.subresource
         return entry
 
 
-class FieldContext(msgspec.Struct, frozen=True):
+class FieldTrackingRules(msgspec.Struct, frozen=True):
     """How to track the fields of a kind: its topology, fields that a write cannot change, and other versions."""
 
-    topology: ObjectFields
+    topology: ObjectTopology
     beginning: Document  # the initial content of the object
     ignored: FieldSet = msgspec.field(default_factory=dict)  # resetFields, as upstream calls them
     convert: Convert = _served_in_no_other
-    restore: Callable[[Document, str], Document] = _same  # converts an object back from another apiVersion
+    restore: Callable[[Document, str], Document] = _no_conversion  # converts an object back from another apiVersion
 
 
-class Changes:
+class ChangedFields:
     """The fields that a write changed, computed for each API version that managedFields entries use."""
 
-    def __init__(self, terms: FieldContext, old: Document, new: Document, api_version: str) -> None:
+    def __init__(self, terms: FieldTrackingRules, old: Document, new: Document, api_version: str) -> None:
         """Raises topology.Unkeyed."""
         self._terms = terms
         self._old = old
         self._new = new
         self.own = self._compare(terms.topology, old, new)
-        self._versions: dict[str, Comparison | None] = {api_version: self.own}
+        self._versions: dict[str, FieldDiff | None] = {api_version: self.own}
 
-    def at(self, api_version: str) -> Comparison | None:
+    def in_version(self, api_version: str) -> FieldDiff | None:
         """Returns the changes in one version, or None if that version is not served any more."""
         if api_version not in self._versions:
             old, new = (self._terms.convert(document, api_version) for document in (self._old, self._new))
@@ -98,16 +98,18 @@ class Changes:
                 self._versions[api_version] = self._compare(new[1], old[0], new[0])
         return self._versions[api_version]
 
-    def _compare(self, topology: ObjectFields, old: Document, new: Document) -> Comparison:
+    def _compare(self, topology: ObjectTopology, old: Document, new: Document) -> FieldDiff:
         changes = topology.compare(old, new)
         assert changes is not None
         ignored = self._terms.ignored
-        return Comparison(
-            without(changes.added, ignored), without(changes.modified, ignored), without(changes.removed, ignored)
+        return FieldDiff(
+            recursive_difference(changes.added, ignored),
+            recursive_difference(changes.modified, ignored),
+            recursive_difference(changes.removed, ignored),
         )
 
 
-def read(value: Any) -> list[Entry] | None:
+def parse_entries(value: Any) -> list[Entry] | None:
     """Parses the managedFields of a document. Returns None if they are missing or invalid, and [] for `[{}]`: reset."""
     if value == [{}]:
         return []
@@ -118,13 +120,13 @@ def read(value: Any) -> list[Entry] | None:
             return None
         if not entry.get("apiVersion") or entry.get("fieldsType") != "FieldsV1":
             return None
-        if not field_set.is_sound(entry.get("fieldsV1") or {}):
+        if not field_set.is_valid_field_set(entry.get("fieldsV1") or {}):
             return None
     return [{"manager": "unknown", "fieldsV1": {}} | entry for entry in value]
 
 
-def after_update(
-    entries: list[Entry], old: Document | None, new: Document, writer: FieldManager, terms: FieldContext, now: str
+def entries_after_update(
+    entries: list[Entry], old: Document | None, new: Document, writer: FieldManager, terms: FieldTrackingRules, now: str
 ) -> list[Entry]:
     """Returns the entries after a create, update or patch. `old` is None for a create.
 
@@ -133,23 +135,23 @@ def after_update(
     try:
         if not entries:  # The object is new, or its fields are not tracked.
             taken = {} if old else _fields_of_new(new, terms)
-            return [writer.entry(taken, now, taken)] if taken else []
-        changes = Changes(terms, terms.beginning if old is None else old, new, writer.api_version)
+            return [writer.make_entry(taken, now, taken)] if taken else []
+        changes = ChangedFields(terms, terms.beginning if old is None else old, new, writer.api_version)
     except MissingListKey:
         return entries  # As upstream: objects with duplicate list keys are not tracked.
     if not changes.own:
         return entries
-    if writer.subresource == "scale" and shrunk(entries, changes) == entries:
+    if writer.subresource == "scale" and remove_changed_fields(entries, changes) == entries:
         return entries  # As upstream: objects without managedFields stay untracked.
-    mine = next((entry for entry in entries if writer.owns(entry)), None)
+    mine = next((entry for entry in entries if writer.owns_entry(entry)), None)
     other_entries = [entry for entry in entries if entry is not mine]
     taken = union(changes.own.added, changes.own.modified)
-    kept: list[Entry] = list(shrunk(other_entries, changes))
+    kept: list[Entry] = list(remove_changed_fields(other_entries, changes))
     before = mine["fieldsV1"] if mine else {}
     after = union(difference(before, changes.own.removed), taken)
     if after:
-        kept.append(writer.entry(after, now if taken or mine is None else mine.get("time"), before))
-    return ordered(_capped(kept))
+        kept.append(writer.make_entry(after, now if taken or mine is None else mine.get("time"), before))
+    return sort_entries(_cap_update_managers(kept))
 
 
 def keep_times_if_unchanged(new: Document, old: Document) -> None:
@@ -162,26 +164,26 @@ def keep_times_if_unchanged(new: Document, old: Document) -> None:
     if not entries or not old_entries or len(entries) != len(old_entries):
         return
     restored = new | {"metadata": new["metadata"] | {"managedFields": old_entries}}
-    if restored == old and _without_times(entries) == _without_times(old_entries) and is_same(restored, old):
+    if restored == old and _without_times(entries) == _without_times(old_entries) and is_same_json(restored, old):
         new["metadata"]["managedFields"] = old_entries
 
 
 def _without_times(entries: list[Entry]) -> list[Entry]:
     """Returns the entries without their times, in an order that does not depend on them."""
-    return ordered([entry | {"time": None} for entry in entries])
+    return sort_entries([entry | {"time": None} for entry in entries])
 
 
-def _fields_of_new(new: Document, terms: FieldContext) -> FieldSet:
+def _fields_of_new(new: Document, terms: FieldTrackingRules) -> FieldSet:
     """Returns the sorted fields that the writer of a new object owns. Raises MissingListKey."""
     if "spec" not in new:
-        return without(_fields(new, terms), terms.ignored)
+        return recursive_difference(_fields_of_new_object(new, terms), terms.ignored)
     nameless = new | {"metadata": {name: value for name, value in new["metadata"].items() if name not in IDENTITY}}
     template_key = terms.topology, tuple((new["metadata"].get("labels") or {}).items())
     fields = _known.get(nameless, template_key)
     if fields is None:
-        fields = _fields(new, terms)
+        fields = _fields_of_new_object(new, terms)
         _known.put(nameless, template_key, fields)
-    return without(fields, terms.ignored)
+    return recursive_difference(fields, terms.ignored)
 
 
 _known: DocumentResultCache[FieldSet] = (
@@ -189,26 +191,26 @@ _known: DocumentResultCache[FieldSet] = (
 )  # the fields of new objects, by their content without name and uid
 
 
-def _fields(new: Document, terms: FieldContext) -> FieldSet:
+def _fields_of_new_object(new: Document, terms: FieldTrackingRules) -> FieldSet:
     changes = terms.topology.compare(terms.beginning, new)
     assert changes is not None
-    return field_set.ordered(union(changes.added, changes.modified))
+    return field_set.sort_fields(union(changes.added, changes.modified))
 
 
-def shrunk(entries: Sequence[Entry], changes: Changes) -> list[Entry]:
+def remove_changed_fields(entries: Sequence[Entry], changes: ChangedFields) -> list[Entry]:
     """Returns the entries of other managers, without the fields that a write changed or removed."""
     kept = []
     for entry in entries:
-        at = changes.at(entry["apiVersion"])
+        at = changes.in_version(entry["apiVersion"])
         if at is None:
             continue
-        rest = difference(entry["fieldsV1"], at.touched)
+        rest = difference(entry["fieldsV1"], at.changed_fields)
         if rest:
             kept.append(entry if rest == entry["fieldsV1"] else entry | {"fieldsV1": rest})
     return kept
 
 
-def ordered(entries: list[Entry]) -> list[Entry]:
+def sort_entries(entries: list[Entry]) -> list[Entry]:
     """Sorts the entries as upstream does."""
     if len(entries) < 2:
         return entries
@@ -224,7 +226,7 @@ def ordered(entries: list[Entry]) -> list[Entry]:
     )
 
 
-def _capped(entries: list[Entry]) -> list[Entry]:
+def _cap_update_managers(entries: list[Entry]) -> list[Entry]:
     """Merges the entries of the oldest updaters into one for each version, if there are too many."""
     updaters = [entry for entry in entries if entry["operation"] == UPDATE]
     if len(updaters) <= UPDATERS_MAX:
@@ -245,5 +247,5 @@ def _capped(entries: list[Entry]) -> list[Entry]:
         fields: FieldSet = {}
         for entry in bucket:
             fields = union(fields, entry["fieldsV1"])
-        kept.append(FieldManager(_ANCIENT, UPDATE, version).entry(fields, bucket[-1].get("time")))
+        kept.append(FieldManager(_ANCIENT, UPDATE, version).make_entry(fields, bucket[-1].get("time")))
     return kept + updaters

@@ -14,8 +14,8 @@ from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.fields import apply as applying
 from minik8s.control.apiserver.fields import managed_fields, topology_builtin, topology_custom
 from minik8s.control.apiserver.fields.field_set import FieldSet
-from minik8s.control.apiserver.fields.managed_fields import Entry, FieldContext, FieldManager
-from minik8s.control.apiserver.fields.topology import ObjectFields
+from minik8s.control.apiserver.fields.managed_fields import Entry, FieldManager, FieldTrackingRules
+from minik8s.control.apiserver.fields.topology import ObjectTopology
 from minik8s.control.apiserver.request.options import MANAGER_LENGTH_MAX
 from minik8s.control.apiserver.resource import Document, Resource
 
@@ -51,7 +51,7 @@ _GIVEN_AT_CREATION: dict[str, FieldSet] = {
 }
 
 
-def after_write(
+def entries_after_write(
     stored: Resource,
     requested: Resource,
     request: Request,
@@ -69,15 +69,15 @@ def after_write(
     are the served versions of the kind.
     """
     if sent_fields and sent_fields != entries and not request.subresource:
-        sent_entries = managed_fields.read(sent_fields)
+        sent_entries = managed_fields.parse_entries(sent_fields)
         entries = entries if sent_entries is None else sent_entries
-    terms = _terms(stored, requested, request.subresource, versions, is_new=old is None)
+    terms = _field_context(stored, requested, request.subresource, versions, is_new=old is None)
     if requested is not stored and requested.conversion:
         old, new = old and requested.conversion.from_stored(old), requested.conversion.from_stored(new)
-    return managed_fields.after_update(entries, old, new, _writer(requested, request), terms, now)
+    return managed_fields.entries_after_update(entries, old, new, _field_manager(requested, request), terms, now)
 
 
-def after_apply(
+def run_server_side_apply(
     stored: Resource,
     requested: Resource,
     request: Request,
@@ -90,73 +90,75 @@ def after_apply(
 ) -> tuple[Document, list[Entry]]:
     """Returns the object after a server-side apply, and its managedFields. Documents are in the requested version.
 
-    Raises StatusError BadRequest, Conflict.
+    Raises StatusError InvalidCsr, Conflict.
     """
     return applying.apply(
         entries,
         live,
         config,
-        _writer(requested, request, managed_fields.APPLY),
-        _terms(stored, requested, request.subresource, versions, is_new=False),
+        _field_manager(requested, request, managed_fields.APPLY),
+        _field_context(stored, requested, request.subresource, versions, is_new=False),
         force=request.query.get("force") in ("true", "1", ""),
         now=now,
         told_version="autoscaling/v1" if request.subresource == "scale" else "",
     )
 
 
-def _writer(requested: Resource, request: Request, operation: str = managed_fields.UPDATE) -> FieldManager:
+def _field_manager(requested: Resource, request: Request, operation: str = managed_fields.UPDATE) -> FieldManager:
     manager = request.query.get("fieldManager") or request.user_agent.partition("/")[0][:MANAGER_LENGTH_MAX]
     return FieldManager(manager or "unknown", operation, requested.api_version, request.subresource)
 
 
-def _terms(
+def _field_context(
     stored: Resource, requested: Resource, subresource: str, versions: Sequence[Resource], *, is_new: bool
-) -> FieldContext:
-    ignored = _ignored(stored.kind, stored.has_status(), subresource, is_new)
-    topology, beginning = _described(requested)
-    convert = partial(_converted, stored, requested, versions)
-    return FieldContext(topology, beginning, ignored, convert, partial(_restored, stored, requested, versions))
+) -> FieldTrackingRules:
+    ignored = _ignored_fields(stored.kind, stored.has_status(), subresource, is_new)
+    topology, beginning = _topology_and_empty_object(requested)
+    convert = partial(_convert_to_version, stored, requested, versions)
+    return FieldTrackingRules(
+        topology, beginning, ignored, convert, partial(_convert_from_version, stored, requested, versions)
+    )
 
 
 @cache
-def _ignored(kind: str, has_status: bool, subresource: str, is_new: bool) -> FieldSet:
+def _ignored_fields(kind: str, has_status: bool, subresource: str, is_new: bool) -> FieldSet:
     if subresource:
         return _STATUS_OF.get(kind, {"f:spec": _ALL}) if subresource == "status" else {}
     ignored = dict(_MAIN) if has_status or kind == "Namespace" else {}
     return ignored | _GIVEN_AT_CREATION.get(kind, {}) if is_new else ignored
 
 
-def _described(resource: Resource) -> tuple[ObjectFields, Document]:
+def _topology_and_empty_object(resource: Resource) -> tuple[ObjectTopology, Document]:
     """Returns the field topology of a kind in one version, and the initial content of its objects."""
     if resource.custom:
-        return topology_custom.topology_of(resource.custom.schema), {"metadata": {}}
-    return topology_builtin.topology_of(resource.model), topology_builtin.zero_value_of(resource.kind, resource.model)
+        return topology_custom.kind_topology(resource.custom.schema), {"metadata": {}}
+    return topology_builtin.kind_topology(resource.model), topology_builtin.zero_value_of(resource.kind, resource.model)
 
 
-def _converted(
+def _convert_to_version(
     stored: Resource, requested: Resource, versions: Sequence[Resource], document: Document, api_version: str
-) -> tuple[Document, ObjectFields] | None:
+) -> tuple[Document, ObjectTopology] | None:
     """Converts a document from the requested version to another. Returns None if that version does not exist."""
     if stored.custom:
         # Assumes that all versions have the same field paths, so that no conversion webhook must be called.
         same_group = api_version.rpartition("/")[0] == stored.group
-        return (document, _described(requested)[0]) if same_group else None
+        return (document, _topology_and_empty_object(requested)[0]) if same_group else None
     for version in (stored, *versions):
         if version.api_version == api_version:
             if requested.conversion:
                 own = {"kind": stored.kind, "apiVersion": stored.api_version}
-                document = decoding.check(requested.conversion.to_stored(document) | own, stored)[0]
+                document = decoding.check_document(requested.conversion.to_stored(document) | own, stored)[0]
             if version.conversion:
                 document = version.conversion.from_stored(document)
-            return document, _described(version)[0]
+            return document, _topology_and_empty_object(version)[0]
     return None
 
 
-def _restored(
+def _convert_from_version(
     stored: Resource, requested: Resource, versions: Sequence[Resource], document: Document, api_version: str
 ) -> Document:
-    """Converts a document that `_converted` returned for a version back to the requested version."""
+    """Converts a document that `_convert_to_version` returned for a version back to the requested version."""
     source = next(version for version in (stored, *versions) if version.api_version == api_version)
-    converted = _converted(stored, source, (requested,), document, requested.api_version)
+    converted = _convert_to_version(stored, source, (requested,), document, requested.api_version)
     assert converted
     return converted[0]

@@ -1,16 +1,16 @@
 """The field topology of a kind: which fields, list elements and map keys can have owners of their own. Pure.
 
 `managed_fields` uses it for every write to find the changed fields; equal subtrees are skipped. `topology_builtin`
-builds it from the models of built-in kinds, and `topology_custom` from the schema of a custom resource. `typed` has the
-further operations for server-side apply. As sigs.k8s.io/structured-merge-diff/typed: each key of an object or map, each
-element of a keyed list, and each value of a set has an owner. Any other value is owned as a whole.
+builds it from the models of built-in kinds, and `topology_custom` from the schema of a custom resource. `typed_values`
+has the further operations for server-side apply. As sigs.k8s.io/structured-merge-diff/typed: each key of an object or
+map, each element of a keyed list, and each value of a set has an owner. Any other value is owned as a whole.
 """
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from minik8s.control.apiserver.fields.field_set import SELF, FieldSet, key_element, quoted, union, value_element
+from minik8s.control.apiserver.fields.field_set import SELF, FieldSet, key_element, quote_as_json, union, value_element
 
 _WHOLE: FieldSet = {}
 _ABSENT = object()
@@ -21,7 +21,7 @@ class MissingListKey(Exception):
 
 
 @dataclass(slots=True)
-class Comparison:
+class FieldDiff:
     """The fields that a change added, modified and removed, at and below a value."""
 
     added: FieldSet = field(default_factory=dict)
@@ -29,7 +29,7 @@ class Comparison:
     removed: FieldSet = field(default_factory=dict)
 
     @property
-    def touched(self) -> FieldSet:
+    def changed_fields(self) -> FieldSet:
         """Returns all changed fields."""
         return union(union(self.added, self.modified), self.removed)
 
@@ -37,7 +37,7 @@ class Comparison:
         return bool(self.added or self.modified or self.removed)
 
 
-class Leaf:
+class AtomicTopology:
     """A value that is owned as a whole: a scalar, an atomic list or an atomic map."""
 
     __slots__ = ("form",)
@@ -45,16 +45,16 @@ class Leaf:
     def __init__(self, form: str) -> None:
         self.form = form  # the expected type: string numeric boolean list map scalar any
 
-    def everything(self, value: Any) -> FieldSet:
+    def all_fields(self, value: Any) -> FieldSet:
         """Returns all fields at and below a value."""
         return _WHOLE
 
-    def compare(self, old: Any, new: Any) -> Comparison | None:
+    def compare(self, old: Any, new: Any) -> FieldDiff | None:
         """Returns the differences below two unequal values, or None if they are owned as a whole."""
         return None
 
 
-class ObjectFields:
+class ObjectTopology:
     """An object (`names`) or a map (`rest`) in which each key has an owner of its own."""
 
     __slots__ = ("_make", "_names", "hidden", "rest")
@@ -71,51 +71,51 @@ class ObjectFields:
         self.hidden = frozenset(hidden)  # Fields without owners.
 
     @property
-    def names(self) -> Mapping[str, "Node"]:
+    def declared_fields(self) -> Mapping[str, "Node"]:
         """Returns the declared fields. They are built on first use, because kinds may contain themselves."""
         if self._names is None:
             self._names = self._make()
         return self._names
 
-    def below(self, name: str) -> "Node":
+    def child_topology(self, name: str) -> "Node":
         """Returns the topology of the value at a key."""
-        return self.names.get(name) or self.rest or DEDUCED
+        return self.declared_fields.get(name) or self.rest or DEDUCED
 
-    def everything(self, value: Any) -> FieldSet:
+    def all_fields(self, value: Any) -> FieldSet:
         """Returns all fields at and below a value."""
         if not isinstance(value, dict):
             return _WHOLE
         fields: FieldSet = {}
-        names, rest = self.names, self.rest or DEDUCED
+        names, rest = self.declared_fields, self.rest or DEDUCED
         for name, item in value.items():
             if name not in self.hidden:
                 node = names.get(name, rest)
-                fields["f:" + name] = _WHOLE if type(node) is Leaf else node.everything(item)
+                fields["f:" + name] = _WHOLE if type(node) is AtomicTopology else node.all_fields(item)
         if fields:
             fields[SELF] = _WHOLE
         return fields
 
-    def compare(self, old: Any, new: Any) -> Comparison | None:
+    def compare(self, old: Any, new: Any) -> FieldDiff | None:
         """Returns the differences below two unequal values, or None if they are owned as a whole."""
-        old, new = _without_null(old, new, dict), _without_null(new, old, dict)
+        old, new = _null_as_empty(old, new, dict), _null_as_empty(new, old, dict)
         if not isinstance(old, dict) or not isinstance(new, dict):
             return None
-        result = Comparison()
+        result = FieldDiff()
         for name, item in new.items():
             before = old.get(name, _ABSENT)
             if before is item or name in self.hidden:
                 continue
             if before is _ABSENT:
-                result.added["f:" + name] = self.below(name).everything(item)
+                result.added["f:" + name] = self.child_topology(name).all_fields(item)
             elif before != item:
-                _compare(result, "f:" + name, self.below(name), before, item)
+                _compare_child(result, "f:" + name, self.child_topology(name), before, item)
         for name, item in old.items():
             if name not in new and name not in self.hidden:
-                result.removed["f:" + name] = self.below(name).everything(item)
+                result.removed["f:" + name] = self.child_topology(name).all_fields(item)
         return result
 
 
-class ListFields:
+class ListTopology:
     """A list whose elements have owners of their own: a list with keys, or a set of scalars (no keys)."""
 
     __slots__ = ("_key", "_prefix", "defaults", "item", "keys")
@@ -125,12 +125,12 @@ class ListFields:
         self.keys = keys
         self.defaults = defaults or {}
         self._key = keys[0] if len(keys) == 1 else None  # Most lists have a single key, which has a faster path.
-        self._prefix = "k:{" + quoted(self._key) + ":" if self._key else ""
+        self._prefix = "k:{" + quote_as_json(self._key) + ":" if self._key else ""
 
-    def element(self, value: Any) -> str:
+    def path_element(self, value: Any) -> str:
         """Returns the path element of a list element. Raises MissingListKey."""
         if self._key and type(value) is dict and type(key := value.get(self._key)) is str:
-            return self._prefix + quoted(key) + "}"
+            return self._prefix + quote_as_json(key) + "}"
         if not self.keys:
             if isinstance(value, dict | list) or value is None:
                 raise MissingListKey("associative list without keys has an element that's not a scalar")
@@ -150,11 +150,11 @@ class ListFields:
                 )
         return key_element(keys)
 
-    def index(self, items: list[Any]) -> dict[str, Any]:
+    def items_by_path_element(self, items: list[Any]) -> dict[str, Any]:
         """Returns the list elements by path element. Elements with the same keys are combined in a `DuplicateItem`."""
         elements: dict[str, Any] = {}
         for item in items:
-            element = self.element(item)
+            element = self.path_element(item)
             if element in elements:
                 if not isinstance(elements[element], DuplicateItem):
                     elements[element] = DuplicateItem([elements[element]])
@@ -163,68 +163,70 @@ class ListFields:
                 elements[element] = item
         return elements
 
-    def everything(self, value: Any) -> FieldSet:
+    def all_fields(self, value: Any) -> FieldSet:
         """Returns all fields at and below a value."""
         if not isinstance(value, list) or not value:
             return _WHOLE
-        fields: FieldSet = {element: self._whole(item) for element, item in self.index(value).items()}
+        fields: FieldSet = {
+            element: self._all_item_fields(item) for element, item in self.items_by_path_element(value).items()
+        }
         fields[SELF] = _WHOLE
         return fields
 
-    def compare(self, old: Any, new: Any) -> Comparison | None:
+    def compare(self, old: Any, new: Any) -> FieldDiff | None:
         """Returns the differences below two unequal values, or None if they are owned as a whole."""
-        old, new = _without_null(old, new, list), _without_null(new, old, list)
+        old, new = _null_as_empty(old, new, list), _null_as_empty(new, old, list)
         if not isinstance(old, list) or not isinstance(new, list):
             return None
-        result = Comparison()
-        before, after = self.index(old), self.index(new)
+        result = FieldDiff()
+        before, after = self.items_by_path_element(old), self.items_by_path_element(new)
         for element, item in after.items():
             if element not in before:
-                result.added[element] = self._whole(item)
+                result.added[element] = self._all_item_fields(item)
             elif before[element] != item:
                 if isinstance(item, DuplicateItem) or isinstance(before[element], DuplicateItem):
                     result.modified[element] = _WHOLE
                 else:
-                    _compare(result, element, self.item, before[element], item)
+                    _compare_child(result, element, self.item, before[element], item)
         for element, item in before.items():
             if element not in after:
-                result.removed[element] = self._whole(item)
+                result.removed[element] = self._all_item_fields(item)
         return result
 
-    def _whole(self, item: Any) -> FieldSet:
-        return _WHOLE if isinstance(item, DuplicateItem) else self.item.everything(item)
+    def _all_item_fields(self, item: Any) -> FieldSet:
+        return _WHOLE if isinstance(item, DuplicateItem) else self.item.all_fields(item)
 
 
 class DuplicateItem(list[Any]):
     """Several elements of a list that have the same keys."""
 
 
-class Deduced:
+class DeducedTopology:
     """A value without a declared type: maps are owned by key, any other value as a whole."""
 
     __slots__ = ()
 
-    def everything(self, value: Any) -> FieldSet:
+    def all_fields(self, value: Any) -> FieldSet:
         """Returns all fields at and below a value."""
-        return ANYTHING.everything(value) if isinstance(value, dict) else _WHOLE
+        return ANYTHING.all_fields(value) if isinstance(value, dict) else _WHOLE
 
-    def compare(self, old: Any, new: Any) -> Comparison | None:
+    def compare(self, old: Any, new: Any) -> FieldDiff | None:
         """Returns the differences below two unequal values, or None if they are owned as a whole."""
         return ANYTHING.compare(old, new)
 
 
-Node = Leaf | ObjectFields | ListFields | Deduced
+Node = AtomicTopology | ObjectTopology | ListTopology | DeducedTopology
 
-DEDUCED = Deduced()
-ANYTHING = ObjectFields(dict, DEDUCED)
+DEDUCED = DeducedTopology()
+ANYTHING = ObjectTopology(dict, DEDUCED)
 
 
-def _without_null(value: Any, other: Any, form: type) -> Any:
+def _null_as_empty(value: Any, other: Any, form: type) -> Any:
     """Returns an empty collection for null if the other value has elements, so that these are compared one by one."""
     return form() if value is None and other and isinstance(other, form) else value
 
 
-def _compare(result: Comparison, element: str, node: Node, old: Any, new: Any) -> None:
+def _compare_child(result: FieldDiff, element: str, node: Node, old: Any, new: Any) -> None:
     below = node.compare(old, new)
     if below is None:
         result.modified[element] = _WHOLE
@@ -254,8 +256,8 @@ IDENTITY = frozenset(
 )  # of metadata
 
 
-def root(names: Callable[[], Mapping[str, Node]], metadata: Node, rest: Node | None = None) -> ObjectFields:
+def root_topology(names: Callable[[], Mapping[str, Node]], metadata: Node, rest: Node | None = None) -> ObjectTopology:
     """Returns the topology of a whole object, given the topologies of its fields and of its metadata."""
-    assert isinstance(metadata, ObjectFields)
-    identity = ObjectFields(lambda: metadata.names, metadata.rest, IDENTITY)
-    return ObjectFields(lambda: {**names(), "metadata": identity}, rest, _ROOT_HIDDEN)
+    assert isinstance(metadata, ObjectTopology)
+    identity = ObjectTopology(lambda: metadata.declared_fields, metadata.rest, IDENTITY)
+    return ObjectTopology(lambda: {**names(), "metadata": identity}, rest, _ROOT_HIDDEN)

@@ -9,11 +9,11 @@ import asyncio
 
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver.reads.kind_cache import entry_of
+from minik8s.control.apiserver.reads.kind_cache import make_cache_entry
 from minik8s.control.apiserver.reads.watchers import CachedObject, ObjectChange
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.store import Store, StoreError
-from minik8s.control.apiserver.storage.stored_object import prefix_end, prefix_of
+from minik8s.control.apiserver.storage.stored_object import key_prefix, prefix_end
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 _CHANGES_MAX = 5_000
@@ -22,7 +22,7 @@ _TIMEOUT_S = 2.0
 _PROGRESS_INTERVAL_S = 0.05
 
 
-class StoreHistory:
+class StoreHistoryReader:
     """Reads past changes of a kind from the history of the store."""
 
     def __init__(self, store: Store, *, changes_max: int = _CHANGES_MAX, timeout_s: float = _TIMEOUT_S) -> None:
@@ -31,16 +31,16 @@ class StoreHistory:
         self._timeout_s = timeout_s
         self._readers = asyncio.Semaphore(_READERS_MAX)  # Many clients may resume at once, for example after a restart.
 
-    async def changes(self, resource: Resource, after: int, to: int) -> list[ObjectChange]:
+    async def read_changes(self, resource: Resource, after: int, to: int) -> list[ObjectChange]:
         """Returns every change of a kind after revision `after`, up to revision `to`. Raises StatusError Expired."""
         try:
             async with asyncio.timeout(self._timeout_s), self._readers:
-                return await self._read(resource, after, to)
+                return await self._read_from_store(resource, after, to)
         except (TimeoutError, StoreError) as error:
-            raise too_old(after, to) from error
+            raise revision_too_old_error(after, to) from error
 
-    async def _read(self, resource: Resource, after: int, to: int) -> list[ObjectChange]:
-        prefix = prefix_of(resource)
+    async def _read_from_store(self, resource: Resource, after: int, to: int) -> list[ObjectChange]:
+        prefix = key_prefix(resource)
         stream = self._store.watch(
             rpc.WatchCreateRequest(key=prefix, range_end=prefix_end(prefix), start_revision=after + 1, prev_kv=True)
         )
@@ -49,23 +49,23 @@ class StoreHistory:
         try:
             async for response in stream:
                 if response.compact_revision or response.canceled:
-                    raise too_old(after, to)
+                    raise revision_too_old_error(after, to)
                 if response.created:
                     asking = asyncio.ensure_future(_ask_for_progress(stream))
                     continue
                 for event in response.events:
                     if event.kv.mod_revision > to:
                         return changes
-                    changes.append(_change(resource, prefix, event, after, to))
+                    changes.append(_change_from_event(resource, prefix, event, after, to))
                 if len(changes) > self._changes_max:
-                    raise too_old(after, to)
+                    raise revision_too_old_error(after, to)
                 if not response.events and response.header.revision >= to:
                     return changes
         finally:
             if asking:
                 asking.cancel()
             await stream.close()
-        raise too_old(after, to)
+        raise revision_too_old_error(after, to)
 
 
 async def _ask_for_progress(stream) -> None:  # type: ignore[no-untyped-def]
@@ -78,24 +78,32 @@ async def _ask_for_progress(stream) -> None:  # type: ignore[no-untyped-def]
         await asyncio.sleep(_PROGRESS_INTERVAL_S)
 
 
-def _change(resource: Resource, prefix: bytes, event, after: int, to: int) -> ObjectChange:  # type: ignore[no-untyped-def]
+def _change_from_event(resource: Resource, prefix: bytes, event, after: int, to: int) -> ObjectChange:  # type: ignore[no-untyped-def]
     kv, revision = event.kv, event.kv.mod_revision
     key = kv.key[len(prefix) :].decode(errors="replace")
     is_put = event.type == event.PUT
     is_new = is_put and kv.create_revision == revision
     if not is_new and not event.prev_kv.value:
-        raise too_old(after, to)  # The previous value has been compacted, so it is unknown which selectors matched it.
-    before = None if is_new else _entry(resource, key, event.prev_kv.value, event.prev_kv.mod_revision, after, to)
-    return ObjectChange(revision, _entry(resource, key, kv.value, revision, after, to) if is_put else None, before)
+        raise revision_too_old_error(
+            after, to
+        )  # The previous value has been compacted, so it is unknown which selectors matched it.
+    before = (
+        None
+        if is_new
+        else _decode_cache_entry(resource, key, event.prev_kv.value, event.prev_kv.mod_revision, after, to)
+    )
+    return ObjectChange(
+        revision, _decode_cache_entry(resource, key, kv.value, revision, after, to) if is_put else None, before
+    )
 
 
-def _entry(resource: Resource, key: str, value: bytes, revision: int, after: int, to: int) -> CachedObject:
-    entry = entry_of(resource, key, value, revision)
+def _decode_cache_entry(resource: Resource, key: str, value: bytes, revision: int, after: int, to: int) -> CachedObject:
+    entry = make_cache_entry(resource, key, value, revision)
     if entry is None:
-        raise too_old(after, to)
+        raise revision_too_old_error(after, to)
     return entry
 
 
-def too_old(revision: int, oldest: int) -> StatusError:
+def revision_too_old_error(revision: int, oldest: int) -> StatusError:
     """Returns the 410 Expired error with upstream's message."""
     return errors.expired(f"too old resource version: {revision} ({oldest})")

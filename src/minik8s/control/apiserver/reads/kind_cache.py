@@ -13,8 +13,8 @@ from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.reads.watchers import CachedObject, ObjectChange, WatcherIndex
 from minik8s.control.apiserver.resource import Resource
-from minik8s.control.apiserver.storage.stored_object import splice
-from minik8s.kit.data.shared_strings import shared
+from minik8s.control.apiserver.storage.stored_object import insert_resource_version
+from minik8s.kit.data.string_interning import intern_string
 from minik8s.kit.process.log import get_logger
 
 log = get_logger(__name__)
@@ -44,7 +44,7 @@ class KindCache:
         """
         for key in self.unreadable:  # As upstream: a list fails rather than omit objects.
             if key.startswith(f"{namespace}/" if namespace else ""):
-                raise self._is_unreadable(key)
+                raise self._unreadable_value_error(key)
         match exact:
             case "spec.nodeName", node if not self.resource.custom:
                 return [self.entries[key] for key in sorted(self._keys_by_node.get(node, ()))]
@@ -67,10 +67,10 @@ class KindCache:
         """Returns one object. Raises StatusError InternalError if its stored value cannot be decoded."""
         key = f"{namespace}/{name}" if self.resource.namespaced else name
         if key in self.unreadable:
-            raise self._is_unreadable(key)
+            raise self._unreadable_value_error(key)
         return self.entries.get(key)
 
-    def since(self, revision: int) -> list[ObjectChange]:
+    def changes_since(self, revision: int) -> list[ObjectChange]:
         """Returns the changes after `revision`.
 
         Raises StatusError Expired if the history does not reach back that far.
@@ -95,11 +95,11 @@ class KindCache:
         for watcher in self.watchers.all():
             watcher.end()
 
-    def _is_unreadable(self, key: str) -> StatusError:
+    def _unreadable_value_error(self, key: str) -> StatusError:
         where = f"/registry/{self.resource.storage_prefix}/{key}"
         return errors.internal(f'unable to transform key "{where}": see the apiserver\'s log')
 
-    def apply(self, key: str, entry: CachedObject | None, revision: int) -> None:
+    def apply_change(self, key: str, entry: CachedObject | None, revision: int) -> None:
         """Records one change, and sends it to the watches that it may concern."""
         before = self.put(key, entry)
         if before is None and entry is None:
@@ -118,7 +118,7 @@ class KindCache:
             self.entries.pop(key, None)
         else:
             self.entries[key] = entry
-        old_node, new_node = _node_of(before), _node_of(entry)
+        old_node, new_node = _node_name(before), _node_name(entry)
         if old_node != new_node:
             if old_node:
                 self._keys_by_node[old_node].remove(key)
@@ -129,26 +129,28 @@ class KindCache:
         return before
 
 
-def _node_of(entry: CachedObject | None) -> str:
+def _node_name(entry: CachedObject | None) -> str:
     return entry.fields.get("spec.nodeName", "") if entry else ""
 
 
-def entry_of(
+def make_cache_entry(
     resource: Resource, key: str, value: bytes, revision: int, *, created: int = 0, version: int = 0
 ) -> CachedObject | None:
     """Returns the cache entry for a stored value, or None if the value is not a valid object."""
     namespace, _, name = key.rpartition("/")
     try:
-        body = splice(value, revision)
+        body = insert_resource_version(value, revision)
         document = _decode_json(body)
-        fields = {"metadata.name": name} | _shared({"metadata.namespace": namespace} | resource.fields(document))
-        labels = _shared(document["metadata"].get("labels") or {})
-        return CachedObject(shared(namespace), name, labels, fields, body, revision, created, version)
+        fields = {"metadata.name": name} | _intern_strings(
+            {"metadata.namespace": namespace} | resource.fields(document)
+        )
+        labels = _intern_strings(document["metadata"].get("labels") or {})
+        return CachedObject(intern_string(namespace), name, labels, fields, body, revision, created, version)
     except (ValueError, KeyError, msgspec.DecodeError) as error:
         log.error("ignoring an invalid object in the store", kind=resource.kind, key=key, error=str(error))
         return None
 
 
-def _shared(texts: Mapping[str, str]) -> dict[str, str]:
+def _intern_strings(texts: Mapping[str, str]) -> dict[str, str]:
     """Returns the same labels or fields with shared strings, because thousands of objects have equal ones."""
-    return {shared(key): shared(value) if type(value) is str else value for key, value in texts.items()}
+    return {intern_string(key): intern_string(value) if type(value) is str else value for key, value in texts.items()}

@@ -47,25 +47,27 @@ class ListOptions(msgspec.Struct, frozen=True):
     timeout_s: int  # of a watch; 0: not set
 
 
-def parse_list(query: Mapping[str, str]) -> ListOptions:
-    """Parses the options of a list. Raises StatusError Invalid, BadRequest."""
+def parse_list_options(query: Mapping[str, str]) -> ListOptions:
+    """Parses the options of a list. Raises StatusError Invalid, InvalidCsr."""
     match, text = query.get("resourceVersionMatch", ""), query.get("resourceVersion", "")
     causes = []
     if match:
         if not text:
-            causes.append(_forbidden(_MATCH, "resourceVersionMatch is forbidden unless resourceVersion is provided"))
+            causes.append(
+                _forbidden_cause(_MATCH, "resourceVersionMatch is forbidden unless resourceVersion is provided")
+            )
         if query.get("continue"):
-            causes.append(_forbidden(_MATCH, "resourceVersionMatch is forbidden when continue is provided"))
+            causes.append(_forbidden_cause(_MATCH, "resourceVersionMatch is forbidden when continue is provided"))
         if match not in _MATCHES:
-            causes.append(_not_supported(_MATCH, match, (*_MATCHES, "")))
+            causes.append(_not_supported_cause(_MATCH, match, (*_MATCHES, "")))
         if match == "Exact" and text == "0":
-            causes.append(_forbidden(_MATCH, 'resourceVersionMatch "exact" is forbidden for resourceVersion "0"'))
+            causes.append(_forbidden_cause(_MATCH, 'resourceVersionMatch "exact" is forbidden for resourceVersion "0"'))
     if "sendInitialEvents" in query:
-        causes.append(_forbidden("sendInitialEvents", "sendInitialEvents is forbidden for list"))
-    _refuse(causes)
-    revision, limit = parse_revision(query), _integer(query, "limit")
-    _integer(query, "timeoutSeconds")  # Validated, but without effect.
-    token = decode_token(query["continue"]) if query.get("continue") else None
+        causes.append(_forbidden_cause("sendInitialEvents", "sendInitialEvents is forbidden for list"))
+    _raise_if_invalid(causes)
+    revision, limit = parse_revision(query), _parse_integer_parameter(query, "limit")
+    _parse_integer_parameter(query, "timeoutSeconds")  # Validated, but without effect.
+    token = decode_continue_token(query["continue"]) if query.get("continue") else None
     if token and revision:
         raise errors.bad_request("specifying resource version is not allowed when using continue")
     # As upstream: the first page of a list is read at exactly this revision, like the following ones.
@@ -73,31 +75,33 @@ def parse_list(query: Mapping[str, str]) -> ListOptions:
     return ListOptions(revision, is_exact, limit, token, None, False, 0)
 
 
-def parse_watch(query: Mapping[str, str]) -> ListOptions:
-    """Parses the options of a watch. Raises StatusError Invalid, BadRequest."""
+def parse_watch_options(query: Mapping[str, str]) -> ListOptions:
+    """Parses the options of a watch. Raises StatusError Invalid, InvalidCsr."""
     match = query.get("resourceVersionMatch", "")
     initial = is_true(query["sendInitialEvents"]) if "sendInitialEvents" in query else None
     causes = []
     if initial is not None and match != "NotOlderThan":
-        causes.append(_forbidden(_MATCH, "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan"))
+        causes.append(
+            _forbidden_cause(_MATCH, "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan")
+        )
     if match:
         if initial is None:
             why = "resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided"
-            causes.append(_forbidden(_MATCH, why))
+            causes.append(_forbidden_cause(_MATCH, why))
         if match != "NotOlderThan":
-            causes.append(_not_supported(_MATCH, match, ("NotOlderThan",)))
+            causes.append(_not_supported_cause(_MATCH, match, ("NotOlderThan",)))
         if query.get("continue"):
-            causes.append(_forbidden(_MATCH, "resourceVersionMatch is forbidden when continue is provided"))
-    _refuse(causes)
+            causes.append(_forbidden_cause(_MATCH, "resourceVersionMatch is forbidden when continue is provided"))
+    _raise_if_invalid(causes)
     bookmarks = "allowWatchBookmarks" in query and is_true(query["allowWatchBookmarks"])
-    timeout_s, _ = _integer(query, "timeoutSeconds"), _integer(query, "limit")
+    timeout_s, _ = _parse_integer_parameter(query, "timeoutSeconds"), _parse_integer_parameter(query, "limit")
     return ListOptions(parse_revision(query, is_list=False), False, 0, None, initial, bookmarks, timeout_s)
 
 
 def parse_revision(query: Mapping[str, str], *, is_list: bool = True) -> int | None:
     """Parses resourceVersion; returns None if it is not set.
 
-    Raises StatusError: BadRequest for a list, otherwise without a reason.
+    Raises StatusError: InvalidCsr for a list, otherwise without a reason.
     """
     text = query.get("resourceVersion", "")
     if not text:
@@ -110,21 +114,21 @@ def parse_revision(query: Mapping[str, str], *, is_list: bool = True) -> int | N
     return int(text)
 
 
-def decode_token(text: str) -> ContinueToken:
-    """Parses a `continue` parameter. Raises StatusError BadRequest."""
+def decode_continue_token(text: str) -> ContinueToken:
+    """Parses a `continue` parameter. Raises StatusError InvalidCsr."""
     try:
         padded = text + "=" * (-len(text) % 4)
         document = msgspec.json.decode(base64.b64decode(padded, altchars=b"-_", validate=True), type=_TokenDocument)
     except (binascii.Error, ValueError):
-        raise _bad_token("illegal base64 or JSON") from None
+        raise _bad_token_error("illegal base64 or JSON") from None
     if document.v != _ENCODED_AS:
-        raise _bad_token(f'server does not recognize this encoded version "{document.v}"')
+        raise _bad_token_error(f'server does not recognize this encoded version "{document.v}"')
     if not document.rv:
-        raise _bad_token(f"incorrect encoded start resourceVersion (version {_ENCODED_AS})")
+        raise _bad_token_error(f"incorrect encoded start resourceVersion (version {_ENCODED_AS})")
     if not document.start:
-        raise _bad_token(f"encoded start key empty (version {_ENCODED_AS})")
+        raise _bad_token_error(f"encoded start key empty (version {_ENCODED_AS})")
     if any(step in ("", ".", "..") for step in document.start.split("/")):
-        raise _bad_token(document.start)
+        raise _bad_token_error(document.start)
     return ContinueToken(document.rv, document.start)
 
 
@@ -144,11 +148,11 @@ class _TokenDocument(msgspec.Struct):
     start: str
 
 
-def _bad_token(why: str) -> StatusError:
+def _bad_token_error(why: str) -> StatusError:
     return errors.bad_request(f"invalid continue token: continue key is not valid: {why}")
 
 
-def _integer(query: Mapping[str, str], name: str) -> int:
+def _parse_integer_parameter(query: Mapping[str, str], name: str) -> int:
     text = query.get(name, "") or "0"
     digits = text.removeprefix("-")
     if not (digits.isascii() and digits.isdigit()):
@@ -158,15 +162,15 @@ def _integer(query: Mapping[str, str], name: str) -> int:
     return max(int(text), 0)
 
 
-def _forbidden(field: str, why: str) -> Cause:
+def _forbidden_cause(field: str, why: str) -> Cause:
     return Cause("FieldValueForbidden", f"Forbidden: {why}", field)
 
 
-def _not_supported(field: str, value: str, supported: tuple[str, ...]) -> Cause:
+def _not_supported_cause(field: str, value: str, supported: tuple[str, ...]) -> Cause:
     names = ", ".join(f'"{each}"' for each in supported)
     return Cause("FieldValueNotSupported", f'Unsupported value: "{value}": supported values: {names}', field)
 
 
-def _refuse(causes: list[Cause]) -> None:
+def _raise_if_invalid(causes: list[Cause]) -> None:
     if causes:
         raise errors.invalid("ListOptions", "meta.k8s.io", "", causes)

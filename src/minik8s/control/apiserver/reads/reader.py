@@ -16,14 +16,20 @@ import msgspec
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request, Response, WatchEvent
-from minik8s.api.syntax.selectors import ParsedFieldSelector, parse_fields, parse_labels
+from minik8s.api.syntax.selectors import ParsedFieldSelector, parse_field_selector, parse_label_selector
 from minik8s.control.apiserver import version_conversion
-from minik8s.control.apiserver.reads.coalesced import CoalescedRead
-from minik8s.control.apiserver.reads.converted import is_selected
-from minik8s.control.apiserver.reads.history import StoreHistory, too_old
+from minik8s.control.apiserver.reads.history import StoreHistoryReader, revision_too_old_error
 from minik8s.control.apiserver.reads.kind_cache import KindCache
-from minik8s.control.apiserver.reads.list_options import NEWEST, ContinueToken, parse_list, parse_revision, parse_watch
+from minik8s.control.apiserver.reads.list_options import (
+    NEWEST,
+    ContinueToken,
+    parse_list_options,
+    parse_revision,
+    parse_watch_options,
+)
+from minik8s.control.apiserver.reads.read_coalescing import CoalescedRead
 from minik8s.control.apiserver.reads.watch_cache import WatchCache, too_large_revision
+from minik8s.control.apiserver.reads.watch_conversion import matches_field_selector
 from minik8s.control.apiserver.reads.watchers import (
     INDEXED_FIELDS,
     CachedObject,
@@ -33,8 +39,8 @@ from minik8s.control.apiserver.reads.watchers import (
     bookmark_event,
 )
 from minik8s.control.apiserver.resource import Resource
-from minik8s.control.apiserver.storage.registry import Page, Registry
-from minik8s.control.apiserver.storage.stored_object import StoredObject, key_of, prefix_of
+from minik8s.control.apiserver.storage.registry import ListPage, Registry
+from minik8s.control.apiserver.storage.stored_object import StoredObject, key_prefix, object_key
 
 INITIAL_EVENTS_END = "k8s.io/initial-events-end"
 _TOO_LARGE_TIMEOUT_S = 3.0  # as upstream: how long to wait for a revision that the cache does not have
@@ -60,70 +66,72 @@ class Reader:
         self._registry = registry
         self._cache = cache
         self._newest = CoalescedRead(registry.current_revision)
-        self._history = StoreHistory(registry.store)
+        self._history = StoreHistoryReader(registry.store)
         self._rng = rng
         self._lists: dict[tuple[str, ...], Response] = {}  # whole lists of a moment ago
 
     async def wait_for_revision(self, revision: int) -> None:
         """Waits briefly until the cache has a write, so that decisions based on the cache take it into account."""
-        await self._cache.reach(revision, _SETTLE_S)
+        await self._cache.wait_for_revision(revision, _SETTLE_S)
 
     async def get(self, resource: Resource, request: Request) -> Response:
         """Returns one object, as stored. Raises StatusError NotFound."""
         # Reading the store's revision (shared by concurrent requests) costs less than reading the object.
         revision = parse_revision(request.query, is_list=False)
-        if await (self._is_newest() if revision is None else self._catch_up(revision)):
-            entry = self._cache.kind(resource).find(request.namespace, request.name)
+        if await (self._is_cache_fresh() if revision is None else self._wait_for_revision(revision)):
+            entry = self._cache.kind_cache(resource).find(request.namespace, request.name)
             if entry is None:
                 raise errors.not_found(resource.plural, resource.group, request.name)
             return Response(entry.body, entry.revision)
-        stored = await self.stored(resource, request.namespace, request.name)
+        stored = await self.get_stored_object(resource, request.namespace, request.name)
         return Response(stored.body, stored.revision)
 
-    async def stored(self, resource: Resource, namespace: str, name: str) -> StoredObject:
+    async def get_stored_object(self, resource: Resource, namespace: str, name: str) -> StoredObject:
         """Returns one object in the form that the write pipeline needs. Raises StatusError NotFound."""
-        stored = await self._registry.get(key_of(resource, namespace, name))
+        stored = await self._registry.get(object_key(resource, namespace, name))
         if stored is None:
             raise errors.not_found(resource.plural, resource.group, name)
         return stored
 
     async def list(self, resource: Resource, request: Request) -> Response:
         """Returns the response to a list request."""
-        selection = _selection(resource, request)
-        options = parse_list(request.query)
+        selection = _parse_selection(resource, request)
+        options = parse_list_options(request.query)
         if token := options.token:
             if selection.namespace and not token.start.startswith(f"{selection.namespace}/"):
                 # Otherwise a forged token could read objects of other namespaces.
                 raise errors.bad_request(f"invalid continue token: continue key is not valid: {token.start}")
-            return await self._list_store(resource, selection, token, options.limit)
+            return await self._list_from_store(resource, selection, token, options.limit)
         if options.is_exact:
             assert options.revision
-            return await self._list_exactly(resource, selection, options.revision, options.limit)
-        if not await self._catch_up(options.revision):
-            return await self._list_store(resource, selection, ContinueToken(0, ""), options.limit)
+            return await self._list_at_revision(resource, selection, options.revision, options.limit)
+        if not await self._wait_for_revision(options.revision):
+            return await self._list_from_store(resource, selection, ContinueToken(0, ""), options.limit)
         # As upstream, `limit` is ignored for resourceVersion=0.
-        return await self._list_cache(resource, selection, 0 if options.revision == 0 else options.limit)
+        return await self._list_from_cache(resource, selection, 0 if options.revision == 0 else options.limit)
 
     async def watch(self, resource: Resource, request: Request) -> Watcher:
         """Opens a watch. Raises StatusError Expired if the history does not reach back to its revision."""
-        selection = _selection(resource, request)
-        options = parse_watch(request.query)
+        selection = _parse_selection(resource, request)
+        options = parse_watch_options(request.query)
         replays = options.initial_events if options.initial_events is not None else not options.revision
-        if not await self._catch_up(options.revision):
+        if not await self._wait_for_revision(options.revision):
             raise errors.service_unavailable("the apiserver has not caught up with the store")
         is_resumed = bool(options.revision) and not replays
-        older, last_revision = await self._older(resource, options.revision or 0) if is_resumed else ([], 0)
+        older, last_revision = (
+            await self._changes_older_than_cache(resource, options.revision or 0) if is_resumed else ([], 0)
+        )
         # No await from here until the watch is registered, so that no event is missed or repeated.
-        kind = self._cache.kind(resource)
+        kind = self._cache.kind_cache(resource)
         now = self._cache.revision
         if replays:
             after = now
             end = INITIAL_EVENTS_END if options.initial_events and options.wants_bookmarks else ""
-            backlog = _initial_events(list(self._select(kind, selection)), resource, now, end)
+            backlog = _initial_events(list(self._select_objects(kind, selection)), resource, now, end)
         else:
             after = max(options.revision or 0, now)
-            changes = [*older, *kind.since(last_revision)] if is_resumed else []
-            backlog = iter([event for change in changes if (event := change.seen_as(selection))])
+            changes = [*older, *kind.changes_since(last_revision)] if is_resumed else []
+            backlog = iter([event for change in changes if (event := change.event_for_selection(selection))])
         watcher = Watcher(
             kind.watchers,
             selection,
@@ -145,20 +153,20 @@ class Reader:
 
     async def wait_until_current(self) -> int:
         """Waits until the cache has the newest revision of the store, and returns it."""
-        await self._cache.reach(await self._newest.get(), _TOO_LARGE_TIMEOUT_S)
+        await self._cache.wait_for_revision(await self._newest.get(), _TOO_LARGE_TIMEOUT_S)
         return self._cache.revision
 
-    async def _older(self, resource: Resource, revision: int) -> tuple[Sequence[ObjectChange], int]:
+    async def _changes_older_than_cache(self, resource: Resource, revision: int) -> tuple[Sequence[ObjectChange], int]:
         """Returns the changes after `revision` that the cache lacks, and the revision up to which they are complete."""
-        oldest = self._cache.kind(resource).oldest
+        oldest = self._cache.kind_cache(resource).oldest
         if revision >= oldest:
             return [], revision
         if not self._cache.is_progress_sound:
             # Early versions of etcd report progress before they have read the history (etcd issue 15220).
-            raise too_old(revision, oldest)
-        return await self._history.changes(resource, revision, oldest), oldest
+            raise revision_too_old_error(revision, oldest)
+        return await self._history.read_changes(resource, revision, oldest), oldest
 
-    async def _is_newest(self) -> bool:
+    async def _is_cache_fresh(self) -> bool:
         """Whether the cache has (at once or after a short wait) every write before this call.
 
         If not, the store must be read.
@@ -166,9 +174,9 @@ class Reader:
         if not self._cache.filled.is_set():
             return False
         newest = await self._newest.get()
-        return await self._cache.reach(newest, _GET_PATIENCE_S) and self._cache.filled.is_set()
+        return await self._cache.wait_for_revision(newest, _GET_PATIENCE_S) and self._cache.filled.is_set()
 
-    async def _catch_up(self, revision: int | None) -> bool:
+    async def _wait_for_revision(self, revision: int | None) -> bool:
         """Waits until the cache has the requested resourceVersion.
 
         Returns False if the request must be served from the store.
@@ -176,14 +184,14 @@ class Reader:
         target = await self._newest.get() if revision is None else revision
         while True:
             await self._wait_until_filled()
-            is_reached = await self._cache.reach(target, self._patience_s(revision))
+            is_reached = await self._cache.wait_for_revision(target, self._cache_wait_timeout_s(revision))
             if self._cache.filled.is_set():  # Otherwise it is being filled again: start over.
                 break
         if revision is not None and not is_reached:
             raise too_large_revision(target, self._cache.revision)
         return is_reached
 
-    def _patience_s(self, revision: int | None) -> float:
+    def _cache_wait_timeout_s(self, revision: int | None) -> float:
         """Returns how long to wait for the cache: briefly if the store could serve the request instead."""
         is_revision_known = revision is not None or self._cache.is_progress_sound
         return _TOO_LARGE_TIMEOUT_S if is_revision_known else _NO_PROGRESS_TIMEOUT_S
@@ -195,34 +203,34 @@ class Reader:
         except TimeoutError:
             raise errors.service_unavailable("the apiserver has not read the store yet") from None
 
-    def _select(self, kind: KindCache, selection: WatchSelection) -> Iterable[CachedObject]:
+    def _select_objects(self, kind: KindCache, selection: WatchSelection) -> Iterable[CachedObject]:
         return (entry for entry in kind.select(selection.namespace, selection.exact) if selection.matches(entry))
 
-    async def _list_cache(self, resource: Resource, selection: WatchSelection, limit: int) -> Response:
+    async def _list_from_cache(self, resource: Resource, selection: WatchSelection, limit: int) -> Response:
         is_whole = selection == WatchSelection(selection.namespace, has_bare_items=selection.has_bare_items)
         if is_whole and not limit and not resource.custom:  # Those of custom kinds change with their definition.
-            return await self._whole_list(resource, selection)
-        kind = self._cache.kind(resource)
+            return await self._shared_full_list(resource, selection)
+        kind = self._cache.kind_cache(resource)
         count_max = limit + 1 if 0 < limit < len(kind.entries) else None  # One more shows that another page follows.
-        entries = list(itertools.islice(self._select(kind, selection), count_max))
+        entries = list(itertools.islice(self._select_objects(kind, selection), count_max))
         revision = self._cache.revision
         bodies = [entry.body for entry in (entries[:limit] if limit else entries)]
         if len(bodies) == len(entries):
-            return await _list_answer(resource, selection, bodies, revision)
+            return await _list_response(resource, selection, bodies, revision)
         last = entries[limit - 1]
         token = ContinueToken(revision, f"{last.namespace}/{last.name}" if resource.namespaced else last.name)
-        remaining = 0 if _is_selective(selection) else kind.count(selection.namespace) - limit
-        return await _list_answer(resource, selection, bodies, revision, token, remaining)
+        remaining = 0 if _has_selectors(selection) else kind.count(selection.namespace) - limit
+        return await _list_response(resource, selection, bodies, revision, token, remaining)
 
-    async def _whole_list(self, resource: Resource, selection: WatchSelection) -> Response:
+    async def _shared_full_list(self, resource: Resource, selection: WatchSelection) -> Response:
         """Returns all objects. Clients that list at the same revision share one response, which can be large."""
         bare = "bare" if selection.has_bare_items else ""
         key = (resource.group, resource.version, resource.plural, selection.namespace, bare)
         response = self._lists.get(key)
         if response is None or response.revision != self._cache.revision:
-            entries = self._select(self._cache.kind(resource), selection)
+            entries = self._select_objects(self._cache.kind_cache(resource), selection)
             revision = self._cache.revision
-            response = await _list_answer(resource, selection, [entry.body for entry in entries], revision)
+            response = await _list_response(resource, selection, [entry.body for entry in entries], revision)
             self._lists[key] = response
             asyncio.get_running_loop().call_later(_SHARED_LIST_S, self._forget_list, key, revision)
         return response
@@ -232,41 +240,45 @@ class Reader:
         if (response := self._lists.get(key)) and response.revision == revision:
             del self._lists[key]
 
-    async def _list_store(
+    async def _list_from_store(
         self, resource: Resource, selection: WatchSelection, token: ContinueToken, limit: int
     ) -> Response:
         """Returns a page of a list at one revision in the history of the store."""
-        prefix = prefix_of(resource, selection.namespace)
-        start = prefix_of(resource) + token.start.encode() + b"\0" if token.start else b""
+        prefix = key_prefix(resource, selection.namespace)
+        start = key_prefix(resource) + token.start.encode() + b"\0" if token.start else b""
         bodies: list[bytes] = []
         revision = max(token.revision, 0)  # NEWEST (-1) means the current revision, which is 0 for the store.
-        page_limit = max(limit, _PAGE_OBJECTS_MIN) if limit and _is_selective(selection) else limit
+        page_limit = max(limit, _PAGE_OBJECTS_MIN) if limit and _has_selectors(selection) else limit
         while True:
-            page = await self._page(prefix, start, page_limit, revision, token)
+            page = await self._read_store_page(prefix, start, page_limit, revision, token)
             revision = page.revision
             for stored in page.items:
                 start = stored.key + b"\0"
-                if not _is_selective(selection) or _matches(resource, stored, selection):
+                if not _has_selectors(selection) or _matches_selection(resource, stored, selection):
                     bodies.append(stored.body)
                     if limit and len(bodies) == limit:
                         break
             if not page.remaining or (limit and len(bodies) == limit):
                 break
-        last = start[len(prefix_of(resource)) : -1].decode()
+        last = start[len(key_prefix(resource)) : -1].decode()
         is_whole = not limit or len(bodies) < limit or (not page.remaining and start == page.items[-1].key + b"\0")
         if is_whole:
-            return await _list_answer(resource, selection, bodies, revision)
-        remaining = 0 if _is_selective(selection) else page.remaining
-        return await _list_answer(resource, selection, bodies, revision, ContinueToken(revision, last), remaining)
+            return await _list_response(resource, selection, bodies, revision)
+        remaining = 0 if _has_selectors(selection) else page.remaining
+        return await _list_response(resource, selection, bodies, revision, ContinueToken(revision, last), remaining)
 
-    async def _list_exactly(self, resource: Resource, selection: WatchSelection, revision: int, limit: int) -> Response:
-        if revision > self._cache.revision and not await self._cache.reach(revision, _TOO_LARGE_TIMEOUT_S):
+    async def _list_at_revision(
+        self, resource: Resource, selection: WatchSelection, revision: int, limit: int
+    ) -> Response:
+        if revision > self._cache.revision and not await self._cache.wait_for_revision(revision, _TOO_LARGE_TIMEOUT_S):
             raise too_large_revision(revision, self._cache.revision)
-        return await self._list_store(resource, selection, ContinueToken(revision, ""), limit)
+        return await self._list_from_store(resource, selection, ContinueToken(revision, ""), limit)
 
-    async def _page(self, prefix: bytes, start: bytes, limit: int, revision: int, token: ContinueToken) -> Page:
+    async def _read_store_page(
+        self, prefix: bytes, start: bytes, limit: int, revision: int, token: ContinueToken
+    ) -> ListPage:
         try:
-            return await self._registry.page(prefix, start=start, limit=limit, revision=revision)
+            return await self._registry.list_page(prefix, start=start, limit=limit, revision=revision)
         except StatusError as error:
             if error.reason == "Expired" and token.start:
                 # As upstream: the client may continue at the current revision.
@@ -283,7 +295,7 @@ def _initial_events(entries: list[CachedObject], resource: Resource, revision: i
         yield bookmark_event(resource.kind, resource.api_version, revision, end)
 
 
-async def _list_answer(
+async def _list_response(
     resource: Resource,
     selection: WatchSelection,
     bodies: list[bytes],
@@ -296,9 +308,9 @@ async def _list_answer(
         metadata["continue"] = token.encode()
     if remaining:
         metadata["remainingItemCount"] = remaining
-    shown = await version_conversion.show(resource, bodies)
+    shown = await version_conversion.convert_from_stored(resource, bodies)
     if selection.shown:
-        shown = [body for body in shown if is_selected(resource, selection.shown, body)]
+        shown = [body for body in shown if matches_field_selector(resource, selection.shown, body)]
     if selection.has_bare_items and not resource.custom:
         prefix = f'{{"kind":"{resource.kind}","apiVersion":"{resource.api_version}",'.encode()  # as in `stored.encode`
         shown = [body.replace(prefix, b"{", 1) for body in shown]
@@ -307,17 +319,19 @@ async def _list_answer(
     return Response(b'%b%b,"items":[%b]}' % (head, msgspec.json.encode(metadata), b",".join(shown)), revision)
 
 
-def _selection(resource: Resource, request: Request) -> WatchSelection:
-    labels = parse_labels(request.query.get("labelSelector", ""))
+def _parse_selection(resource: Resource, request: Request) -> WatchSelection:
+    labels = parse_label_selector(request.query.get("labelSelector", ""))
     allowed = resource.selectable or resource.field_names
-    fields = parse_fields(request.query.get("fieldSelector", ""), allowed, is_custom=resource.custom is not None)
+    fields = parse_field_selector(
+        request.query.get("fieldSelector", ""), allowed, is_custom=resource.custom is not None
+    )
     if resource.selectable:
-        fields = fields.renamed(resource.selectable)
+        fields = fields.with_renamed_fields(resource.selectable)
     if request.name:  # As upstream: only this object was authorized, so no other may be selected.
-        if fields and fields.required("metadata.name") != request.name:
+        if fields and fields.required_value("metadata.name") != request.name:
             raise errors.bad_request("fieldSelector metadata.name doesn't match requested name")
         fields = fields or ParsedFieldSelector((("metadata.name", True, request.name),))
-    exact = next(((field, value) for field in INDEXED_FIELDS if (value := fields.required(field))), None)
+    exact = next(((field, value) for field in INDEXED_FIELDS if (value := fields.required_value(field))), None)
     shown = (
         ParsedFieldSelector(tuple(term for term in fields.terms if term[0] in resource.field_names))
         if resource.custom
@@ -330,11 +344,11 @@ def _selection(resource: Resource, request: Request) -> WatchSelection:
     )
 
 
-def _is_selective(selection: WatchSelection) -> bool:
+def _has_selectors(selection: WatchSelection) -> bool:
     return any(each is not None for each in (selection.labels, selection.fields, selection.shown))
 
 
-def _matches(resource: Resource, stored: StoredObject, selection: WatchSelection) -> bool:
+def _matches_selection(resource: Resource, stored: StoredObject, selection: WatchSelection) -> bool:
     document = stored.document()
     metadata = document["metadata"]
     fields = {"metadata.name": metadata["name"], "metadata.namespace": metadata.get("namespace", "")}

@@ -3,10 +3,10 @@
 One etcd watch feeds it (`run`). `reader` lists objects from it and opens `watchers` on it. It holds the encoded objects
 and only those fields that selectors use, not decoded documents.
 
-`revision` is one number for all kinds: every write up to it has been applied here and sent to the watches. So `reach`
-can wait for the revision of any object. If the watch of the store breaks, it resumes after `revision`. If the store has
-compacted that revision, the changes in between are unknown: every watch ends with 410 Expired, and the cache is filled
-again.
+`revision` is one number for all kinds: every write up to it has been applied here and sent to the watches. So
+`wait_for_revision` can wait for the revision of any object. If the watch of the store breaks, it resumes after
+`revision`. If the store has compacted that revision, the changes in between are unknown: every watch ends with 410
+Expired, and the cache is filled again.
 """
 
 import asyncio
@@ -19,7 +19,7 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver.reads.kind_cache import KindCache, entry_of
+from minik8s.control.apiserver.reads.kind_cache import KindCache, make_cache_entry
 from minik8s.control.apiserver.reads.watchers import CachedObject, Watcher
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.store import Store, StoreError, StoreWatch
@@ -27,10 +27,10 @@ from minik8s.control.apiserver.storage.stored_object import (
     ROOT,
     ROOT_END,
     StoredObject,
+    insert_resource_version,
+    key_prefix,
     prefix_end,
-    prefix_of,
-    splice,
-    stored_at,
+    stored_from_fields,
 )
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
@@ -64,7 +64,7 @@ class CustomKindTracker(Protocol):
     def apply(self, name: str, body: bytes | None) -> None:
         """Applies the change of one definition; `body` is None if it was deleted."""
 
-    def cached(self) -> Iterable[Resource]:
+    def resources_to_cache(self) -> Iterable[Resource]:
         """Returns one Resource for each kind that is defined."""
 
 
@@ -93,28 +93,28 @@ class WatchCache:
         self._waiting: list[tuple[int, asyncio.Future[None]]] = []
         self._reset(0)
 
-    def kind(self, resource: Resource) -> KindCache:
+    def kind_cache(self, resource: Resource) -> KindCache:
         """Returns the cache of one kind. Raises StatusError NotFound if its definition was deleted."""
         kind = self._kinds.get(resource.storage_prefix)
         if kind is None:
             raise errors.unknown_path()
         return kind
 
-    def recall(self, key: bytes) -> StoredObject | None:
+    def find_by_store_key(self, key: bytes) -> StoredObject | None:
         """Returns the cached object at a key of the store, or None. It may be slightly outdated."""
-        place = self._place(key) if self.filled.is_set() else None
+        place = self._locate_key(key) if self.filled.is_set() else None
         entry = place[0].entries.get(place[1]) if place else None
         if entry is None:
             return None
-        return stored_at(key, entry.body, entry.revision, entry.created, entry.version)
+        return stored_from_fields(key, entry.body, entry.revision, entry.created, entry.version)
 
     async def run(self) -> None:
         """Follows the changes in the store until cancelled."""
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._bookmark())
+            group.create_task(self._send_periodic_bookmarks())
             await self._follow_for_ever()
 
-    async def reach(self, revision: int, timeout_s: float) -> bool:
+    async def wait_for_revision(self, revision: int, timeout_s: float) -> bool:
         """Waits until the cache has `revision`. Returns False after `timeout_s`."""
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + timeout_s
@@ -137,7 +137,7 @@ class WatchCache:
                     self._waiting.remove(waiting)
         return True
 
-    def counts(self) -> dict[str, int]:
+    def object_counts(self) -> dict[str, int]:
         """Returns the number of objects by resource."""
         return {
             errors.qualified(kind.resource.plural, kind.resource.group): len(kind.entries)
@@ -146,8 +146,8 @@ class WatchCache:
 
     def end_watches(self) -> None:
         """Ends every watch without an error, after a last bookmark: clients resume at another API server."""
-        for watcher in list(self._watchers()):
-            watcher.bookmark(self.revision)
+        for watcher in list(self._all_watchers()):
+            watcher.send_bookmark(self.revision)
             watcher.end()
 
     async def _follow_for_ever(self) -> None:
@@ -155,24 +155,26 @@ class WatchCache:
         while True:
             try:
                 if not self.filled.is_set():
-                    await self._fill()
-                await self._follow(backoff)
+                    await self._load_all_objects()
+                await self._follow_store(backoff)
                 log.info("store watch ended", revision=self.revision)
             except StoreError as error:
                 report = log.debug if backoff.attempts else log.warning  # Once per failure, not per attempt.
                 report("store watch failed", revision=self.revision, error=str(error))
                 if error.is_compacted:
-                    self._expire()
-            await sleep(backoff.next_s())
+                    self._expire_watches()
+            await sleep(backoff.next_delay_s())
 
-    async def _fill(self) -> None:
+    async def _load_all_objects(self) -> None:
         """Reads all objects at one revision. CustomResourceDefinitions come first, because they define other kinds."""
         start, revision = ROOT, 0
         if self._definer:
-            prefix = prefix_of(self._definer.resource)
+            prefix = key_prefix(self._definer.resource)
             objects = await self._store.range(rpc.RangeRequest(key=prefix, range_end=prefix_end(prefix)))
             revision = objects.header.revision
-            bodies = {kv.key[len(prefix) :].decode(): splice(kv.value, kv.mod_revision) for kv in objects.kvs}
+            bodies = {
+                kv.key[len(prefix) :].decode(): insert_resource_version(kv.value, kv.mod_revision) for kv in objects.kvs
+            }
             self._definer.reset(bodies)
             self._reset(0)
         entries: list[tuple[KindCache, str, CachedObject]] = []
@@ -183,9 +185,9 @@ class WatchCache:
             )
             revision = revision or response.header.revision
             for kv in response.kvs:
-                if place := self._place(kv.key):
+                if place := self._locate_key(kv.key):
                     kind, key = place
-                    if entry := _entry(kind.resource, key, kv):
+                    if entry := _entry_from_key_value(kind.resource, key, kv):
                         entries.append((kind, key, entry))
                     else:
                         unreadable.append((kind, key))
@@ -197,11 +199,11 @@ class WatchCache:
             self._kinds[kind.resource.storage_prefix].put(key, entry)
         for kind, key in unreadable:
             self._kinds[kind.resource.storage_prefix].unreadable.add(key)
-        self._advance(revision)
+        self._advance_revision(revision)
         self.filled.set()
         log.info("watch cache filled", objects=len(entries), revision=revision)
 
-    async def _follow(self, backoff: Backoff) -> None:
+    async def _follow_store(self, backoff: Backoff) -> None:
         """Applies the changes in the store after `revision` until its watch ends."""
         self._stream = self._store.watch(
             rpc.WatchCreateRequest(
@@ -220,36 +222,36 @@ class WatchCache:
                 if response.created:
                     backoff.reset()
                     continue
-                self._apply(response)
+                self._apply_watch_response(response)
         finally:
             stream, self._stream = self._stream, None
             await stream.close()
 
-    def _apply(self, response: rpc.WatchResponse) -> None:
+    def _apply_watch_response(self, response: rpc.WatchResponse) -> None:
         for event in response.events:
             kv = event.kv
             assert kv.mod_revision > 0
             if kv.mod_revision <= self.revision:
                 continue  # Ignore repeated events, so that the revision never decreases.
-            if place := self._place(kv.key):
+            if place := self._locate_key(kv.key):
                 kind, key = place
                 is_put = event.type == event.PUT
-                entry = _entry(kind.resource, key, kv) if is_put else None
-                kind.apply(key, entry, kv.mod_revision)
+                entry = _entry_from_key_value(kind.resource, key, kv) if is_put else None
+                kind.apply_change(key, entry, kv.mod_revision)
                 if is_put and entry is None:
                     kind.unreadable.add(key)
                 else:
                     kind.unreadable.discard(key)
                 if self._definer and kind.resource is self._definer.resource:
                     self._definer.apply(key, entry.body if entry else None)
-                    self._cover(kv.mod_revision)
+                    self._sync_kind_caches(kv.mod_revision)
         if response.events:
             # All events of one revision come in one response, so its last revision is complete.
-            self._advance(response.events[-1].kv.mod_revision)
+            self._advance_revision(response.events[-1].kv.mod_revision)
         elif self.is_progress_sound:
-            self._advance(response.header.revision)
+            self._advance_revision(response.header.revision)
 
-    def _advance(self, revision: int) -> None:
+    def _advance_revision(self, revision: int) -> None:
         if revision <= self.revision:
             return
         self.revision = revision
@@ -258,7 +260,7 @@ class WatchCache:
             if not waiting[1].done():
                 waiting[1].set_result(None)
 
-    def _expire(self) -> None:
+    def _expire_watches(self) -> None:
         """Ends every watch with 410 Expired, so that the cache can be filled again."""
         self.filled.clear()
         for kind in self._kinds.values():
@@ -270,11 +272,11 @@ class WatchCache:
         }
         for kind in self._kinds.values():
             kind.oldest = revision
-        self._cover(revision)
+        self._sync_kind_caches(revision)
 
-    def _cover(self, revision: int) -> None:
+    def _sync_kind_caches(self, revision: int) -> None:
         """Creates the missing caches of defined kinds, starting at `revision`, and removes those of other kinds."""
-        defined = {each.storage_prefix: each for each in self._definer.cached()} if self._definer else {}
+        defined = {each.storage_prefix: each for each in self._definer.resources_to_cache()} if self._definer else {}
         for resource in self._resources:
             defined.pop(resource.storage_prefix, None)
         for prefix, resource in defined.items():
@@ -289,7 +291,7 @@ class WatchCache:
                 for watcher in kind.watchers.all():
                     watcher.end()
 
-    def _place(self, key: bytes) -> tuple[KindCache, str] | None:
+    def _locate_key(self, key: bytes) -> tuple[KindCache, str] | None:
         """Returns the kind and the `namespace/name` of a key in the store, or None if it belongs to no kind."""
         path = key[len(ROOT) :].decode(errors="replace")
         # A storage prefix has one segment ("pods") or two ("services/specs").
@@ -306,23 +308,23 @@ class WatchCache:
             try:
                 await self._stream.request_progress()
             except StoreError as error:
-                log.debug("progress request failed", error=str(error))  # `_follow` sees the same failure.
+                log.debug("progress request failed", error=str(error))  # `_follow_store` sees the same failure.
 
-    async def _bookmark(self) -> None:
+    async def _send_periodic_bookmarks(self) -> None:
         """Sends every watch a bookmark once a minute, so that clients can resume from a recent revision."""
         while True:
             await sleep(self.config.bookmark_interval_s)
             await self._request_progress()
-            for watcher in self._watchers():
-                watcher.bookmark(self.revision)
+            for watcher in self._all_watchers():
+                watcher.send_bookmark(self.revision)
 
-    def _watchers(self) -> Iterator[Watcher]:
+    def _all_watchers(self) -> Iterator[Watcher]:
         for kind in self._kinds.values():
             yield from kind.watchers.all()
 
 
-def _entry(resource: Resource, key: str, kv: Any) -> CachedObject | None:
-    return entry_of(resource, key, kv.value, kv.mod_revision, created=kv.create_revision, version=kv.version)
+def _entry_from_key_value(resource: Resource, key: str, kv: Any) -> CachedObject | None:
+    return make_cache_entry(resource, key, kv.value, kv.mod_revision, created=kv.create_revision, version=kv.version)
 
 
 def too_large_revision(revision: int, current: int) -> StatusError:

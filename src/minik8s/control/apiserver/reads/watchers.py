@@ -18,7 +18,7 @@ import msgspec
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import WatchEvent
-from minik8s.control.apiserver.storage.stored_object import splice
+from minik8s.control.apiserver.storage.stored_object import insert_resource_version
 
 QUEUE_CHANGES = 4096
 
@@ -48,21 +48,21 @@ class ObjectChange:
     before: CachedObject | None
     _events: dict[str, WatchEvent] = field(default_factory=dict)  # by type; watchers share them
 
-    def seen_as(self, selection: "WatchSelection") -> WatchEvent | None:
+    def event_for_selection(self, selection: "WatchSelection") -> WatchEvent | None:
         """Returns the event for a selection: objects that start or stop matching are reported as ADDED or DELETED."""
         is_match = self.after is not None and selection.matches(self.after)
         was_match = self.before is not None and selection.matches(self.before)
         if is_match:
-            return self._event("MODIFIED" if was_match else "ADDED")
-        return self._event("DELETED") if was_match else None
+            return self._event_of_type("MODIFIED" if was_match else "ADDED")
+        return self._event_of_type("DELETED") if was_match else None
 
-    def _event(self, type_: str) -> WatchEvent:
+    def _event_of_type(self, type_: str) -> WatchEvent:
         event = self._events.get(type_)
         if event is None:
             if type_ == "DELETED":
                 # As upstream: the last matching state, with the revision of the change after which it did not match.
                 assert self.before
-                body = splice(self.before.body, self.revision)
+                body = insert_resource_version(self.before.body, self.revision)
             else:
                 assert self.after
                 body = self.after.body
@@ -133,14 +133,14 @@ class Watcher:
         """Queues a change if it is selected, and newer than the last one."""
         if change.revision <= self._delivered:
             return
-        event = change.seen_as(self.selection)
+        event = change.event_for_selection(self.selection)
         if event is not None:
-            self._put(event)
+            self._enqueue_event(event)
 
-    def bookmark(self, revision: int) -> None:
+    def send_bookmark(self, revision: int) -> None:
         """Queues a BOOKMARK event at `revision`, if the client wants bookmarks."""
         if self._wants_bookmarks and revision >= self._delivered:
-            self._put(bookmark_event(self._kind, self._api_version, revision))
+            self._enqueue_event(bookmark_event(self._kind, self._api_version, revision))
 
     def end(self, error: StatusError | None = None) -> None:
         """Ends the watch after its queued events, with `error` if given."""
@@ -153,7 +153,7 @@ class Watcher:
         """Ends the watch after `timeout_s` seconds, with a last bookmark and without an error."""
 
         def expire() -> None:
-            self.bookmark(self._newest.revision)
+            self.send_bookmark(self._newest.revision)
             self.end()
 
         self._timer = asyncio.get_running_loop().call_later(timeout_s, expire)
@@ -161,7 +161,7 @@ class Watcher:
     async def request_progress(self) -> None:
         """Queues a BOOKMARK event at the newest revision, as soon as the cache has it."""
         revision = max(await self._newest.wait_until_current(), self._delivered)
-        self._put(bookmark_event(self._kind, self._api_version, revision))
+        self._enqueue_event(bookmark_event(self._kind, self._api_version, revision))
 
     async def close(self) -> None:
         """Ends the watch at once and drops its queued events."""
@@ -193,7 +193,7 @@ class Watcher:
         finally:
             await self.close()
 
-    def _put(self, event: WatchEvent) -> None:
+    def _enqueue_event(self, event: WatchEvent) -> None:
         if self._ended:
             return
         if len(self._queue) >= QUEUE_CHANGES:
@@ -223,11 +223,11 @@ class WatcherIndex:
         self._buckets: dict[tuple[str, str], dict[Watcher, None]] = {}
 
     def add(self, watcher: Watcher) -> None:
-        self._buckets.setdefault(_bucket(watcher.selection), {})[watcher] = None
+        self._buckets.setdefault(_index_bucket_key(watcher.selection), {})[watcher] = None
 
     def discard(self, watcher: Watcher) -> None:
         """Removes a watch, if it is there."""
-        bucket = _bucket(watcher.selection)
+        bucket = _index_bucket_key(watcher.selection)
         watchers = self._buckets.get(bucket, {})
         watchers.pop(watcher, None)
         if not watchers:
@@ -260,7 +260,7 @@ class WatcherIndex:
 INDEXED_FIELDS = ("metadata.name", "spec.nodeName")
 
 
-def _bucket(selection: WatchSelection) -> tuple[str, str]:
+def _index_bucket_key(selection: WatchSelection) -> tuple[str, str]:
     if selection.exact:
         return selection.exact
     return ("metadata.namespace", selection.namespace) if selection.namespace else ("", "")

@@ -64,10 +64,10 @@ _VERSIONS = (
 ALL: tuple[Resource, ...] = tuple(resource for version in _VERSIONS for resource in version.RESOURCES)
 
 
-def served_by(minor: int) -> list[Resource]:
+def resources_served_by(minor: int) -> list[Resource]:
     """Returns the kinds in removed versions that the release 1.MINOR served, with its deprecation warnings."""
     return [
-        replace(resource, deprecated=lifecycles.warning(resource.api_version, resource.kind, minor))
+        replace(resource, deprecated=lifecycles.deprecation_warning(resource.api_version, resource.kind, minor))
         for resource in ALL
         if lifecycles.is_served(resource.api_version, resource.kind, minor)
     ]

@@ -1,7 +1,7 @@
 """The version admissionregistration.k8s.io/v1beta1: the fields of v1 with other defaults, and any side effects."""
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.removed_versions.older_version import older_version
+from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.mutatingwebhookconfiguration import MUTATINGWEBHOOKCONFIGURATIONS
 from minik8s.control.apiserver.resources.validatingwebhookconfiguration import VALIDATINGWEBHOOKCONFIGURATIONS
@@ -18,11 +18,11 @@ _DEFAULTS = {
 
 def to_v1(configuration: Document) -> Document:
     """Converts a webhook configuration to v1."""
-    webhooks = [_DEFAULTS | _without_empty(webhook) for webhook in configuration.get("webhooks") or ()]
+    webhooks = [_DEFAULTS | _without_empty_fields(webhook) for webhook in configuration.get("webhooks") or ()]
     return configuration | ({"webhooks": webhooks} if webhooks else {})
 
 
-def _without_empty(webhook: Document) -> Document:
+def _without_empty_fields(webhook: Document) -> Document:
     return {name: value for name, value in webhook.items() if value not in ("", [])}
 
 
@@ -31,7 +31,7 @@ def _validate(configuration: Document) -> list[Cause]:
 
 
 RESOURCES = tuple(
-    older_version(
+    older_version_resource(
         stored,
         "admissionregistration.k8s.io/v1beta1",
         to_stored=to_v1,

@@ -16,11 +16,11 @@ from lightkube.models.apiextensions_v1 import (
 )
 
 from minik8s.api.meta_v1 import ObjectMeta
-from minik8s.control.apiserver.removed_versions.older_version import older_version
+from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.customresourcedefinition import CUSTOMRESOURCEDEFINITIONS
 from minik8s.control.apiserver.schemas import definition_validation
-from minik8s.control.apiserver.schemas.internal_version import hoisted
+from minik8s.control.apiserver.schemas.internal_version import hoist_common_fields
 
 # Field that all versions share → field of one version in v1.
 _SHARED = {
@@ -92,17 +92,17 @@ class CustomResourceDefinition(msgspec.Struct, omit_defaults=True):
 
 def from_v1(definition: Document) -> Document:
     """Converts a CustomResourceDefinition from v1."""
-    spec: Document = {"preserveUnknownFields": False} | hoisted(definition.get("spec") or {})
+    spec: Document = {"preserveUnknownFields": False} | hoist_common_fields(definition.get("spec") or {})
     if versions := spec.get("versions"):
         spec["version"] = versions[0].get("name", "")
-        spec["versions"] = [_with_columns(version, "jsonPath", "JSONPath") for version in versions]
+        spec["versions"] = [_rename_column_paths(version, "jsonPath", "JSONPath") for version in versions]
     conversion = dict(spec.get("conversion") or {})
     if webhook := conversion.pop("webhook", None):
         names = {"clientConfig": "webhookClientConfig"}
         conversion |= {names.get(name, name): value for name, value in webhook.items()}
     if conversion:
         spec["conversion"] = conversion
-    return definition | {"spec": _with_columns(spec, "jsonPath", "JSONPath")}
+    return definition | {"spec": _rename_column_paths(spec, "jsonPath", "JSONPath")}
 
 
 def to_v1(definition: Document) -> Document:
@@ -112,7 +112,7 @@ def to_v1(definition: Document) -> Document:
     first = spec.pop("version", "")
     versions = spec.get("versions") or ([{"name": first, "served": True, "storage": True}] if first else [])
     shared = {new: spec.pop(old) for old, new in _SHARED.items() if old in spec}
-    spec["versions"] = [_with_columns(version | shared, "JSONPath", "jsonPath") for version in versions]
+    spec["versions"] = [_rename_column_paths(version | shared, "JSONPath", "jsonPath") for version in versions]
     if conversion := spec.get("conversion"):
         spec["conversion"] = _conversion_to_v1(conversion)
     return definition | {"spec": spec}
@@ -129,7 +129,7 @@ def _conversion_to_v1(conversion: Document) -> Document:
     return restored | {"webhook": webhook}
 
 
-def _with_columns(holder: Document, old: str, new: str) -> Document:
+def _rename_column_paths(holder: Document, old: str, new: str) -> Document:
     """Returns the spec or a version with another name for the paths of its columns."""
     columns = holder.get("additionalPrinterColumns")
     if not columns:
@@ -139,7 +139,7 @@ def _with_columns(holder: Document, old: str, new: str) -> Document:
 
 
 RESOURCES = (
-    older_version(
+    older_version_resource(
         CUSTOMRESOURCEDEFINITIONS,
         "apiextensions.k8s.io/v1beta1",
         model=CustomResourceDefinition,

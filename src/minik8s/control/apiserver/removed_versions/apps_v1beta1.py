@@ -1,7 +1,7 @@
 """The version apps/v1beta1: the fields of v1 with other defaults."""
 
-from minik8s.control.apiserver.removed_versions.older_version import older_version
-from minik8s.control.apiserver.removed_versions.workload_defaults import allow_changes, with_defaults
+from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
+from minik8s.control.apiserver.removed_versions.workload_defaults import allow_any_update, with_defaults
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.controllerrevision import CONTROLLERREVISIONS
 from minik8s.control.apiserver.resources.deployment import DEPLOYMENTS
@@ -24,7 +24,7 @@ def statefulset_to_v1(statefulset: Document) -> Document:
 
 
 RESOURCES = (
-    older_version(CONTROLLERREVISIONS, _API_VERSION),
-    older_version(DEPLOYMENTS, _API_VERSION, to_stored=deployment_to_v1, validate_update=allow_changes),
-    older_version(STATEFULSETS, _API_VERSION, to_stored=statefulset_to_v1),
+    older_version_resource(CONTROLLERREVISIONS, _API_VERSION),
+    older_version_resource(DEPLOYMENTS, _API_VERSION, to_stored=deployment_to_v1, validate_update=allow_any_update),
+    older_version_resource(STATEFULSETS, _API_VERSION, to_stored=statefulset_to_v1),
 )

@@ -1,6 +1,6 @@
 """The version authentication.k8s.io/v1beta1, with the fields of v1."""
 
-from minik8s.control.apiserver.removed_versions.older_version import older_version
+from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
 from minik8s.control.apiserver.resources.tokenreview import TOKENREVIEWS
 
-RESOURCES = (older_version(TOKENREVIEWS, "authentication.k8s.io/v1beta1"),)
+RESOURCES = (older_version_resource(TOKENREVIEWS, "authentication.k8s.io/v1beta1"),)

@@ -6,7 +6,7 @@ import msgspec
 from lightkube.models.authorization_v1 import NonResourceAttributes, ResourceAttributes, SubjectAccessReviewStatus
 
 from minik8s.api.meta_v1 import ObjectMeta
-from minik8s.control.apiserver.removed_versions.older_version import older_version
+from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.accessreview import (
     LOCALSUBJECTACCESSREVIEWS,
@@ -41,23 +41,23 @@ class SubjectAccessReview(msgspec.Struct, omit_defaults=True):
 
 def from_v1(review: Document) -> Document:
     """Converts a review about a user from v1."""
-    return _renamed(review, "groups", "group")
+    return _rename_spec_field(review, "groups", "group")
 
 
 def to_v1(review: Document) -> Document:
     """Converts a review about a user to v1."""
-    return _renamed(review, "group", "groups")
+    return _rename_spec_field(review, "group", "groups")
 
 
-def _renamed(review: Document, old: str, new: str) -> Document:
+def _rename_spec_field(review: Document, old: str, new: str) -> Document:
     spec = review.get("spec") or {}
     return review | {"spec": {new if name == old else name: value for name, value in spec.items()}}
 
 
 RESOURCES = (
     *(
-        older_version(stored, _API_VERSION, model=SubjectAccessReview, from_stored=from_v1, to_stored=to_v1)
+        older_version_resource(stored, _API_VERSION, model=SubjectAccessReview, from_stored=from_v1, to_stored=to_v1)
         for stored in (LOCALSUBJECTACCESSREVIEWS, SUBJECTACCESSREVIEWS)
     ),
-    *(older_version(stored, _API_VERSION) for stored in (SELFSUBJECTACCESSREVIEWS, SELFSUBJECTRULESREVIEWS)),
+    *(older_version_resource(stored, _API_VERSION) for stored in (SELFSUBJECTACCESSREVIEWS, SELFSUBJECTRULESREVIEWS)),
 )

@@ -11,7 +11,7 @@ from lightkube.models.meta_v1 import LabelSelector, Time
 from lightkube.models.resource import Quantity
 
 from minik8s.api.meta_v1 import ObjectMeta
-from minik8s.control.apiserver.removed_versions.older_version import older_version
+from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.horizontalpodautoscaler import HORIZONTALPODAUTOSCALERS
 
@@ -218,9 +218,9 @@ def from_v2(autoscaler: Document) -> Document:
     """Converts a HorizontalPodAutoscaler from autoscaling/v2."""
     spec, status = dict(autoscaler.get("spec") or {}), dict(autoscaler.get("status") or {})
     if "metrics" in spec:
-        spec["metrics"] = [_flat(metric, _TARGETS) for metric in spec["metrics"] or ()]
+        spec["metrics"] = [_metric_from_v2(metric, _TARGETS) for metric in spec["metrics"] or ()]
     if "currentMetrics" in status:
-        status["currentMetrics"] = [_flat(metric, _CURRENT) for metric in status["currentMetrics"] or ()]
+        status["currentMetrics"] = [_metric_from_v2(metric, _CURRENT) for metric in status["currentMetrics"] or ()]
     metadata = autoscaler["metadata"]
     if behavior := spec.pop("behavior", None):
         kept = {_BEHAVIOR: msgspec.json.encode(behavior).decode()}
@@ -233,21 +233,21 @@ def to_v2(autoscaler: Document) -> Document:
     """Converts a HorizontalPodAutoscaler to autoscaling/v2."""
     spec, status = dict(autoscaler.get("spec") or {}), dict(autoscaler.get("status") or {})
     if "metrics" in spec:
-        spec["metrics"] = [_nested(metric, _TARGETS) for metric in spec["metrics"] or ()]
+        spec["metrics"] = [_metric_to_v2(metric, _TARGETS) for metric in spec["metrics"] or ()]
     if "currentMetrics" in status:
-        status["currentMetrics"] = [_nested(metric, _CURRENT) for metric in status["currentMetrics"] or ()]
+        status["currentMetrics"] = [_metric_to_v2(metric, _CURRENT) for metric in status["currentMetrics"] or ()]
     if not status.get("currentReplicas"):
         status.pop("currentReplicas", None)
     metadata = autoscaler["metadata"]
     annotations = dict(metadata.get("annotations") or {})
-    if behavior := _parsed(annotations.pop(_BEHAVIOR, "")):
+    if behavior := _parse_behavior_annotation(annotations.pop(_BEHAVIOR, "")):
         spec["behavior"] = behavior
     metadata = {name: value for name, value in metadata.items() if name != "annotations"}
     metadata |= {"annotations": annotations} if annotations else {}
     return autoscaler | {"metadata": metadata, "spec": spec, "status": status}
 
 
-def _parsed(text: str) -> Any:
+def _parse_behavior_annotation(text: str) -> Any:
     """Parses the annotation for the behavior. Invalid values are ignored."""
     try:
         return msgspec.json.decode(text, type=dict) if text else None
@@ -255,19 +255,19 @@ def _parsed(text: str) -> Any:
         return None
 
 
-def _flat(metric: Document, fields: _Fields) -> Document:
+def _metric_from_v2(metric: Document, fields: _Fields) -> Document:
     """Returns a metric of v2 with the fields of this version."""
-    kind, source = _source(metric, fields)
+    kind, source = _metric_source(metric, fields)
     if not kind:
         return metric
-    values = {name: _value(source, path) for name, path in fields[kind].items()}
+    values = {name: _value_at_path(source, path) for name, path in fields[kind].items()}
     values |= {name: "0" for name, value in values.items() if value is None and (kind, name) in _REQUIRED}
     return {"type": metric.get("type", ""), kind: {name: value for name, value in values.items() if value is not None}}
 
 
-def _nested(metric: Document, fields: _Fields) -> Document:
+def _metric_to_v2(metric: Document, fields: _Fields) -> Document:
     """Returns a metric of this version with the fields of v2."""
-    kind, source = _source(metric, fields)
+    kind, source = _metric_source(metric, fields)
     if not kind:
         return metric
     result: Document = {}
@@ -283,12 +283,12 @@ def _nested(metric: Document, fields: _Fields) -> Document:
     return {"type": metric.get("type", ""), kind: result}
 
 
-def _source(metric: Document, kinds: Iterable[str]) -> tuple[str, Document]:
+def _metric_source(metric: Document, kinds: Iterable[str]) -> tuple[str, Document]:
     """Returns the field that describes a metric, and its value; empty if there is none."""
     return next(((kind, metric[kind]) for kind in kinds if metric.get(kind) is not None), ("", {}))
 
 
-def _value(source: Document, path: tuple[str, ...]) -> Any:
+def _value_at_path(source: Document, path: tuple[str, ...]) -> Any:
     value: Any = source
     for step in path:
         value = (value or {}).get(step)
@@ -302,7 +302,7 @@ def _target_type(target: Mapping[str, Any]) -> str:
 
 
 RESOURCES = (
-    older_version(
+    older_version_resource(
         HORIZONTALPODAUTOSCALERS,
         "autoscaling/v2beta1",
         model=HorizontalPodAutoscaler,

@@ -3,7 +3,7 @@
 import base64
 from collections.abc import Iterable
 
-from minik8s.control.apiserver.removed_versions.older_version import older_version
+from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.certificatesigningrequest import CERTIFICATESIGNINGREQUESTS, LEGACY_SIGNER
 
@@ -61,7 +61,7 @@ def _alternative_names(request: object) -> set[str]:
 
 
 RESOURCES = (
-    older_version(
+    older_version_resource(
         CERTIFICATESIGNINGREQUESTS,
         "certificates.k8s.io/v1beta1",
         to_stored=to_v1,

@@ -7,7 +7,7 @@ from lightkube.models.core_v1 import ObjectReference
 from lightkube.models.discovery_v1 import EndpointConditions, EndpointHints, EndpointPort
 
 from minik8s.api.meta_v1 import ObjectMeta
-from minik8s.control.apiserver.removed_versions.older_version import older_version
+from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.endpointslice import ENDPOINTSLICES
 
@@ -39,15 +39,15 @@ class EndpointSlice(msgspec.Struct, omit_defaults=True):
 
 def from_v1(endpoint_slice: Document) -> Document:
     """Converts an EndpointSlice from v1."""
-    return endpoint_slice | {"endpoints": [_from_v1(each) for each in endpoint_slice.get("endpoints") or ()]}
+    return endpoint_slice | {"endpoints": [_endpoint_from_v1(each) for each in endpoint_slice.get("endpoints") or ()]}
 
 
 def to_v1(endpoint_slice: Document) -> Document:
     """Converts an EndpointSlice to v1."""
-    return endpoint_slice | {"endpoints": [_to_v1(each) for each in endpoint_slice.get("endpoints") or ()]}
+    return endpoint_slice | {"endpoints": [_endpoint_to_v1(each) for each in endpoint_slice.get("endpoints") or ()]}
 
 
-def _from_v1(endpoint: Document) -> Document:
+def _endpoint_from_v1(endpoint: Document) -> Document:
     shown = {name: value for name, value in endpoint.items() if name not in ("deprecatedTopology", "zone")}
     topology = dict(endpoint.get("deprecatedTopology") or {})
     if endpoint.get("zone") is not None:
@@ -57,7 +57,7 @@ def _from_v1(endpoint: Document) -> Document:
     return shown | ({"topology": topology} if topology else {})
 
 
-def _to_v1(endpoint: Document) -> Document:
+def _endpoint_to_v1(endpoint: Document) -> Document:
     restored = {name: value for name, value in endpoint.items() if name != "topology"}
     topology = dict(endpoint.get("topology") or {})
     if _ZONE in topology:
@@ -69,7 +69,7 @@ def _to_v1(endpoint: Document) -> Document:
 
 
 RESOURCES = (
-    older_version(
+    older_version_resource(
         ENDPOINTSLICES, "discovery.k8s.io/v1beta1", model=EndpointSlice, from_stored=from_v1, to_stored=to_v1
     ),
 )

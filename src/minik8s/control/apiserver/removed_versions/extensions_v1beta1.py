@@ -1,9 +1,9 @@
 """The version extensions/v1beta1, whose kinds have moved to the groups apps, networking.k8s.io and policy."""
 
 from minik8s.control.apiserver.removed_versions import networking_v1beta1
-from minik8s.control.apiserver.removed_versions.older_version import older_version
+from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
 from minik8s.control.apiserver.removed_versions.policy_v1beta1 import PODSECURITYPOLICIES
-from minik8s.control.apiserver.removed_versions.workload_defaults import allow_changes, with_defaults
+from minik8s.control.apiserver.removed_versions.workload_defaults import allow_any_update, with_defaults
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.daemonset import DAEMONSETS
 from minik8s.control.apiserver.resources.deployment import DEPLOYMENTS
@@ -34,16 +34,16 @@ def deployment_to_v1(deployment: Document) -> Document:
 
 
 RESOURCES = (
-    older_version(DAEMONSETS, _API_VERSION, to_stored=daemonset_to_v1, validate_update=allow_changes),
-    older_version(DEPLOYMENTS, _API_VERSION, to_stored=deployment_to_v1, validate_update=allow_changes),
-    older_version(
+    older_version_resource(DAEMONSETS, _API_VERSION, to_stored=daemonset_to_v1, validate_update=allow_any_update),
+    older_version_resource(DEPLOYMENTS, _API_VERSION, to_stored=deployment_to_v1, validate_update=allow_any_update),
+    older_version_resource(
         INGRESSES,
         _API_VERSION,
         model=networking_v1beta1.Ingress,
         from_stored=networking_v1beta1.from_v1,
         to_stored=networking_v1beta1.to_v1,
     ),
-    older_version(NETWORKPOLICIES, _API_VERSION),
-    older_version(PODSECURITYPOLICIES, _API_VERSION),
-    older_version(REPLICASETS, _API_VERSION, to_stored=with_defaults, validate_update=allow_changes),
+    older_version_resource(NETWORKPOLICIES, _API_VERSION),
+    older_version_resource(PODSECURITYPOLICIES, _API_VERSION),
+    older_version_resource(REPLICASETS, _API_VERSION, to_stored=with_defaults, validate_update=allow_any_update),
 )

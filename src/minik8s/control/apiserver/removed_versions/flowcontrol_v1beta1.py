@@ -10,7 +10,7 @@ from lightkube.models.flowcontrol_v1 import (
 )
 
 from minik8s.api.meta_v1 import ObjectMeta
-from minik8s.control.apiserver.removed_versions.older_version import older_version
+from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.resources.flowschema import FLOWSCHEMAS
 from minik8s.control.apiserver.resources.prioritylevelconfiguration import PRIORITYLEVELCONFIGURATIONS
@@ -45,19 +45,19 @@ class PriorityLevelConfiguration(msgspec.Struct, omit_defaults=True):
 
 def level_from_v1(level: Document) -> Document:
     """Converts a PriorityLevelConfiguration from v1."""
-    return _renamed(level, "nominalConcurrencyShares", "assuredConcurrencyShares")
+    return _rename_limited_field(level, "nominalConcurrencyShares", "assuredConcurrencyShares")
 
 
 def level_to_v1(level: Document) -> Document:
     """Converts a PriorityLevelConfiguration to v1. Without shares it gets those of v1 by default."""
-    renamed = _renamed(level, "assuredConcurrencyShares", "nominalConcurrencyShares")
+    renamed = _rename_limited_field(level, "assuredConcurrencyShares", "nominalConcurrencyShares")
     limited = renamed.get("spec", {}).get("limited")
     if limited and not limited.get("nominalConcurrencyShares"):
         limited.pop("nominalConcurrencyShares", None)
     return renamed
 
 
-def _renamed(level: Document, old: str, new: str) -> Document:
+def _rename_limited_field(level: Document, old: str, new: str) -> Document:
     """Returns a copy in which a field of `spec.limited` has another name."""
     spec = level.get("spec") or {}
     if (limited := spec.get("limited")) is None:
@@ -65,10 +65,10 @@ def _renamed(level: Document, old: str, new: str) -> Document:
     return level | {"spec": spec | {"limited": {new if name == old else name: limited[name] for name in limited}}}
 
 
-def _resources(api_version: str) -> tuple[Resource, Resource]:
+def _resources_in_version(api_version: str) -> tuple[Resource, Resource]:
     return (
-        older_version(FLOWSCHEMAS, api_version),
-        older_version(
+        older_version_resource(FLOWSCHEMAS, api_version),
+        older_version_resource(
             PRIORITYLEVELCONFIGURATIONS,
             api_version,
             model=PriorityLevelConfiguration,
@@ -79,6 +79,6 @@ def _resources(api_version: str) -> tuple[Resource, Resource]:
 
 
 RESOURCES = (
-    *_resources("flowcontrol.apiserver.k8s.io/v1beta2"),
-    *_resources("flowcontrol.apiserver.k8s.io/v1beta1"),
+    *_resources_in_version("flowcontrol.apiserver.k8s.io/v1beta2"),
+    *_resources_in_version("flowcontrol.apiserver.k8s.io/v1beta1"),
 )

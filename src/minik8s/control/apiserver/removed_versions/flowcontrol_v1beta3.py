@@ -1,6 +1,6 @@
 """The version flowcontrol.apiserver.k8s.io/v1beta3: the fields of v1, where no concurrency shares mean the default."""
 
-from minik8s.control.apiserver.removed_versions.older_version import older_version
+from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.flowschema import FLOWSCHEMAS
 from minik8s.control.apiserver.resources.prioritylevelconfiguration import PRIORITYLEVELCONFIGURATIONS
@@ -35,6 +35,6 @@ def level_to_v1(level: Document) -> Document:
 
 
 RESOURCES = (
-    older_version(FLOWSCHEMAS, _API_VERSION),
-    older_version(PRIORITYLEVELCONFIGURATIONS, _API_VERSION, from_stored=level_from_v1, to_stored=level_to_v1),
+    older_version_resource(FLOWSCHEMAS, _API_VERSION),
+    older_version_resource(PRIORITYLEVELCONFIGURATIONS, _API_VERSION, from_stored=level_from_v1, to_stored=level_to_v1),
 )

@@ -79,20 +79,20 @@ class Lifecycle(msgspec.Struct, frozen=True):
         return self.introduced <= minor and (self.removed is None or minor < self.removed)
 
 
-def _read(line: str) -> dict[tuple[str, str], Lifecycle]:
+def _parse_lifecycle_line(line: str) -> dict[tuple[str, str], Lifecycle]:
     api_version, introduced, deprecated, removed, replacement, *kinds = line.split()
     if "/" not in replacement:
         replacement = "" if replacement == "-" else f"{api_version.partition('/')[0]}/{replacement}"
-    lifecycle = Lifecycle(int(introduced), _minor(deprecated), _minor(removed), replacement)
+    lifecycle = Lifecycle(int(introduced), _parse_minor_version(deprecated), _parse_minor_version(removed), replacement)
     return {(api_version, kind): lifecycle for kind in kinds}
 
 
-def _minor(text: str) -> int | None:
+def _parse_minor_version(text: str) -> int | None:
     return None if text == "-" else int(text)
 
 
 ALL: dict[tuple[str, str], Lifecycle] = {
-    key: lifecycle for line in _TABLE.strip().splitlines() for key, lifecycle in _read(line).items()
+    key: lifecycle for line in _TABLE.strip().splitlines() for key, lifecycle in _parse_lifecycle_line(line).items()
 }
 """(apiVersion, kind) → its lifecycle."""
 
@@ -103,7 +103,7 @@ def is_served(api_version: str, kind: str, minor: int) -> bool:
     return lifecycle is None or lifecycle.is_served_by(minor)
 
 
-def warning(api_version: str, kind: str, minor: int) -> str:
+def deprecation_warning(api_version: str, kind: str, minor: int) -> str:
     """Returns the deprecation warning that the release 1.MINOR sends with each response, or an empty text."""
     lifecycle = ALL[api_version, kind]
     if lifecycle.deprecated is None or minor < max(lifecycle.deprecated, _FIRST_WARNINGS):

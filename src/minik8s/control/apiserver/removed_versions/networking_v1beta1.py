@@ -10,7 +10,7 @@ from lightkube.models.networking_v1 import IngressStatus, IngressTLS
 from lightkube.models.util_intstr import IntOrString
 
 from minik8s.api.meta_v1 import ObjectMeta
-from minik8s.control.apiserver.removed_versions.older_version import older_version
+from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.ingress import INGRESSES
 from minik8s.control.apiserver.resources.ingressclass import INGRESSCLASSES
@@ -66,16 +66,16 @@ class Ingress(msgspec.Struct, omit_defaults=True):
 
 def from_v1(ingress: Document) -> Document:
     """Converts an Ingress from networking.k8s.io/v1."""
-    return ingress | {"spec": _converted(ingress, "defaultBackend", "backend", _backend_from_v1, {})}
+    return ingress | {"spec": _convert_spec_backends(ingress, "defaultBackend", "backend", _backend_from_v1, {})}
 
 
 def to_v1(ingress: Document) -> Document:
     """Converts an Ingress to networking.k8s.io/v1. Paths without a type get the default of v1beta1."""
     defaults = {"pathType": "ImplementationSpecific"}
-    return ingress | {"spec": _converted(ingress, "backend", "defaultBackend", _backend_to_v1, defaults)}
+    return ingress | {"spec": _convert_spec_backends(ingress, "backend", "defaultBackend", _backend_to_v1, defaults)}
 
 
-def _converted(
+def _convert_spec_backends(
     ingress: Document, old_name: str, new_name: str, convert: Callable[[Document], Document], path_defaults: Document
 ) -> Document:
     """Returns the spec with converted backends, the default one under its new name."""
@@ -84,7 +84,7 @@ def _converted(
         spec[new_name] = convert(backend)
     if rules := spec.get("rules"):
         spec["rules"] = [
-            rule | {"http": {"paths": [path_defaults | path | _with_backend(path, convert) for path in paths]}}
+            rule | {"http": {"paths": [path_defaults | path | _convert_path_backend(path, convert) for path in paths]}}
             if (paths := (rule.get("http") or {}).get("paths"))
             else rule
             for rule in rules
@@ -92,7 +92,7 @@ def _converted(
     return spec
 
 
-def _with_backend(path: Document, convert: Callable[[Document], Document]) -> Document:
+def _convert_path_backend(path: Document, convert: Callable[[Document], Document]) -> Document:
     return {"backend": convert(path["backend"])} if path.get("backend") else {}
 
 
@@ -116,6 +116,6 @@ def _backend_to_v1(backend: Document) -> Document:
 _API_VERSION = "networking.k8s.io/v1beta1"
 
 RESOURCES = (
-    older_version(INGRESSCLASSES, _API_VERSION),
-    older_version(INGRESSES, _API_VERSION, model=Ingress, from_stored=from_v1, to_stored=to_v1),
+    older_version_resource(INGRESSCLASSES, _API_VERSION),
+    older_version_resource(INGRESSES, _API_VERSION, model=Ingress, from_stored=from_v1, to_stored=to_v1),
 )

@@ -7,20 +7,20 @@ from typing import Any
 import msgspec
 
 from minik8s.api.kind import Kind
-from minik8s.control.apiserver.resource import Conversion, Document, Resource
+from minik8s.control.apiserver.resource import Document, Resource, VersionConversion
 
 
-def _same(document: Document) -> Document:
+def _no_conversion(document: Document) -> Document:
     return document
 
 
-def older_version(
+def older_version_resource(
     stored: Resource,
     api_version: str,
     *,
     model: type[msgspec.Struct] | None = None,
-    from_stored: Callable[[Document], Document] = _same,
-    to_stored: Callable[[Document], Document] = _same,
+    from_stored: Callable[[Document], Document] = _no_conversion,
+    to_stored: Callable[[Document], Document] = _no_conversion,
     **differences: Any,
 ) -> Resource:
     """Returns the resource that serves a stored kind as `api_version`.
@@ -33,4 +33,4 @@ def older_version(
     kind = Kind(model or of.model, group, version, of.plural, of.namespaced, of.name, of.is_stored)
     if model:  # The cells are computed from the stored version.
         differences = {"cells": lambda document, now_s: stored.cells(to_stored(document), now_s)} | differences
-    return replace(stored, of=kind, conversion=Conversion(stored, from_stored, to_stored), **differences)
+    return replace(stored, of=kind, conversion=VersionConversion(stored, from_stored, to_stored), **differences)

@@ -10,10 +10,10 @@ from lightkube.models.core_v1 import SELinuxOptions
 
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import ObjectMeta
-from minik8s.control.apiserver.columns import NAME, Column
-from minik8s.control.apiserver.removed_versions.older_version import older_version
+from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.resources.poddisruptionbudget import PODDISRUPTIONBUDGETS
+from minik8s.control.apiserver.table_columns import NAME, Column
 
 # As upstream: selectors that mean in one version what an empty selector means in the other.
 _LABEL = "pdb.kubernetes.io/deprecated-v1beta1-empty-selector-match"
@@ -137,11 +137,11 @@ class PodSecurityPolicy(msgspec.Struct, omit_defaults=True):
     spec: PodSecurityPolicySpec | None = None
 
 
-def _default(policy: Document) -> None:
+def _set_defaults(policy: Document) -> None:
     policy.setdefault("spec", {}).setdefault("allowPrivilegeEscalation", True)
 
 
-def _cells(policy: Document, now_s: float) -> list[object]:
+def _table_cells(policy: Document, now_s: float) -> list[object]:
     spec = policy["spec"]
     rules = (spec.get(name, {}).get("rule", "") for name in ("seLinux", "runAsUser", "fsGroup", "supplementalGroups"))
     return [
@@ -153,7 +153,7 @@ def _cells(policy: Document, now_s: float) -> list[object]:
     ]
 
 
-def _warn(policy: Document, old: Document | None) -> list[str]:
+def _deprecation_warnings(policy: Document, old: Document | None) -> list[str]:
     """Warns about new policies. Changes of existing ones cause no further warning."""
     if old is not None:
         return []
@@ -175,12 +175,12 @@ PODSECURITYPOLICIES = Resource(
         Column("ReadOnlyRootFs", description="Whether root file systems must be read-only."),
         Column("Volumes", description="Types of volumes that pods may have."),
     ),
-    cells=_cells,
-    default=_default,
-    warn=_warn,
+    cells=_table_cells,
+    default=_set_defaults,
+    warn=_deprecation_warnings,
 )
 
 RESOURCES = (
-    older_version(PODDISRUPTIONBUDGETS, "policy/v1beta1", from_stored=budget_from_v1, to_stored=budget_to_v1),
+    older_version_resource(PODDISRUPTIONBUDGETS, "policy/v1beta1", from_stored=budget_from_v1, to_stored=budget_to_v1),
     PODSECURITYPOLICIES,
 )

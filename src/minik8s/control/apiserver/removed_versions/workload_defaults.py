@@ -16,6 +16,6 @@ def with_defaults(workload: Document, **defaults: Any) -> Document:
     return workload | {"metadata": metadata, "spec": spec}
 
 
-def allow_changes(new: Document, old: Document) -> list[Cause]:
+def allow_any_update(new: Document, old: Document) -> list[Cause]:
     """Allows every change: in these versions, the selector was not immutable."""
     return []

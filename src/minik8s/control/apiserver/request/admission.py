@@ -77,7 +77,7 @@ class AdmissionAttributes(msgspec.Struct, frozen=True):
         return _OPERATIONS.get(self.verb) or ("CREATE" if self.old is None or self.verb == "create" else "UPDATE")
 
     @property
-    def audit(self) -> dict[str, str]:
+    def audit_annotations(self) -> dict[str, str]:
         """The annotations of the audit event, to which plugins may add."""
         return {} if self.request is None else self.request.annotations
 
@@ -86,7 +86,7 @@ class AdmissionAttributes(msgspec.Struct, frozen=True):
         self.warnings.add((text,))
 
     @contextmanager
-    def telling(self) -> Iterator[None]:
+    def attach_warnings_to_errors(self) -> Iterator[None]:
         """Adds the warnings so far to a StatusError that is raised within the block."""
         try:
             yield
@@ -94,7 +94,7 @@ class AdmissionAttributes(msgspec.Struct, frozen=True):
             error.warnings = tuple(self.warnings)
             raise
 
-    def refuse(self, why: str, causes: Sequence[Cause] = ()) -> StatusError:
+    def forbidden_error(self, why: str, causes: Sequence[Cause] = ()) -> StatusError:
         """Returns the 403 Forbidden error with upstream's message."""
         refusal = forbidden(self.resource.plural, self.resource.group, self.name, why)
         refusal.causes = tuple(causes)

@@ -61,7 +61,7 @@ class Attributes(msgspec.Struct, frozen=True):
     field_selector: str = ""  # of a list, watch or deletecollection
     label_selector: str = ""
 
-    def selects(self, field: str) -> str:
+    def field_selector_value(self, field: str) -> str:
         """Returns the value that the field selector requires for a field, or ""."""
         if "\\" in self.field_selector:  # Escaped selectors are not supported here.
             return ""
@@ -72,7 +72,7 @@ class Attributes(msgspec.Struct, frozen=True):
         return ""
 
     @property
-    def is_resource(self) -> bool:
+    def is_resource_request(self) -> bool:
         """Whether the request is for a resource, not for a non-resource URL."""
         return not self.path
 
@@ -93,7 +93,7 @@ class Authorizer(Protocol):
         ...
 
 
-def of_request(user: User, request: Request) -> Attributes:
+def attributes_from_request(user: User, request: Request) -> Attributes:
     """Returns the authorization attributes of a request."""
     intent = Attributes(
         user,
@@ -111,30 +111,32 @@ def of_request(user: User, request: Request) -> Attributes:
         if fields or labels:
             intent = replace(intent, field_selector=fields, label_selector=labels)
             if not request.name:  # As upstream: metadata.name in the field selector counts as the name.
-                intent = replace(intent, name=intent.selects("metadata.name"))
+                intent = replace(intent, name=intent.field_selector_value("metadata.name"))
     return intent
 
 
-def refusal(intent: Attributes, reason: str = "") -> StatusError:
+def forbidden_error(intent: Attributes, reason: str = "") -> StatusError:
     """Returns the 403 Forbidden error with upstream's message."""
-    user, verb = _quoted(intent.user.name), intent.verb
-    if not intent.is_resource:
-        message = f"forbidden: User {user} cannot {verb} path {_quoted(intent.path)}"
+    user, verb = _go_quote(intent.user.name), intent.verb
+    if not intent.is_resource_request:
+        message = f"forbidden: User {user} cannot {verb} path {_go_quote(intent.path)}"
         return StatusError("Forbidden", f"{message}: {reason}" if reason else message)
-    scope = f"in the namespace {_quoted(intent.namespace)}" if intent.namespace else "at the cluster scope"
-    what = f"resource {_quoted(intent.full_resource)} in API group {_quoted(intent.group)}"
+    scope = f"in the namespace {_go_quote(intent.namespace)}" if intent.namespace else "at the cluster scope"
+    what = f"resource {_go_quote(intent.full_resource)} in API group {_go_quote(intent.group)}"
     why = f"User {user} cannot {verb} {what} {scope}"
     if reason:
         why += f": {reason}"
     return errors.forbidden(intent.resource, intent.group, intent.name, why)
 
 
-def _quoted(text: str) -> str:
+def _go_quote(text: str) -> str:
     """Quotes a string as Go's %q does."""
     return json.dumps(text, ensure_ascii=False)
 
 
-async def require(authorizer: Authorizer, intent: Attributes, annotations: dict[str, str] | None = None) -> None:
+async def require_authorized(
+    authorizer: Authorizer, intent: Attributes, annotations: dict[str, str] | None = None
+) -> None:
     """Raises StatusError Forbidden unless the request is allowed; InternalError, ServiceUnavailable if that is unknown.
 
     Adds the decision to `annotations`, for the audit log.
@@ -149,4 +151,4 @@ async def require(authorizer: Authorizer, intent: Attributes, annotations: dict[
         raise errors.service_unavailable(NOT_READ)
     if verdict.error:
         raise errors.internal(verdict.error)
-    raise refusal(intent, verdict.reason)
+    raise forbidden_error(intent, verdict.reason)

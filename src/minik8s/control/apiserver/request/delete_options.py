@@ -37,24 +37,26 @@ class DeleteOptions(msgspec.Struct):
 
 
 def parse(request: Request) -> DeleteOptions:
-    """Returns the options in the body of a request, or else in its query. Raises StatusError BadRequest, Invalid."""
+    """Returns the options in the body of a request, or else in its query. Raises StatusError InvalidCsr, Invalid."""
     if request.body:
         options = _read_options(request)
     else:
         options = _options_of_query(request)
     if options.propagationPolicy is not None and options.orphanDependents is not None:
         value = json.dumps(options.propagationPolicy)
-        raise _invalid("propagationPolicy", f"{value}: orphanDependents and deletionPropagation cannot be both set")
+        raise _invalid_option_error(
+            "propagationPolicy", f"{value}: orphanDependents and deletionPropagation cannot be both set"
+        )
     if options.propagationPolicy not in (None, *POLICIES):
         supported = '"Foreground", "Background", "Orphan", "nil"'
-        raise _unsupported("propagationPolicy", options.propagationPolicy or "", supported)
+        raise _unsupported_value_error("propagationPolicy", options.propagationPolicy or "", supported)
     if set(options.dryRun or ()) - {"All"}:
-        raise _unsupported("dryRun", options.dryRun, '"All"')
+        raise _unsupported_value_error("dryRun", options.dryRun, '"All"')
     return options
 
 
 def _read_options(request: Request) -> DeleteOptions:
-    tree = decoding.parse(request.body, request.content_type, "DeleteOptions")
+    tree = decoding.parse_body_unchecked(request.body, request.content_type, "DeleteOptions")
     api_version, kind = tree.get("apiVersion") or "v1", tree.get("kind") or "DeleteOptions"
     if kind != "DeleteOptions":
         scheme = '"k8s.io/apimachinery/pkg/apis/meta/internalversion/scheme/register.go:27"'
@@ -80,11 +82,11 @@ def _options_of_query(request: Request) -> DeleteOptions:
     )
 
 
-def _invalid(field: str, why: str) -> Exception:
+def _invalid_option_error(field: str, why: str) -> Exception:
     cause = errors.Cause("FieldValueInvalid", f"Invalid value: {why}", field)
     return errors.invalid("DeleteOptions", "meta.k8s.io", "", [cause])
 
 
-def _unsupported(field: str, value: Any, supported: str) -> Exception:
+def _unsupported_value_error(field: str, value: Any, supported: str) -> Exception:
     message = f"Unsupported value: {json.dumps(value)}: supported values: {supported}"
     return errors.invalid("DeleteOptions", "meta.k8s.io", "", [errors.Cause("FieldValueNotSupported", message, field)])

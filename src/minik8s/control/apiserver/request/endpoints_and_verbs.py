@@ -39,7 +39,7 @@ _OF_ALL_NAMESPACES = frozenset({"list", "watch"})
 _OF_OBJECTS = frozenset({"get", "update", "patch", "delete"})
 
 
-def check(resource: Resource, request: Request) -> None:
+def check_verb_supported(resource: Resource, request: Request) -> None:
     """Raises StatusError NotFound or MethodNotAllowed unless the resource supports the verb at this path."""
     verb, subresource = request.verb, request.subresource
     if request.namespace and not resource.namespaced:
@@ -51,13 +51,13 @@ def check(resource: Resource, request: Request) -> None:
             else errors.unknown_path()
         )
     if resource.namespaced and not request.namespace and verb not in _OF_ALL_NAMESPACES:
-        is_place = not request.name and "list" in verbs_of(resource)
+        is_place = not request.name and "list" in supported_verbs(resource)
         raise errors.method_not_allowed() if is_place and not resource.custom else errors.unknown_path()
     if subresource:
         if not request.name or (verb or "get") not in subresource_verbs(subresource):
-            raise _refused(resource, verb)
-    elif verb not in verbs_of(resource):
-        raise _refused(resource, verb)
+            raise _method_not_allowed_error(resource, verb)
+    elif verb not in supported_verbs(resource):
+        raise _method_not_allowed_error(resource, verb)
     elif not resource.custom:
         if verb == "create" if request.name else verb in _OF_OBJECTS:
             raise errors.method_not_allowed()
@@ -65,7 +65,7 @@ def check(resource: Resource, request: Request) -> None:
         raise errors.bad_request("name must be provided")
 
 
-def _refused(resource: Resource, verb: str) -> StatusError:
+def _method_not_allowed_error(resource: Resource, verb: str) -> StatusError:
     """Returns the 405 error.
 
     That for custom kinds has another message, because upstream serves them by another handler.
@@ -77,7 +77,7 @@ def _refused(resource: Resource, verb: str) -> StatusError:
     return StatusError("MethodNotAllowed", message, group=resource.group, kind=resource.plural)
 
 
-def verbs_of(resource: Resource) -> list[str]:
+def supported_verbs(resource: Resource) -> list[str]:
     """Returns the verbs that a resource supports."""
     if not resource.is_stored:
         return list(resource.verbs)

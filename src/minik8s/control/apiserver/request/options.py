@@ -20,18 +20,18 @@ def is_apply(request: Request) -> bool:
     return request.content_type.partition(";")[0].strip().lower() == APPLY_PATCH
 
 
-def check(request: Request) -> None:
+def validate_write_options(request: Request) -> None:
     """Raises StatusError Invalid for invalid options."""
     query = request.query
-    causes = _unsupported("dryRun", query["dryRun"], ("All",), is_list=True) if "dryRun" in query else []
+    causes = _unsupported_value_errors("dryRun", query["dryRun"], ("All",), is_list=True) if "dryRun" in query else []
     if request.verb in _KINDS:
-        causes += _manager(request)
-        causes += _unsupported("fieldValidation", query.get("fieldValidation", ""), _VALIDATIONS)
+        causes += _field_manager_errors(request)
+        causes += _unsupported_value_errors("fieldValidation", query.get("fieldValidation", ""), _VALIDATIONS)
     if causes:
         raise errors.invalid(_KINDS.get(request.verb, "DeleteOptions"), "meta.k8s.io", "", causes)
 
 
-def _manager(request: Request) -> list[Cause]:
+def _field_manager_errors(request: Request) -> list[Cause]:
     manager = request.query.get("fieldManager", "")
     if len(manager.encode()) > MANAGER_LENGTH_MAX:
         why = f"Too long: may not be more than {MANAGER_LENGTH_MAX} bytes"
@@ -48,7 +48,9 @@ def _manager(request: Request) -> list[Cause]:
     return []
 
 
-def _unsupported(field: str, value: str, supported: Iterable[str], *, is_list: bool = False) -> list[Cause]:
+def _unsupported_value_errors(
+    field: str, value: str, supported: Iterable[str], *, is_list: bool = False
+) -> list[Cause]:
     if value in supported:
         return []
     shown = json.dumps([value] if is_list else value)

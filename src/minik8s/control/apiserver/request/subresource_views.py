@@ -10,22 +10,22 @@ import msgspec
 
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.kit.data.tree import copied
+from minik8s.kit.data.json_tree import deep_copy
 
 
-def _same(document: Document) -> Document:
+def _read_unchanged(document: Document) -> Document:
     return document
 
 
-def _as_sent(old: Document, new: Document) -> Document:
+def _write_as_sent(old: Document, new: Document) -> Document:
     return new
 
 
 class SubresourceView(msgspec.Struct, frozen=True):
     """How to read and write a subresource, or another version of a kind, as a view of the stored object."""
 
-    read: Callable[[Document], Document] = _same
-    write: Callable[[Document, Document], Document] = _as_sent  # (old object, what was given) → new object
+    read: Callable[[Document], Document] = _read_unchanged
+    write: Callable[[Document, Document], Document] = _write_as_sent  # (old object, what was given) → new object
     resource: Resource | None = None  # the kind of the subresource, if it differs
     parts: tuple[str, ...] = ()  # top-level fields that it can change, besides metadata; empty: all
     # For subresources that may change immutable fields: replaces the validation of the main resource.
@@ -35,17 +35,17 @@ class SubresourceView(msgspec.Struct, frozen=True):
     get: Callable[[Document], Document] | None = None
 
     @property
-    def is_whole(self) -> bool:
+    def shows_whole_object(self) -> bool:
         """Whether the view shows the whole object."""
-        return self.read is _same
+        return self.read is _read_unchanged
 
-    def patched_by(self, old: Document, patch: Any) -> Document:
+    def copy_patchable_parts(self, old: Document, patch: Any) -> Document:
         """Returns a copy of the parts that a patch may change: those that the view writes or the patch mentions."""
         shown = self.read(old)
         if self.parts and isinstance(patch, dict):
             fields = {"apiVersion", "kind", "metadata", *self.parts, *patch}
             shown = {name: value for name, value in shown.items() if name in fields}
-        return copied(shown)
+        return deep_copy(shown)
 
 
 OBJECT = SubresourceView()

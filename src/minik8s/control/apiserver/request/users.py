@@ -19,17 +19,17 @@ class User:
     extra: Mapping[str, tuple[str, ...]] = field(default_factory=dict, hash=False)
     impersonator: "User | None" = field(default=None, compare=False)  # the user who impersonates this one
 
-    def is_in(self, group: str) -> bool:
+    def is_in_group(self, group: str) -> bool:
         """Whether the user belongs to `group`."""
         return group in self.groups
 
-    def authenticated(self) -> "User":
+    def with_authenticated_group(self) -> "User":
         """Returns the user with the group system:authenticated, unless they have it or system:unauthenticated."""
         if AUTHENTICATED in self.groups or UNAUTHENTICATED in self.groups:
             return self
         return replace(self, groups=(*self.groups, AUTHENTICATED))
 
-    def info(self) -> dict[str, object]:
+    def to_user_info(self) -> dict[str, object]:
         """Returns the UserInfo document for reviews, webhooks and audit events, without empty fields."""
         document: dict[str, object] = {
             "username": self.name,

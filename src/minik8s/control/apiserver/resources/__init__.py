@@ -150,6 +150,6 @@ STORED: tuple[Resource, ...] = tuple(each for each in ALL if each.is_stored and 
 _GROUPS = frozenset(each.group for each in ALL)
 
 
-def is_own(group: str) -> bool:
+def is_builtin_group(group: str) -> bool:
     """Whether a group is a built-in API group of Kubernetes."""
     return group in _GROUPS

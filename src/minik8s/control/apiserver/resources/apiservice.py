@@ -9,28 +9,33 @@ from typing import Any
 
 from minik8s.api import apiregistration_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_1035_label_faults, dns_subdomain_faults, path_segment_name
-from minik8s.control.apiserver.bodies.causes import each_invalid, invalid, one_of, required
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.api.syntax.names import dns_1035_label_errors, dns_subdomain_errors, path_segment_name
+from minik8s.control.apiserver.bodies.validation_causes import (
+    invalid,
+    invalid_for_each_error,
+    required,
+    validate_one_of,
+)
 from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 AVAILABLE = "Available"
 _GROUP_PRIORITY_MAX, _VERSION_PRIORITY_MAX = 20_000, 1_000
 
 
-def condition(document: Document) -> Document | None:
+def find_available_condition(document: Document) -> Document | None:
     """Returns the condition Available, or None if it was not checked yet."""
     conditions = document.get("status", {}).get("conditions") or ()
     return next((each for each in conditions if each["type"] == AVAILABLE), None)
 
 
-def _default(document: Document) -> None:
+def _set_defaults(document: Document) -> None:
     service = document.get("spec", {}).get("service")
     if service is not None:
         service.setdefault("port", 443)
 
 
-def _on_create(document: Document) -> None:
+def _prepare_for_create(document: Document) -> None:
     document.pop("status", None)
 
 
@@ -45,25 +50,27 @@ def _validate(document: Document) -> list[Cause]:
     if not group and version != "v1":
         why = "only v1 may have an empty group and it better be legacy kube"
         causes.append(required("spec.group", why))
-    causes += each_invalid("spec.group", group, dns_subdomain_faults(group)) if group else []
-    causes += each_invalid("spec.version", version, dns_1035_label_faults(version))
+    causes += invalid_for_each_error("spec.group", group, dns_subdomain_errors(group)) if group else []
+    causes += invalid_for_each_error("spec.version", version, dns_1035_label_errors(version))
     for field, limit in (("groupPriorityMinimum", _GROUP_PRIORITY_MAX), ("versionPriority", _VERSION_PRIORITY_MAX)):
         value = spec.get(field, 0)
         if not 0 < value <= limit:
             causes.append(invalid(f"spec.{field}", value, f"must be positive and less than {limit}"))
-    return causes + _service(spec)
+    return causes + _validate_service_and_tls(spec)
 
 
-def _size(data: str) -> str:
+def _describe_bundle_size(data: str) -> str:
     return f"{len(base64.b64decode(data))} bytes"
 
 
-def _service(spec: Document) -> list[Cause]:
+def _validate_service_and_tls(spec: Document) -> list[Cause]:
     service = spec.get("service")
     if service is None:
         why = "local APIServices may not have"
         causes = (
-            [invalid("spec.caBundle", _size(spec["caBundle"]), f"{why} a caBundle")] if spec.get("caBundle") else []
+            [invalid("spec.caBundle", _describe_bundle_size(spec["caBundle"]), f"{why} a caBundle")]
+            if spec.get("caBundle")
+            else []
         )
         if spec.get("insecureSkipTLSVerify"):
             causes.append(invalid("spec.insecureSkipTLSVerify", True, f"{why} insecureSkipTLSVerify"))
@@ -83,14 +90,16 @@ def _validate_status(new: Document, old: Document) -> list[Cause]:
     return [
         cause
         for index, each in enumerate(conditions)
-        for cause in one_of(f"status.conditions[{index}].status", each.get("status", ""), ("True", "False", "Unknown"))
+        for cause in validate_one_of(
+            f"status.conditions[{index}].status", each.get("status", ""), ("True", "False", "Unknown")
+        )
     ]
 
 
-def _cells(document: Document, now_s: float) -> list[Any]:
+def _table_cells(document: Document, now_s: float) -> list[Any]:
     service = document.get("spec", {}).get("service")
     where = f"{service.get('namespace')}/{service.get('name')}" if service else "Local"
-    available_condition = condition(document)
+    available_condition = find_available_condition(document)
     available = "Unknown" if available_condition is None else available_condition["status"]
     if available_condition and available != "True" and available_condition.get("reason"):
         available = f"{available} ({available_condition['reason']})"
@@ -109,10 +118,10 @@ APISERVICES = Resource(
         Column("Available", description="Whether it is answered, and if not, why."),
         AGE,
     ),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     first_status=None,
-    on_create=_on_create,
+    on_create=_prepare_for_create,
     validate=_validate,
     validate_status=_validate_status,
     validate_name=path_segment_name,

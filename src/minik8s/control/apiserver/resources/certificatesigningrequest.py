@@ -11,12 +11,23 @@ from typing import Any
 
 from minik8s.api import certificates_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.duration import human
-from minik8s.api.syntax.names import SUBDOMAIN_CHARS_MAX, dns_label_faults, dns_subdomain_faults, path_segment_name
-from minik8s.control.apiserver.bodies.causes import duplicate, invalid, one_of, repeated, required, too_long
-from minik8s.control.apiserver.columns import AGE, NAME, NONE, Column
+from minik8s.api.syntax.duration import human_duration
+from minik8s.api.syntax.names import SUBDOMAIN_CHARS_MAX, dns_label_errors, dns_subdomain_errors, path_segment_name
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    duplicate_indices,
+    invalid,
+    required,
+    too_long,
+    validate_one_of,
+)
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.approval import keep_verdict, stamp_conditions, validate_signing
+from minik8s.control.apiserver.rules.csr_status import (
+    keep_approval_conditions,
+    set_condition_times,
+    validate_signer_update,
+)
+from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column
 
 _USAGES = (
     "any",
@@ -47,11 +58,11 @@ _LIFETIME_S_MIN = 600
 LEGACY_SIGNER = "kubernetes.io/legacy-unknown"
 
 
-def _default(request: Document) -> None:
+def _set_defaults(request: Document) -> None:
     request.setdefault("spec", {})
 
 
-def _on_update(new: Document, old: Document) -> None:
+def _prepare_for_update(new: Document, old: Document) -> None:
     """Keeps the old spec, which is immutable. As upstream."""
     new["spec"] = old.get("spec", {})
 
@@ -59,13 +70,13 @@ def _on_update(new: Document, old: Document) -> None:
 def _validate(request: Document) -> list[Cause]:
     spec = request["spec"]
     body, usages, signer = spec.get("request", ""), spec.get("usages", []), spec.get("signerName", "")
-    error = _request_fault(base64.b64decode(body))
+    error = _pem_request_error(base64.b64decode(body))
     causes = [invalid("spec.request", body, error)] if error else []
     if not usages:
         causes.append(required("spec.usages"))
     for index, usage in enumerate(usages):
-        causes += one_of(f"spec.usages[{index}]", usage, _USAGES)
-    causes += [duplicate(f"spec.usages[{index}]", usages[index]) for index in sorted(repeated(usages))]
+        causes += validate_one_of(f"spec.usages[{index}]", usage, _USAGES)
+    causes += [duplicate(f"spec.usages[{index}]", usages[index]) for index in sorted(duplicate_indices(usages))]
     causes += _validate_signer(signer, "spec.signerName")
     lifetime_s = spec.get("expirationSeconds", _LIFETIME_S_MIN)
     if lifetime_s < _LIFETIME_S_MIN:
@@ -81,7 +92,7 @@ def _validate_create(request: Document) -> list[Cause]:
     return [invalid("spec.signerName", signer, "the legacy signerName is not allowed via this API version")]
 
 
-def _request_fault(data: bytes) -> str:
+def _pem_request_error(data: bytes) -> str:
     """Returns what is wrong with a PEM certificate request, or "" if it is valid and signed by its own key."""
     from cryptography import x509  # Imported late, because it is slow.
     from cryptography.exceptions import UnsupportedAlgorithm
@@ -105,13 +116,13 @@ def _validate_signer(name: str, path: str) -> list[Cause]:
         return [invalid(path, name, why)]
     domain, _, rest = name.partition("/")
     causes = [too_long(path, SUBDOMAIN_CHARS_MAX)] if len(domain) > SUBDOMAIN_CHARS_MAX else []
-    causes += _first_faults(domain, path, dns_label_faults)
+    causes += _first_label_errors(domain, path, dns_label_errors)
     if "." not in domain:
         causes.append(invalid(path, domain, "should be a domain with at least two segments separated by dots"))
-    return causes + _first_faults(rest, path, dns_subdomain_faults)
+    return causes + _first_label_errors(rest, path, dns_subdomain_errors)
 
 
-def _first_faults(text: str, path: str, errors_of: Callable[[str], list[str]]) -> list[Cause]:
+def _first_label_errors(text: str, path: str, errors_of: Callable[[str], list[str]]) -> list[Cause]:
     """Returns errors for the first invalid label of a domain."""
     for part in text.split("."):
         if errors := errors_of(part):
@@ -119,7 +130,7 @@ def _first_faults(text: str, path: str, errors_of: Callable[[str], list[str]]) -
     return []
 
 
-def _condition(request: Document) -> str:
+def _condition_cell(request: Document) -> str:
     status = request.get("status", {})
     types = {condition["type"] for condition in status.get("conditions", ())}
     if "Denied" in types:
@@ -131,18 +142,18 @@ def _condition(request: Document) -> str:
     return word + (",Issued" if status.get("certificate") else "")
 
 
-def _cells(request: Document, now_s: float) -> list[Any]:
+def _table_cells(request: Document, now_s: float) -> list[Any]:
     spec = request.get("spec", {})
     lifetime_s = spec.get("expirationSeconds")
     return [
         spec.get("signerName", NONE),
         spec.get("username", ""),
-        NONE if lifetime_s is None else human(lifetime_s),
-        _condition(request),
+        NONE if lifetime_s is None else human_duration(lifetime_s),
+        _condition_cell(request),
     ]
 
 
-def _fields(request: Document) -> dict[str, str]:
+def _selectable_fields(request: Document) -> dict[str, str]:
     return {"spec.signerName": request.get("spec", {}).get("signerName", "")}
 
 
@@ -158,14 +169,14 @@ CERTIFICATESIGNINGREQUESTS = Resource(
         Column("RequestedDuration", description="How long the certificate is to be valid."),
         Column("Condition", description="Whether it is approved, denied, issued."),
     ),
-    cells=_cells,
-    default=_default,
-    on_update=_on_update,
-    prepare_status=keep_verdict,
-    stamp_status=stamp_conditions,
+    cells=_table_cells,
+    default=_set_defaults,
+    on_update=_prepare_for_update,
+    prepare_status=keep_approval_conditions,
+    stamp_status=set_condition_times,
     validate=_validate,
     validate_create=_validate_create,
-    validate_status=validate_signing,
+    validate_status=validate_signer_update,
     validate_name=path_segment_name,
-    fields=_fields,
+    fields=_selectable_fields,
 )

@@ -6,7 +6,7 @@ Defines its validation.
 from minik8s.api import rbac_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import path_segment_name
-from minik8s.control.apiserver.bodies.causes import invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import invalid, required
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.policyrule import keep_emptied_rules, validate_rules

@@ -3,13 +3,13 @@
 from typing import Any
 
 from minik8s.api import core_v1
-from minik8s.control.apiserver.columns import NAME, Column
 from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.table_columns import NAME, Column
 
 _WORDS = {"True": "Healthy", "False": "Unhealthy"}
 
 
-def _cells(component: Document, now_s: float) -> list[Any]:
+def _table_cells(component: Document, now_s: float) -> list[Any]:
     healthy: Document = next((each for each in component.get("conditions", ()) if each["type"] == "Healthy"), {})
     word = _WORDS.get(healthy.get("status", ""), "Unknown")
     return [word, healthy.get("message", ""), healthy.get("error", "")]
@@ -25,6 +25,6 @@ COMPONENTSTATUSES = Resource(
         Column("Message", description="What it says of itself."),
         Column("Error", description="Why it does not."),
     ),
-    cells=_cells,
+    cells=_table_cells,
     deprecated="v1 ComponentStatus is deprecated in v1.19+",
 )

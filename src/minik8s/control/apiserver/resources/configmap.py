@@ -4,10 +4,10 @@ from typing import Any
 
 from minik8s.api import core_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import config_key_faults
-from minik8s.control.apiserver.bodies.causes import each_invalid, forbidden, invalid, too_long
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.api.syntax.names import config_key_errors
+from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, invalid_for_each_error, too_long
 from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 SIZE_BYTES_MAX = 1024 * 1024
 
@@ -17,12 +17,12 @@ def _validate(configmap: Document) -> list[Cause]:
     size_bytes = 0
     data, binary = configmap.get("data", {}), configmap.get("binaryData", {})
     for key, value in data.items():
-        causes += each_invalid(f"data[{key}]", key, config_key_faults(key))
+        causes += invalid_for_each_error(f"data[{key}]", key, config_key_errors(key))
         if key in binary:
             causes.append(invalid(f"data[{key}]", key, "duplicate of key present in binaryData"))
         size_bytes += len(value.encode())
     for key, value in binary.items():
-        causes += each_invalid(f"binaryData[{key}]", key, config_key_faults(key))
+        causes += invalid_for_each_error(f"binaryData[{key}]", key, config_key_errors(key))
         size_bytes += len(value) * 3 // 4
     if size_bytes > SIZE_BYTES_MAX:
         causes.append(too_long("[]", SIZE_BYTES_MAX))
@@ -37,7 +37,7 @@ def _validate_update(new: Document, old: Document) -> list[Cause]:
     return [forbidden(field, why) for field in fields if new.get(field) != old.get(field)]
 
 
-def _cells(configmap: Document, now_s: float) -> list[Any]:
+def _table_cells(configmap: Document, now_s: float) -> list[Any]:
     size = len(configmap.get("data", ())) + len(configmap.get("binaryData", ()))
     return [size]
 
@@ -46,7 +46,7 @@ CONFIGMAPS = Resource(
     core_v1.CONFIGMAPS,
     short_names=("cm",),
     columns=(NAME, Column("Data", description="How many keys there are."), AGE),
-    cells=_cells,
+    cells=_table_cells,
     validate=_validate,
     validate_update=_validate_update,
 )

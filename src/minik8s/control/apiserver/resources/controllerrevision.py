@@ -5,13 +5,13 @@ Defines its validation and table columns.
 
 from minik8s.api import apps_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import immutable, not_negative, required
-from minik8s.control.apiserver.columns import AGE, NAME, NONE, Column
+from minik8s.control.apiserver.bodies.validation_causes import required, validate_immutable, validate_non_negative
 from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column
 
 
 def _validate(revision: Document) -> list[Cause]:
-    return not_negative("revision", revision.get("revision", 0))
+    return validate_non_negative("revision", revision.get("revision", 0))
 
 
 def _validate_create(revision: Document) -> list[Cause]:
@@ -22,10 +22,10 @@ def _validate_create(revision: Document) -> list[Cause]:
 
 
 def _validate_update(new: Document, old: Document) -> list[Cause]:
-    return immutable("data", new.get("data"), old.get("data"))
+    return validate_immutable("data", new.get("data"), old.get("data"))
 
 
-def _controller(revision: Document) -> str:
+def _controller_cell(revision: Document) -> str:
     """Returns the table cell with the owner: `statefulset.apps/web`."""
     for owner in revision["metadata"].get("ownerReferences", ()):
         if owner.get("controller"):
@@ -43,7 +43,7 @@ CONTROLLERREVISIONS = Resource(
         Column("Revision", description="The number of the revision."),
         AGE,
     ),
-    cells=lambda revision, now_s: [_controller(revision), revision.get("revision", 0)],
+    cells=lambda revision, now_s: [_controller_cell(revision), revision.get("revision", 0)],
     validate=_validate,
     validate_create=_validate_create,
     validate_update=_validate_update,

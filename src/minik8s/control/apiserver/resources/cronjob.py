@@ -7,22 +7,22 @@ from msgspec.structs import replace
 
 from minik8s.api import batch_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.cron_schedule import parse_schedule, parse_zone
-from minik8s.api.syntax.duration import since
-from minik8s.control.apiserver.bodies.causes import invalid, not_negative, one_of, required
-from minik8s.control.apiserver.columns import AGE, NAME, NONE, SELECTOR, Column, template_columns
+from minik8s.api.syntax.cron_schedule import parse_schedule, parse_time_zone
+from minik8s.api.syntax.duration import format_time_since
+from minik8s.control.apiserver.bodies.validation_causes import invalid, required, validate_non_negative, validate_one_of
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.jobspec import validate_job_spec, validate_no_selector
 from minik8s.control.apiserver.rules.podtemplate import default_template
 from minik8s.control.apiserver.rules.podwarnings import warning_of_template
-from minik8s.control.apiserver.rules.status import any_status
+from minik8s.control.apiserver.rules.status import accept_any_status
+from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, SELECTOR, Column, template_columns
 
 _NAME_CHARS_MAX = 52  # The names of its Jobs have 11 more characters.
 _POLICIES = ("Allow", "Forbid", "Replace")
 _ZONE_PART = re.compile(r"(?!-)[A-Za-z.\-_0-9+]{1,14}", re.ASCII)
 
 
-def _default(cronjob: Document) -> None:
+def _set_defaults(cronjob: Document) -> None:
     spec = cronjob.setdefault("spec", {})
     spec["concurrencyPolicy"] = spec.get("concurrencyPolicy") or "Allow"
     spec.setdefault("suspend", False)
@@ -36,15 +36,15 @@ def _default(cronjob: Document) -> None:
 def _validate(cronjob: Document) -> list[Cause]:
     spec = cronjob["spec"]
     causes = _validate_schedule(spec.get("schedule", ""), "spec.schedule")
-    causes += not_negative("spec.startingDeadlineSeconds", spec.get("startingDeadlineSeconds", 0))
+    causes += validate_non_negative("spec.startingDeadlineSeconds", spec.get("startingDeadlineSeconds", 0))
     if "timeZone" in spec:
-        causes += _validate_zone(spec["timeZone"], "spec.timeZone")
-    causes += one_of("spec.concurrencyPolicy", spec["concurrencyPolicy"], _POLICIES)
+        causes += _validate_time_zone(spec["timeZone"], "spec.timeZone")
+    causes += validate_one_of("spec.concurrencyPolicy", spec["concurrencyPolicy"], _POLICIES)
     template = spec["jobTemplate"]["spec"]
     causes += validate_job_spec(template, "spec.jobTemplate.spec")
     causes += validate_no_selector(template, "spec.jobTemplate.spec")
     for name in ("successfulJobsHistoryLimit", "failedJobsHistoryLimit"):
-        causes += not_negative(f"spec.{name}", spec[name])
+        causes += validate_non_negative(f"spec.{name}", spec[name])
     return causes
 
 
@@ -55,7 +55,7 @@ def _validate_create(cronjob: Document) -> list[Cause]:
     return [invalid("metadata.name", name, f"must be no more than {_NAME_CHARS_MAX} characters")]
 
 
-def _validate_zone(zone: str, path: str) -> list[Cause]:
+def _validate_time_zone(zone: str, path: str) -> list[Cause]:
     if not zone:
         return [invalid(path, "", "timeZone must be nil or non-empty string")]
     if any(not _ZONE_PART.fullmatch(part) or part in (".", "..") for part in zone.split("/")):
@@ -64,7 +64,7 @@ def _validate_zone(zone: str, path: str) -> list[Cause]:
         why = "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"
         return [invalid(path, zone, why)]
     try:
-        parse_zone(zone)
+        parse_time_zone(zone)
     except ValueError as error:
         return [invalid(path, zone, str(error))]
     return []
@@ -82,7 +82,7 @@ def _validate_schedule(schedule: str, path: str) -> list[Cause]:
     return []
 
 
-def _cells(cronjob: Document, now_s: float) -> list[Any]:
+def _table_cells(cronjob: Document, now_s: float) -> list[Any]:
     spec, status = cronjob.get("spec", {}), cronjob.get("status", {})
     last = status.get("lastScheduleTime")
     return [
@@ -90,7 +90,7 @@ def _cells(cronjob: Document, now_s: float) -> list[Any]:
         spec.get("timeZone", NONE),
         "True" if spec.get("suspend") else "False",
         len(status.get("active", ())),
-        since(last, now_s) if last else NONE,
+        format_time_since(last, now_s) if last else NONE,
     ]
 
 
@@ -110,10 +110,10 @@ CRONJOBS = Resource(
         *template_columns("spec", "jobTemplate", "spec", "template"),
         replace(SELECTOR, cell=lambda cronjob, now_s: NONE),  # As upstream: the selectors of Jobs are generated later.
     ),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     validate=_validate,
     validate_create=_validate_create,
     warn=warning_of_template("spec", "jobTemplate", "spec", "template"),
-    validate_status=any_status,
+    validate_status=accept_any_status,
 )

@@ -7,9 +7,9 @@ from typing import Any
 
 from minik8s.api import storage_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import duplicate, immutable, invalid, one_of
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.control.apiserver.bodies.validation_causes import duplicate, invalid, validate_immutable, validate_one_of
 from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _DEFAULTS = {
     "attachRequired": True,
@@ -25,7 +25,7 @@ _PERIOD_S_MIN = 10
 _LIFETIME_S_MIN = 600
 
 
-def _default(driver: Document) -> None:
+def _set_defaults(driver: Document) -> None:
     spec = driver.setdefault("spec", {})
     spec.pop("preventPodSchedulingIfMissing", None)  # of a disabled feature
     for name, value in _DEFAULTS.items():
@@ -34,7 +34,7 @@ def _default(driver: Document) -> None:
         spec["volumeLifecycleModes"] = ["Persistent"]
 
 
-def _on_update(new: Document, old: Document) -> None:
+def _prepare_for_update(new: Document, old: Document) -> None:
     """Increments the generation when the spec changes. As upstream, it starts at 0, for other kinds at 1."""
     if new["spec"] != old.get("spec"):
         new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
@@ -42,10 +42,10 @@ def _on_update(new: Document, old: Document) -> None:
 
 def _validate(driver: Document) -> list[Cause]:
     spec = driver["spec"]
-    causes = one_of("spec.fsGroupPolicy", spec["fsGroupPolicy"], _POLICIES)
-    causes += _validate_tokens(spec.get("tokenRequests", []), "spec.tokenRequests")
+    causes = validate_one_of("spec.fsGroupPolicy", spec["fsGroupPolicy"], _POLICIES)
+    causes += _validate_token_requests(spec.get("tokenRequests", []), "spec.tokenRequests")
     for mode in spec["volumeLifecycleModes"]:
-        causes += one_of("spec.volumeLifecycleModes", mode, ("Persistent", "Ephemeral"))
+        causes += validate_one_of("spec.volumeLifecycleModes", mode, ("Persistent", "Ephemeral"))
     period_s = spec.get("nodeAllocatableUpdatePeriodSeconds", _PERIOD_S_MIN)
     if period_s < _PERIOD_S_MIN:
         why = f"must be greater than or equal to {_PERIOD_S_MIN} seconds"
@@ -56,7 +56,7 @@ def _validate(driver: Document) -> list[Cause]:
     return causes
 
 
-def _validate_tokens(requests: list[Document], path: str) -> list[Cause]:
+def _validate_token_requests(requests: list[Document], path: str) -> list[Cause]:
     causes, audiences = [], set()
     for index, request in enumerate(requests):
         audience, lifetime_s = request.get("audience", ""), request.get("expirationSeconds", _LIFETIME_S_MIN)
@@ -71,7 +71,7 @@ def _validate_tokens(requests: list[Document], path: str) -> list[Cause]:
     return causes
 
 
-def _warn(driver: Document, old: Document | None) -> list[str]:
+def _collect_warnings(driver: Document, old: Document | None) -> list[str]:
     requests = driver["spec"].get("tokenRequests")
     if not requests or _IN_SECRETS in driver["spec"] or (old and old.get("spec", {}).get("tokenRequests") == requests):
         return []
@@ -81,12 +81,12 @@ def _warn(driver: Document, old: Document | None) -> list[str]:
 
 def _validate_update(new: Document, old: Document) -> list[Cause]:
     spec, before = new["spec"], old.get("spec", {})
-    causes = immutable("spec.attachedRequired", spec["attachRequired"], before.get("attachRequired"))
+    causes = validate_immutable("spec.attachedRequired", spec["attachRequired"], before.get("attachRequired"))
     modes = "volumeLifecycleModes"
-    return causes + immutable(f"spec.{modes}", spec[modes], before.get(modes))
+    return causes + validate_immutable(f"spec.{modes}", spec[modes], before.get(modes))
 
 
-def _cells(driver: Document, now_s: float) -> list[Any]:
+def _table_cells(driver: Document, now_s: float) -> list[Any]:
     spec = driver.get("spec", {})
     audiences = [request.get("audience", "") for request in spec.get("tokenRequests", ())]
     return [
@@ -113,10 +113,10 @@ CSIDRIVERS = Resource(
         Column("Modes", description="How long its volumes live."),
         AGE,
     ),
-    cells=_cells,
-    default=_default,
-    on_update=_on_update,
+    cells=_table_cells,
+    default=_set_defaults,
+    on_update=_prepare_for_update,
     validate=_validate,
-    warn=_warn,
+    warn=_collect_warnings,
     validate_update=_validate_update,
 )

@@ -2,16 +2,23 @@
 
 from minik8s.api import storage_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import label_key_faults
-from minik8s.control.apiserver.bodies.causes import duplicate, each_invalid, immutable, invalid, not_negative, required
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.api.syntax.names import label_key_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    invalid,
+    invalid_for_each_error,
+    required,
+    validate_immutable,
+    validate_non_negative,
+)
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.drivername import driver_name_faults
+from minik8s.control.apiserver.rules.drivername import driver_name_errors
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _ID_BYTES_MAX = 256
 
 
-def _default(csinode: Document) -> None:
+def _set_defaults(csinode: Document) -> None:
     csinode.setdefault("spec", {}).setdefault("drivers", [])
 
 
@@ -20,42 +27,42 @@ def _validate(csinode: Document) -> list[Cause]:
     names = set()
     for index, driver in enumerate(csinode["spec"]["drivers"]):
         path, name, node_id = f"spec.drivers[{index}]", driver.get("name", ""), driver.get("nodeID", "")
-        causes += [required(f"{path}.name")] if not name else driver_name_faults(name, f"{path}.name")
+        causes += [required(f"{path}.name")] if not name else driver_name_errors(name, f"{path}.name")
         if not node_id:
             causes.append(required(f"{path}.nodeID"))
         elif len(node_id.encode()) > _ID_BYTES_MAX:
             causes.append(invalid(f"{path}.nodeID", node_id, f"must be {_ID_BYTES_MAX} characters or less"))
-        causes += not_negative(f"{path}.allocatable.count", driver.get("allocatable", {}).get("count", 0))
+        causes += validate_non_negative(f"{path}.allocatable.count", driver.get("allocatable", {}).get("count", 0))
         if name in names:
             causes.append(duplicate(f"{path}.name", name))
         names.add(name)
-        causes += _validate_keys(driver.get("topologyKeys", []), path)
+        causes += _validate_topology_keys(driver.get("topologyKeys", []), path)
     return causes
 
 
-def _validate_keys(keys: list[str], path: str) -> list[Cause]:
+def _validate_topology_keys(keys: list[str], path: str) -> list[Cause]:
     causes, seen = [], set()
     for key in keys:
         causes += [] if key else [required(path)]
         causes += [duplicate(path, key)] if key in seen else []
-        causes += each_invalid(path, key, label_key_faults(key))
+        causes += invalid_for_each_error(path, key, label_key_errors(key))
         seen.add(key)
     return causes
 
 
 def _validate_update(new: Document, old: Document) -> list[Cause]:
     """Returns errors for changes of a driver, except for its volume limit. Drivers may be added and removed."""
-    before = {driver.get("name"): _without_count(driver) for driver in old.get("spec", {}).get("drivers", ())}
-    drivers = [_without_count(driver) for driver in new["spec"]["drivers"]]
+    before = {driver.get("name"): _without_allocatable(driver) for driver in old.get("spec", {}).get("drivers", ())}
+    drivers = [_without_allocatable(driver) for driver in new["spec"]["drivers"]]
     return [
         cause
         for driver in drivers
         if driver.get("name") in before
-        for cause in immutable("spec.drivers", driver, before[driver.get("name")])
+        for cause in validate_immutable("spec.drivers", driver, before[driver.get("name")])
     ]
 
 
-def _without_count(driver: Document) -> Document:
+def _without_allocatable(driver: Document) -> Document:
     return {name: value for name, value in driver.items() if name != "allocatable"}
 
 
@@ -65,7 +72,7 @@ CSINODES = Resource(
     returns_deleted=True,
     columns=(NAME, Column("Drivers", "integer", description="How many drivers there are."), AGE),
     cells=lambda csinode, now_s: [len(csinode.get("spec", {}).get("drivers", ()))],
-    default=_default,
+    default=_set_defaults,
     validate=_validate,
     validate_update=_validate_update,
 )

@@ -9,19 +9,19 @@ NON_STRUCTURAL = "NonStructuralSchema"
 CLEANUP_FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
 
 
-def condition(document: Document, type_: str) -> Document | None:
+def find_condition(document: Document, type_: str) -> Document | None:
     """Returns a condition of a definition, or None."""
     conditions = document.get("status", {}).get("conditions") or ()
     return next((each for each in conditions if each["type"] == type_), None)
 
 
-def has_condition(document: Document, type_: str) -> bool:
+def is_condition_true(document: Document, type_: str) -> bool:
     """Whether a condition is true."""
-    current = condition(document, type_)
+    current = find_condition(document, type_)
     return current is not None and current["status"] == "True"
 
 
-def _default(document: Document) -> None:
+def _set_defaults(document: Document) -> None:
     spec = document.setdefault("spec", {})
     if not spec.get("preserveUnknownFields"):
         spec.pop("preserveUnknownFields", None)
@@ -42,13 +42,13 @@ def _default(document: Document) -> None:
         client["service"].setdefault("port", 443)
 
 
-def _on_create(document: Document) -> None:
+def _prepare_for_create(document: Document) -> None:
     stored = [each.get("name", "") for each in document.get("spec", {}).get("versions") or () if each.get("storage")]
     names = {"plural": "", "kind": ""}
     document["status"] = {"conditions": None, "acceptedNames": names, "storedVersions": stored[:1]}
 
 
-def _on_update(new: Document, old: Document) -> None:
+def _prepare_for_update(new: Document, old: Document) -> None:
     """Adds a new storage version to status.storedVersions, because objects will be stored in it."""
     versions = new.get("spec", {}).get("versions") or ()
     stored = new.setdefault("status", {}).setdefault("storedVersions", [])
@@ -64,7 +64,7 @@ def _prepare_delete(document: Document) -> None:
         finalizers.append(CLEANUP_FINALIZER)
 
 
-def _warn(document: Document, old: Document | None) -> list[str]:
+def _collect_warnings(document: Document, old: Document | None) -> list[str]:
     old_formats = schema_encoding.unknown_formats(old) if old else ()
     return [
         f'unrecognized format "{name}"' for name in schema_encoding.unknown_formats(document) if name not in old_formats
@@ -78,11 +78,11 @@ CUSTOMRESOURCEDEFINITIONS = Resource(
     short_names=("crd", "crds"),
     categories=("api-extensions",),
     subresources=("status",),
-    default=_default,
-    on_create=_on_create,
-    on_update=_on_update,
+    default=_set_defaults,
+    on_create=_prepare_for_create,
+    on_update=_prepare_for_update,
     prepare_delete=_prepare_delete,
     validate_create=definition_validation.validate_create,
     validate_update=definition_validation.validate_update,
-    warn=_warn,
+    warn=_collect_warnings,
 )

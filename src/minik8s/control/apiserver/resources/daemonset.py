@@ -5,20 +5,20 @@ from typing import Any
 from minik8s.api import apps_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.selectors import format_labels
-from minik8s.control.apiserver.bodies.causes import invalid, not_negative, not_supported, required
-from minik8s.control.apiserver.columns import AGE, NAME, SELECTOR, Column, template_columns
+from minik8s.control.apiserver.bodies.validation_causes import invalid, not_supported, required, validate_non_negative
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.int_or_percent import is_zero, validate_share
+from minik8s.control.apiserver.rules.int_or_percent import is_zero, validate_int_or_percent
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.podtemplate import (
     default_template,
     validate_always_restarts,
     validate_same_selector,
-    validate_selected,
+    validate_selector_matches,
     validate_template,
 )
 from minik8s.control.apiserver.rules.podwarnings import warning_of_template
-from minik8s.control.apiserver.rules.replicastatus import validate_collisions, validate_counts
+from minik8s.control.apiserver.rules.replicastatus import validate_collision_count, validate_counts
+from minik8s.control.apiserver.table_columns import AGE, NAME, SELECTOR, Column, template_columns
 
 _COUNTS = ("currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady")
 _TEMPLATE_GENERATION = "deprecated.daemonset.template.generation"
@@ -32,7 +32,7 @@ _STATUS_COUNTS = (
 )
 
 
-def _default(daemonset: Document) -> None:
+def _set_defaults(daemonset: Document) -> None:
     spec = daemonset.setdefault("spec", {})
     default_template(spec)
     strategy = spec.setdefault("updateStrategy", {})
@@ -45,22 +45,22 @@ def _default(daemonset: Document) -> None:
     spec.setdefault("revisionHistoryLimit", 10)
 
 
-def _on_create(daemonset: Document) -> None:
-    _count_template(daemonset, max(_templates_of(daemonset), 1))
+def _prepare_for_create(daemonset: Document) -> None:
+    _set_template_generation(daemonset, max(_template_generation(daemonset), 1))
 
 
-def _on_update(new: Document, old: Document) -> None:
-    count = _templates_of(old)
-    _count_template(new, count + (new["spec"]["template"] != old.get("spec", {}).get("template")))
+def _prepare_for_update(new: Document, old: Document) -> None:
+    count = _template_generation(old)
+    _set_template_generation(new, count + (new["spec"]["template"] != old.get("spec", {}).get("template")))
 
 
-def _templates_of(daemonset: Document) -> int:
+def _template_generation(daemonset: Document) -> int:
     """Returns the template generation of a DaemonSet."""
     text = daemonset["metadata"].get("annotations", {}).get(_TEMPLATE_GENERATION, "")
     return int(text) if text.isdecimal() else 0
 
 
-def _count_template(daemonset: Document, count: int) -> None:
+def _set_template_generation(daemonset: Document, count: int) -> None:
     # As upstream, the former field templateGeneration is an annotation that clients cannot set.
     daemonset["metadata"].setdefault("annotations", {})[_TEMPLATE_GENERATION] = str(count)
 
@@ -70,14 +70,14 @@ def _validate(daemonset: Document) -> list[Cause]:
     selector, template = spec.get("selector"), spec["template"]
     causes = [] if selector is None else validate_label_selector(selector, "spec.selector")
     if not causes:
-        causes += validate_selected(template, selector, "spec.template")
+        causes += validate_selector_matches(template, selector, "spec.template")
     if selector is not None and not selector.get("matchLabels") and not selector.get("matchExpressions"):
         causes.append(invalid("spec.selector", selector, "empty selector is invalid for daemonset"))
     causes += validate_template(template, "spec.template")
     causes += validate_always_restarts(template["spec"], "spec.template.spec", owner="DaemonSet")
-    causes += not_negative("spec.minReadySeconds", spec.get("minReadySeconds", 0))
+    causes += validate_non_negative("spec.minReadySeconds", spec.get("minReadySeconds", 0))
     causes += _validate_strategy(spec["updateStrategy"], "spec.updateStrategy")
-    return causes + not_negative("spec.revisionHistoryLimit", spec["revisionHistoryLimit"])
+    return causes + validate_non_negative("spec.revisionHistoryLimit", spec["revisionHistoryLimit"])
 
 
 def _validate_strategy(strategy: Document, path: str) -> list[Cause]:
@@ -87,8 +87,8 @@ def _validate_strategy(strategy: Document, path: str) -> list[Cause]:
     path += ".rollingUpdate"
     rolling = strategy["rollingUpdate"]
     unavailable, surge = rolling["maxUnavailable"], rolling["maxSurge"]
-    causes += validate_share(unavailable, f"{path}.maxUnavailable", limit=100)
-    causes += validate_share(surge, f"{path}.maxSurge", limit=100)
+    causes += validate_int_or_percent(unavailable, f"{path}.maxUnavailable", limit=100)
+    causes += validate_int_or_percent(surge, f"{path}.maxSurge", limit=100)
     if is_zero(unavailable) and is_zero(surge):
         causes.append(required(f"{path}.maxUnavailable", "cannot be 0 when maxSurge is 0"))
     elif not is_zero(unavailable) and not is_zero(surge):
@@ -97,10 +97,10 @@ def _validate_strategy(strategy: Document, path: str) -> list[Cause]:
 
 
 def _validate_status(new: Document, old: Document) -> list[Cause]:
-    return validate_counts(new.get("status", {}), _STATUS_COUNTS) + validate_collisions(new, old)
+    return validate_counts(new.get("status", {}), _STATUS_COUNTS) + validate_collision_count(new, old)
 
 
-def _cells(daemonset: Document, now_s: float) -> list[Any]:
+def _table_cells(daemonset: Document, now_s: float) -> list[Any]:
     spec, status = daemonset.get("spec", {}), daemonset.get("status", {})
     template = spec.get("template", {})
     return [
@@ -130,11 +130,11 @@ DAEMONSETS = Resource(
         *template_columns("spec", "template"),
         SELECTOR,
     ),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     first_status=dict.fromkeys(_COUNTS, 0),
-    on_create=_on_create,
-    on_update=_on_update,
+    on_create=_prepare_for_create,
+    on_update=_prepare_for_update,
     validate=_validate,
     validate_update=validate_same_selector,
     warn=warning_of_template("spec", "template"),

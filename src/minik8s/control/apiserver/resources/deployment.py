@@ -7,16 +7,16 @@ from typing import Any
 
 from minik8s.api import apps_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import forbidden, invalid, not_negative, not_supported
-from minik8s.control.apiserver.columns import AGE, NAME, SELECTOR, Column, template_columns
+from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, not_supported, validate_non_negative
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.int_or_percent import is_zero, validate_share
+from minik8s.control.apiserver.rules.int_or_percent import is_zero, validate_int_or_percent
 from minik8s.control.apiserver.rules.podtemplate import default_template, validate_same_selector, validate_workload
 from minik8s.control.apiserver.rules.podwarnings import warning_of_template
-from minik8s.control.apiserver.rules.replicastatus import replicas_rule
+from minik8s.control.apiserver.rules.replicastatus import replica_status_validator
+from minik8s.control.apiserver.table_columns import AGE, NAME, SELECTOR, Column, template_columns
 
 _QUARTER = "25%"
-_validate_status = replicas_rule(
+_validate_status = replica_status_validator(
     counts=(
         "observedGeneration",
         "replicas",
@@ -31,7 +31,7 @@ _validate_status = replicas_rule(
 )
 
 
-def _default(deployment: Document) -> None:
+def _set_defaults(deployment: Document) -> None:
     spec = deployment.setdefault("spec", {})
     default_template(spec)
     spec.setdefault("replicas", 1)
@@ -48,9 +48,9 @@ def _default(deployment: Document) -> None:
 def _validate(deployment: Document) -> list[Cause]:
     spec = deployment["spec"]
     causes = validate_workload(spec) + _validate_strategy(spec["strategy"], "spec.strategy")
-    causes += not_negative("spec.revisionHistoryLimit", spec["revisionHistoryLimit"])
+    causes += validate_non_negative("spec.revisionHistoryLimit", spec["revisionHistoryLimit"])
     deadline = spec["progressDeadlineSeconds"]
-    causes += not_negative("spec.progressDeadlineSeconds", deadline)
+    causes += validate_non_negative("spec.progressDeadlineSeconds", deadline)
     if deadline <= spec.get("minReadySeconds", 0):
         causes.append(invalid("spec.progressDeadlineSeconds", deadline, "must be greater than minReadySeconds"))
     return causes
@@ -64,8 +64,8 @@ def _validate_strategy(strategy: Document, path: str) -> list[Cause]:
         return [not_supported(path, strategy, ("Recreate", "RollingUpdate"))]
     rolling, causes = strategy["rollingUpdate"], []
     unavailable, surge = rolling["maxUnavailable"], rolling["maxSurge"]
-    causes += validate_share(unavailable, f"{path}.rollingUpdate.maxUnavailable", limit=100)
-    causes += validate_share(surge, f"{path}.rollingUpdate.maxSurge")
+    causes += validate_int_or_percent(unavailable, f"{path}.rollingUpdate.maxUnavailable", limit=100)
+    causes += validate_int_or_percent(surge, f"{path}.rollingUpdate.maxSurge")
     if is_zero(unavailable) and is_zero(surge):
         # No pod could ever be replaced.
         why = "may not be 0 when `maxSurge` is 0"
@@ -73,13 +73,13 @@ def _validate_strategy(strategy: Document, path: str) -> list[Cause]:
     return causes
 
 
-def _on_update(new: Document, old: Document) -> None:
+def _prepare_for_update(new: Document, old: Document) -> None:
     # As upstream: annotations are copied to the ReplicaSets, so a change of them increments the generation.
     if new["metadata"].get("annotations", {}) != old["metadata"].get("annotations", {}):
         new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
 
-def _cells(deployment: Document, now_s: float) -> list[Any]:
+def _table_cells(deployment: Document, now_s: float) -> list[Any]:
     spec, status = deployment.get("spec", {}), deployment.get("status", {})
     return [
         f"{status.get('readyReplicas', 0)}/{spec.get('replicas', 0)}",
@@ -102,9 +102,9 @@ DEPLOYMENTS = Resource(
         *template_columns("spec", "template"),
         SELECTOR,
     ),
-    cells=_cells,
-    default=_default,
-    on_update=_on_update,
+    cells=_table_cells,
+    default=_set_defaults,
+    on_update=_prepare_for_update,
     validate=_validate,
     validate_update=validate_same_selector,
     warn=warning_of_template("spec", "template"),

@@ -5,22 +5,22 @@ Defines its defaults, validation and table columns.
 
 from minik8s.api import resource_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import invalid
-from minik8s.control.apiserver.columns import AGE, NAME
+from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.deviceclaim import ITEMS_MAX, validate_configuration, validate_selectors
-from minik8s.control.apiserver.rules.devicenames import validate_each
+from minik8s.control.apiserver.rules.devicenames import validate_unique_items
 from minik8s.control.apiserver.rules.resourcenames import is_extended
+from minik8s.control.apiserver.table_columns import AGE, NAME
 
 
-def _default(deviceclass: Document) -> None:
+def _set_defaults(deviceclass: Document) -> None:
     deviceclass.setdefault("spec", {})
 
 
 def _validate(deviceclass: Document) -> list[Cause]:
     spec = deviceclass["spec"]
     causes = validate_selectors(spec.get("selectors", []), "spec.selectors")
-    causes += validate_each(spec.get("config", []), ITEMS_MAX, validate_configuration, "spec.config")
+    causes += validate_unique_items(spec.get("config", []), ITEMS_MAX, validate_configuration, "spec.config")
     name = spec.get("extendedResourceName")
     if name is not None and not is_extended(name):
         causes.append(invalid("spec.extendedResourceName", name, "must be a valid extended resource name"))
@@ -31,6 +31,6 @@ DEVICECLASSES = Resource(
     resource_v1.DEVICECLASSES,
     returns_deleted=True,
     columns=(NAME, AGE),
-    default=_default,
+    default=_set_defaults,
     validate=_validate,
 )

@@ -5,19 +5,25 @@ Defines its defaults, validation and table columns.
 
 from minik8s.api import core_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_faults, dns_subdomain_faults, label_key_faults
-from minik8s.control.apiserver.bodies.causes import each_invalid, invalid, one_of, port_number, required
-from minik8s.control.apiserver.columns import AGE, NAME, NONE, Column
+from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    invalid,
+    invalid_for_each_error,
+    required,
+    validate_one_of,
+    validate_port_number,
+)
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.addresses import address_faults, address_of, address_warnings
 from minik8s.control.apiserver.rules.container import PROTOCOLS
-from minik8s.control.apiserver.rules.endpoint_ip import special_ip_faults
+from minik8s.control.apiserver.rules.endpoint_ip import special_ip_errors
+from minik8s.control.apiserver.rules.ip_addresses import address_errors, address_warnings, parse_address
+from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column
 
 MANAGED_BY = "endpoints.kubernetes.io/managed-by"
 _SHOWN = 3
 
 
-def _default(endpoints: Document) -> None:
+def _set_defaults(endpoints: Document) -> None:
     for subset in endpoints.get("subsets", ()):
         for port in subset.get("ports", ()):
             port["protocol"] = port.get("protocol") or "TCP"
@@ -40,28 +46,32 @@ def _validate(endpoints: Document) -> list[Cause]:
 
 def _validate_address(address: Document, path: str) -> list[Cause]:
     text = address.get("ip", "")
-    causes = each_invalid(f"{path}.ip", text, address_faults(text))
+    causes = invalid_for_each_error(f"{path}.ip", text, address_errors(text))
     if name := address.get("hostname"):
-        causes += each_invalid(f"{path}.hostname", name, dns_label_faults(name))
+        causes += invalid_for_each_error(f"{path}.hostname", name, dns_label_errors(name))
     if "nodeName" in address:
-        causes += each_invalid(f"{path}.nodeName", address["nodeName"], dns_subdomain_faults(address["nodeName"]))
-    if address_of(text) is None:  # As upstream, reported twice.
+        causes += invalid_for_each_error(
+            f"{path}.nodeName", address["nodeName"], dns_subdomain_errors(address["nodeName"])
+        )
+    if parse_address(text) is None:  # As upstream, reported twice.
         return [*causes, invalid(f"{path}.ip", text, "must be a valid IP address")]
-    return causes + each_invalid(f"{path}.ip", text, special_ip_faults(text))
+    return causes + invalid_for_each_error(f"{path}.ip", text, special_ip_errors(text))
 
 
 def _validate_port(port: Document, path: str, *, needs_name: bool) -> list[Cause]:
     name = port.get("name", "")
     causes = [required(f"{path}.name")] if needs_name and not name else []
-    causes += each_invalid(f"{path}.name", name, dns_label_faults(name)) if name else []
-    causes += port_number(f"{path}.port", port.get("port", 0))
-    causes += one_of(f"{path}.protocol", port.get("protocol", ""), PROTOCOLS)
+    causes += invalid_for_each_error(f"{path}.name", name, dns_label_errors(name)) if name else []
+    causes += validate_port_number(f"{path}.port", port.get("port", 0))
+    causes += validate_one_of(f"{path}.protocol", port.get("protocol", ""), PROTOCOLS)
     if "appProtocol" in port:
-        causes += each_invalid(f"{path}.appProtocol", port["appProtocol"], label_key_faults(port["appProtocol"]))
+        causes += invalid_for_each_error(
+            f"{path}.appProtocol", port["appProtocol"], label_key_errors(port["appProtocol"])
+        )
     return causes
 
 
-def _warn(endpoints: Document, old: Document | None) -> list[str]:
+def _collect_warnings(endpoints: Document, old: Document | None) -> list[str]:
     if endpoints["metadata"].get("labels", {}).get(MANAGED_BY) == "endpoint-controller":
         return []  # The endpoints controller writes canonical addresses, and its objects are large.
     return [
@@ -73,20 +83,20 @@ def _warn(endpoints: Document, old: Document | None) -> list[str]:
     ]
 
 
-def _addresses(endpoints: Document) -> str:
+def _addresses_cell(endpoints: Document) -> str:
     """Returns the table cell with the first addresses, as `host:port`."""
     host_ports = []
     for subset in endpoints.get("subsets", ()):
         addresses = [address.get("ip", "") for address in subset.get("addresses", ())]
         ports = subset.get("ports", ())
-        host_ports += [_joined(address, port.get("port", 0)) for port in ports for address in addresses]
+        host_ports += [_join_host_port(address, port.get("port", 0)) for port in ports for address in addresses]
         host_ports += [] if ports else addresses
     if len(host_ports) > _SHOWN:
         return f"{','.join(host_ports[:_SHOWN])} + {len(host_ports) - _SHOWN} more..."
     return ",".join(host_ports) or NONE
 
 
-def _joined(address: str, port: int) -> str:
+def _join_host_port(address: str, port: int) -> str:
     return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
 
@@ -95,9 +105,9 @@ ENDPOINTS = Resource(
     storage_prefix="services/endpoints",
     short_names=("ep",),
     columns=(NAME, Column("Endpoints", description="The first few addresses."), AGE),
-    cells=lambda endpoints, now_s: [_addresses(endpoints)],
-    default=_default,
+    cells=lambda endpoints, now_s: [_addresses_cell(endpoints)],
+    default=_set_defaults,
     validate=_validate,
-    warn=_warn,
+    warn=_collect_warnings,
     deprecated="v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",
 )

@@ -6,21 +6,21 @@ from typing import Any
 
 from minik8s.api import discovery_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_faults, dns_subdomain_faults, label_key_faults, label_value_faults
-from minik8s.control.apiserver.bodies.causes import (
+from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors, label_value_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
-    each_invalid,
-    immutable,
     invalid,
-    one_of,
+    invalid_for_each_error,
     required,
     too_many,
+    validate_immutable,
+    validate_one_of,
 )
-from minik8s.control.apiserver.columns import AGE, NAME, Column, limited
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.addresses import address_faults, address_warnings, strict_address_faults
 from minik8s.control.apiserver.rules.container import PROTOCOLS
-from minik8s.control.apiserver.rules.endpoint_ip import special_ip_faults
+from minik8s.control.apiserver.rules.endpoint_ip import special_ip_errors
+from minik8s.control.apiserver.rules.ip_addresses import address_errors, address_warnings, strict_address_errors
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column, join_with_limit
 
 ADDRESS_TYPES = ("FQDN", "IPv4", "IPv6")
 ENDPOINTS_MAX, ADDRESSES_MAX, PORTS_MAX, HINTS_MAX = 1000, 100, 20000, 8
@@ -28,7 +28,7 @@ MANAGED_BY = "endpointslice.kubernetes.io/managed-by"
 _CONTROLLERS = ("endpointslice-controller.k8s.io", "endpointslicemirroring-controller.k8s.io")
 
 
-def _default(endpointslice: Document) -> None:
+def _set_defaults(endpointslice: Document) -> None:
     for port in endpointslice.get("ports", ()):
         port.setdefault("name", "")
         port.setdefault("protocol", "TCP")
@@ -37,7 +37,7 @@ def _default(endpointslice: Document) -> None:
         endpoint.pop("deprecatedTopology", None)  # A field of v1beta1.
 
 
-def _on_update(new: Document, old: Document) -> None:
+def _prepare_for_update(new: Document, old: Document) -> None:
     """Increments the generation for a change of labels, as upstream.
 
     Leaves an empty list when an update removes all ports. The client then owns the field.
@@ -50,7 +50,7 @@ def _on_update(new: Document, old: Document) -> None:
 
 def _validate(endpointslice: Document) -> list[Cause]:
     kind = endpointslice.get("addressType", "")
-    causes = one_of("addressType", kind, ADDRESS_TYPES) if kind else [required("addressType")]
+    causes = validate_one_of("addressType", kind, ADDRESS_TYPES) if kind else [required("addressType")]
     return causes + _validate_ports(endpointslice.get("ports", []), "ports")
 
 
@@ -73,10 +73,14 @@ def _validate_endpoint(endpoint: Document, kind: str, path: str) -> list[Cause]:
     for index, address in enumerate(addresses):
         causes += _validate_address(address, kind, here, index)
     if "nodeName" in endpoint:
-        causes += each_invalid(f"{path}.nodeName", endpoint["nodeName"], dns_subdomain_faults(endpoint["nodeName"]))
+        causes += invalid_for_each_error(
+            f"{path}.nodeName", endpoint["nodeName"], dns_subdomain_errors(endpoint["nodeName"])
+        )
     if "hostname" in endpoint:
-        causes += each_invalid(f"{path}.hostname", endpoint["hostname"], dns_label_faults(endpoint["hostname"]))
-    for field, errors_of in (("forZones", label_value_faults), ("forNodes", dns_subdomain_faults)):
+        causes += invalid_for_each_error(
+            f"{path}.hostname", endpoint["hostname"], dns_label_errors(endpoint["hostname"])
+        )
+    for field, errors_of in (("forZones", label_value_errors), ("forNodes", dns_subdomain_errors)):
         if hints := endpoint.get("hints", {}).get(field):
             causes += _validate_hints(hints, f"{path}.hints.{field}", errors_of)
     return causes
@@ -86,18 +90,18 @@ def _validate_address(address: str, kind: str, path: str, index: int) -> list[Ca
     here = f"{path}[{index}]"
     if kind == "FQDN":
         name = address.removesuffix(".")
-        errors = dns_subdomain_faults(name)
+        errors = dns_subdomain_errors(name)
         if not errors and "." not in name:
             errors = ["should be a domain with at least two segments separated by dots"]
-        return each_invalid(here, name, errors) if address else [required(here)]
+        return invalid_for_each_error(here, name, errors) if address else [required(here)]
     if kind not in ADDRESS_TYPES:
         return []
-    errors_of = strict_address_faults if kind == "IPv6" else address_faults  # As upstream.
+    errors_of = strict_address_errors if kind == "IPv6" else address_errors  # As upstream.
     if errors := errors_of(address):
-        return each_invalid(here, address, errors)
+        return invalid_for_each_error(here, address, errors)
     is_other = ip_address(address).version != int(kind[-1])
     causes = [invalid(path, address, f"must be an {kind} address")] if is_other else []
-    return causes + each_invalid(here, address, special_ip_faults(address))
+    return causes + invalid_for_each_error(here, address, special_ip_errors(address))
 
 
 def _validate_hints(hints: list[Document], path: str, errors_of: Callable[[str], list[str]]) -> list[Cause]:
@@ -107,7 +111,7 @@ def _validate_hints(hints: list[Document], path: str, errors_of: Callable[[str],
     for index, hint in enumerate(hints):
         here, name = f"{path}[{index}].name", hint.get("name", "")
         causes += [duplicate(here, name)] if name in names else []
-        causes += each_invalid(here, name, errors_of(name))
+        causes += invalid_for_each_error(here, name, errors_of(name))
         names.add(name)
     return causes
 
@@ -119,17 +123,19 @@ def _validate_ports(ports: list[Document], path: str) -> list[Cause]:
     for index, port in enumerate(ports):
         here, name = f"{path}[{index}]", port.get("name", "")
         if name:
-            causes += each_invalid(f"{here}.name", name, dns_label_faults(name))
+            causes += invalid_for_each_error(f"{here}.name", name, dns_label_errors(name))
         if name in names:
             causes.append(duplicate(f"{here}.name", name))
         names.add(name)
-        causes += one_of(f"{here}.protocol", port.get("protocol", ""), PROTOCOLS)
+        causes += validate_one_of(f"{here}.protocol", port.get("protocol", ""), PROTOCOLS)
         if "appProtocol" in port:
-            causes += each_invalid(f"{here}.appProtocol", port["appProtocol"], label_key_faults(port["appProtocol"]))
+            causes += invalid_for_each_error(
+                f"{here}.appProtocol", port["appProtocol"], label_key_errors(port["appProtocol"])
+            )
     return causes
 
 
-def _warn(endpointslice: Document, old: Document | None) -> list[str]:
+def _collect_warnings(endpointslice: Document, old: Document | None) -> list[str]:
     warnings = []
     if old is None and endpointslice.get("addressType") == "FQDN":
         warnings.append("spec.addressType: FQDN endpoints are deprecated")
@@ -146,18 +152,18 @@ def _warn(endpointslice: Document, old: Document | None) -> list[str]:
 def _validate_update(new: Document, old: Document) -> list[Cause]:
     # Unchanged endpoints are not validated again.
     causes = [] if new.get("endpoints", []) == old.get("endpoints", []) else _validate_endpoints(new)
-    return causes + immutable("addressType", new.get("addressType", ""), old.get("addressType", ""))
+    return causes + validate_immutable("addressType", new.get("addressType", ""), old.get("addressType", ""))
 
 
-def _cells(endpointslice: Document, now_s: float) -> list[Any]:
+def _table_cells(endpointslice: Document, now_s: float) -> list[Any]:
     ports = [str(port.get("port", port.get("name", "*"))) for port in endpointslice.get("ports", ())]
     addresses = [
         address for endpoint in endpointslice.get("endpoints", ()) for address in endpoint.get("addresses", ())
     ]
     return [
         endpointslice.get("addressType", ""),
-        limited(ports),
-        limited(addresses),
+        join_with_limit(ports),
+        join_with_limit(addresses),
     ]
 
 
@@ -170,11 +176,11 @@ ENDPOINTSLICES = Resource(
         Column("Endpoints", description="The first few addresses."),
         AGE,
     ),
-    cells=_cells,
-    default=_default,
-    on_update=_on_update,
+    cells=_table_cells,
+    default=_set_defaults,
+    on_update=_prepare_for_update,
     validate=_validate,
     validate_create=_validate_endpoints,
-    warn=_warn,
+    warn=_collect_warnings,
     validate_update=_validate_update,
 )

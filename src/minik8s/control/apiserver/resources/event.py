@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from minik8s.api import core_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.duration import since
-from minik8s.api.syntax.names import label_key_faults
-from minik8s.control.apiserver.bodies.causes import each_invalid, invalid, required
-from minik8s.control.apiserver.columns import NAME, Column
+from minik8s.api.syntax.duration import format_time_since
+from minik8s.api.syntax.names import label_key_errors
+from minik8s.control.apiserver.bodies.validation_causes import invalid, invalid_for_each_error, required
 from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.table_columns import NAME, Column
 
 _COLUMNS = (
     Column("Last Seen", description="When it was seen last."),
@@ -31,7 +31,7 @@ INVOLVED = ("kind", "namespace", "name", "uid", "apiVersion", "resourceVersion",
 _WORD_BYTES_MAX, _MESSAGE_BYTES_MAX = 128, 1024
 
 
-def _default(event: Document) -> None:
+def _set_defaults(event: Document) -> None:
     event.setdefault("involvedObject", {})
     event.setdefault("source", {})
     event.setdefault("reportingComponent", "")
@@ -57,7 +57,7 @@ def validate_event(event: Document, *, reporter: str) -> list[Cause]:
     component = event.get("reportingComponent", "")
     if not component:
         causes.append(required(reporter))
-    causes += each_invalid(reporter, component, label_key_faults(component))
+    causes += invalid_for_each_error(reporter, component, label_key_errors(component))
     for name in ("reportingInstance", "action", "reason"):
         if not event.get(name):
             causes.append(required(name))
@@ -71,12 +71,12 @@ def _validate_length(text: str, path: str, size_bytes_max: int) -> list[Cause]:
     return [invalid(path, "", f"can have at most {size_bytes_max} characters")]
 
 
-def _cells(event: Document, now_s: float) -> list[Any]:
-    first = since(event.get("firstTimestamp") or event.get("eventTime"), now_s)
-    last = since(event["lastTimestamp"], now_s) if event.get("lastTimestamp") else first
+def _table_cells(event: Document, now_s: float) -> list[Any]:
+    first = format_time_since(event.get("firstTimestamp") or event.get("eventTime"), now_s)
+    last = format_time_since(event["lastTimestamp"], now_s) if event.get("lastTimestamp") else first
     count = event.get("count") or 1
     if series := event.get("series"):
-        last, count = since(series.get("lastObservedTime"), now_s), series.get("count", 0)
+        last, count = format_time_since(series.get("lastObservedTime"), now_s), series.get("count", 0)
     involved, source = event.get("involvedObject", {}), event.get("source", {})
     kind = involved.get("kind", "").lower()
     target = f"{kind}/{involved['name']}" if involved.get("name") else kind
@@ -97,7 +97,7 @@ def _cells(event: Document, now_s: float) -> list[Any]:
     ]
 
 
-def _fields(event: Document) -> dict[str, str]:
+def _selectable_fields(event: Document) -> dict[str, str]:
     involved = event.get("involvedObject", {})
     component = event.get("reportingComponent", "")
     return {f"involvedObject.{name}": involved.get(name, "") for name in INVOLVED} | {
@@ -112,8 +112,8 @@ EVENTS = Resource(
     core_v1.EVENTS,
     short_names=("ev",),
     columns=_COLUMNS,
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     validate=_validate,
-    fields=_fields,
+    fields=_selectable_fields,
 )

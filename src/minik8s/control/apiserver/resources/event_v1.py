@@ -5,8 +5,8 @@ Defines its validation and table columns.
 
 from minik8s.api import events_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import immutable, invalid, required
-from minik8s.control.apiserver.resource import Conversion, Document, Resource
+from minik8s.control.apiserver.bodies.validation_causes import invalid, required, validate_immutable
+from minik8s.control.apiserver.resource import Document, Resource, VersionConversion
 from minik8s.control.apiserver.resources.event import EVENTS, INVOLVED, validate_event
 
 # Field → field in the core group.
@@ -74,7 +74,7 @@ def _validate_update(new: Document, old: Document) -> list[Cause]:
         cause
         for name in _FIXED
         if (new.get(name) or None) != (old.get(name) or None)
-        for cause in immutable(_PATHS.get(name, name), new.get(name), old.get(name))
+        for cause in validate_immutable(_PATHS.get(name, name), new.get(name), old.get(name))
     ]
 
 
@@ -98,5 +98,5 @@ EVENTS_V1 = Resource(
     fields=lambda event: EVENTS.fields(to_core(event)),
     field_names=EVENTS.field_names,
     selectable=_SELECTABLE,
-    conversion=Conversion(EVENTS, from_core, to_core),
+    conversion=VersionConversion(EVENTS, from_core, to_core),
 )

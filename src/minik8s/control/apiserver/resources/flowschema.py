@@ -7,11 +7,18 @@ from typing import Any
 
 from minik8s.api import flowcontrol_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_faults, dns_subdomain_faults
-from minik8s.control.apiserver.bodies.causes import each_invalid, forbidden, invalid, not_supported, one_of, required
-from minik8s.control.apiserver.columns import AGE, NAME, NONE, Column
+from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    forbidden,
+    invalid,
+    invalid_for_each_error,
+    not_supported,
+    required,
+    validate_one_of,
+)
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.conditions import validate_types
+from minik8s.control.apiserver.rules.conditions import validate_condition_types
+from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column
 
 _PRECEDENCE_MAX = 10_000
 _PRECEDENCE = 1000
@@ -20,7 +27,7 @@ _SUBJECTS = {"User": "user", "Group": "group", "ServiceAccount": "serviceAccount
 _VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update", "watch")
 
 
-def _default(schema: Document) -> None:
+def _set_defaults(schema: Document) -> None:
     spec = schema.setdefault("spec", {})
     spec["matchingPrecedence"] = spec.get("matchingPrecedence") or _PRECEDENCE
 
@@ -37,29 +44,31 @@ def _validate(schema: Document) -> list[Cause]:
         causes.append(invalid(path, precedence, "only the schema named 'exempt' may have matchingPrecedence 1"))
     if "distinguisherMethod" in spec:
         method = spec["distinguisherMethod"].get("type", "")
-        causes += one_of("spec.distinguisherMethod.type", method, ("ByNamespace", "ByUser"))
+        causes += validate_one_of("spec.distinguisherMethod.type", method, ("ByNamespace", "ByUser"))
     level, path = spec.get("priorityLevelConfiguration", {}).get("name", ""), "spec.priorityLevelConfiguration.name"
-    causes += each_invalid(path, level, dns_subdomain_faults(level)) if level else [required(path, _NO_LEVEL)]
+    causes += invalid_for_each_error(path, level, dns_subdomain_errors(level)) if level else [required(path, _NO_LEVEL)]
     return causes + [
-        cause for index, rule in enumerate(spec.get("rules", ())) for cause in _rule(rule, f"spec.rules[{index}]")
+        cause
+        for index, rule in enumerate(spec.get("rules", ()))
+        for cause in _validate_rule(rule, f"spec.rules[{index}]")
     ]
 
 
-def _rule(rule: Document, path: str) -> list[Cause]:
+def _validate_rule(rule: Document, path: str) -> list[Cause]:
     subjects, resources, paths = (rule.get(part, ()) for part in ("subjects", "resourceRules", "nonResourceRules"))
     causes = [] if subjects else [required(f"{path}.subjects", "subjects must contain at least one value")]
     for index, subject in enumerate(subjects):
-        causes += _subject(subject, f"{path}.subjects[{index}]")
+        causes += _validate_subject(subject, f"{path}.subjects[{index}]")
     if not resources and not paths:
         causes.append(required(path, "at least one of resourceRules and nonResourceRules has to be non-empty"))
     for index, each in enumerate(resources):
-        causes += _resource_rule(each, f"{path}.resourceRules[{index}]")
+        causes += _validate_resource_rule(each, f"{path}.resourceRules[{index}]")
     for index, each in enumerate(paths):
-        causes += _path_rule(each, f"{path}.nonResourceRules[{index}]")
+        causes += _validate_non_resource_rule(each, f"{path}.nonResourceRules[{index}]")
     return causes
 
 
-def _subject(subject: Document, path: str) -> list[Cause]:
+def _validate_subject(subject: Document, path: str) -> list[Cause]:
     kind = subject.get("kind", "")
     if kind not in _SUBJECTS:
         return [not_supported(f"{path}.kind", kind, sorted(_SUBJECTS))]
@@ -72,9 +81,9 @@ def _subject(subject: Document, path: str) -> list[Cause]:
         causes = [] if name else [required(f"{here}.name")]
         if kind == "ServiceAccount":
             if name and name != "*":
-                causes += each_invalid(f"{here}.name", name, dns_subdomain_faults(name))
+                causes += invalid_for_each_error(f"{here}.name", name, dns_subdomain_errors(name))
             if namespace := details.get("namespace", ""):
-                causes += each_invalid(f"{here}.namespace", namespace, dns_label_faults(namespace))
+                causes += invalid_for_each_error(f"{here}.namespace", namespace, dns_label_errors(namespace))
             else:
                 causes.append(required(f"{here}.namespace", "must specify namespace for service account"))
     return causes + [
@@ -84,39 +93,45 @@ def _subject(subject: Document, path: str) -> list[Cause]:
     ]
 
 
-def _resource_rule(rule: Document, path: str) -> list[Cause]:
-    causes = _verbs(rule, path)
+def _validate_resource_rule(rule: Document, path: str) -> list[Cause]:
+    causes = _validate_verbs(rule, path)
     for field, what, others in (
         ("apiGroups", "api group", "api groups"),
         ("resources", "resource", "resources"),
     ):
         values = rule.get(field, [])
         why = f"resource rules must supply at least one {what}"
-        causes += _alone(values, f"{path}.{field}", others) if values else [required(f"{path}.{field}", why)]
+        causes += (
+            _validate_wildcard_alone(values, f"{path}.{field}", others)
+            if values
+            else [required(f"{path}.{field}", why)]
+        )
     namespaces, here = rule.get("namespaces", []), f"{path}.namespaces"
     if not namespaces and not rule.get("clusterScope"):
         why = "resource rules that are not cluster scoped must supply at least one namespace"
         return [*causes, required(here, why)]
     if "*" in namespaces:
-        return causes + _alone(namespaces, here, "namespaces")
+        return causes + _validate_wildcard_alone(namespaces, here, "namespaces")
     for index, name in enumerate(namespaces):
         why = "each member of this list must be '*' or a DNS-1123 label; "
-        causes += each_invalid(f"{here}[{index}]", name, [why + error for error in dns_label_faults(name)])
+        causes += invalid_for_each_error(f"{here}[{index}]", name, [why + error for error in dns_label_errors(name)])
     return causes
 
 
-def _path_rule(rule: Document, path: str) -> list[Cause]:
-    urls, here, causes = rule.get("nonResourceURLs", []), f"{path}.nonResourceURLs", _verbs(rule, path)
+def _validate_non_resource_rule(rule: Document, path: str) -> list[Cause]:
+    urls, here, causes = rule.get("nonResourceURLs", []), f"{path}.nonResourceURLs", _validate_verbs(rule, path)
     if not urls:
         return [*causes, required(here, "nonResourceURLs must contain at least one value")]
     if "*" in urls:
-        return causes + _alone(urls, here, "non-resource URLs")
+        return causes + _validate_wildcard_alone(urls, here, "non-resource URLs")
     return causes + [
-        invalid(f"{here}[{index}]", url, error) for index, url in enumerate(urls) if (error := _url_fault(url))
+        invalid(f"{here}[{index}]", url, error)
+        for index, url in enumerate(urls)
+        if (error := _non_resource_url_error(url))
     ]
 
 
-def _url_fault(url: str) -> str:
+def _non_resource_url_error(url: str) -> str:
     """Returns what is wrong with a nonResourceURL, which may end with `*`, or ""."""
     if url == "/":
         return ""
@@ -129,16 +144,16 @@ def _url_fault(url: str) -> str:
     return "wildcard can only do suffix matching" if "*" in url.removesuffix("/*") else ""
 
 
-def _verbs(rule: Document, path: str) -> list[Cause]:
+def _validate_verbs(rule: Document, path: str) -> list[Cause]:
     verbs, here = rule.get("verbs", []), f"{path}.verbs"
     if not verbs:
         return [required(here, "verbs must contain at least one value")]
     if "*" in verbs:
-        return _alone(verbs, here, "verbs")
+        return _validate_wildcard_alone(verbs, here, "verbs")
     return [] if set(verbs) <= set(_VERBS) else [not_supported(here, verbs, _VERBS)]
 
 
-def _alone(values: list[str], path: str, what: str) -> list[Cause]:
+def _validate_wildcard_alone(values: list[str], path: str, what: str) -> list[Cause]:
     """Returns an error if a list has `*` and other values."""
     if "*" not in values or len(values) == 1:
         return []
@@ -146,10 +161,10 @@ def _alone(values: list[str], path: str, what: str) -> list[Cause]:
 
 
 def _validate_status(new: Document, old: Document) -> list[Cause]:
-    return validate_types(new.get("status", {}).get("conditions", ()), "status.conditions")
+    return validate_condition_types(new.get("status", {}).get("conditions", ()), "status.conditions")
 
 
-def _cells(schema: Document, now_s: float) -> list[Any]:
+def _table_cells(schema: Document, now_s: float) -> list[Any]:
     spec = schema.get("spec", {})
     conditions = {each.get("type"): each.get("status") for each in schema.get("status", {}).get("conditions", ())}
     return [
@@ -171,8 +186,8 @@ FLOWSCHEMAS = Resource(
         AGE,
         Column("MissingPL", description="Whether the level is missing."),
     ),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     validate=_validate,
     validate_status=_validate_status,
 )

@@ -8,8 +8,7 @@ from typing import Any
 from minik8s.api import autoscaling_v2
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.causes import forbidden, invalid, one_of, required
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required, validate_one_of
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.autoscalermetrics import (
     has_wrong_version,
@@ -18,6 +17,7 @@ from minik8s.control.apiserver.rules.autoscalermetrics import (
     validate_reference,
 )
 from minik8s.control.apiserver.rules.replicastatus import validate_counts
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _CPU_UTILIZATION = 80
 _POLICIES = {
@@ -31,7 +31,7 @@ _STABILIZATION_S_MAX = 3600
 _PERIOD_S_MAX = 1800
 
 
-def _default(autoscaler: Document) -> None:
+def _set_defaults(autoscaler: Document) -> None:
     spec = autoscaler.setdefault("spec", {})
     spec.setdefault("minReplicas", 1)
     if not spec.get("metrics"):
@@ -63,7 +63,7 @@ def _validate(autoscaler: Document) -> list[Cause]:
     return causes
 
 
-def _validate_rest(spec: Document, before: Document | None) -> list[Cause]:
+def _validate_against_old_spec(spec: Document, before: Document | None) -> list[Cause]:
     """Returns errors for the scale target, metrics and behavior, given the old spec."""
     target = spec.get("scaleTargetRef", {})
     old = before.get("scaleTargetRef", {}) if before else {}
@@ -77,19 +77,19 @@ def _validate_rest(spec: Document, before: Document | None) -> list[Cause]:
         causes.append(forbidden("spec.metrics", why))
     for direction in ("scaleUp", "scaleDown"):
         if rules := spec.get("behavior", {}).get(direction):
-            causes += _validate_rules(rules, f"spec.behavior.{direction}")
+            causes += _validate_scaling_rules(rules, f"spec.behavior.{direction}")
     return causes
 
 
 def _validate_create(autoscaler: Document) -> list[Cause]:
-    return _validate_rest(autoscaler["spec"], None)
+    return _validate_against_old_spec(autoscaler["spec"], None)
 
 
 def _validate_update(new: Document, old: Document) -> list[Cause]:
-    return _validate_rest(new["spec"], old.get("spec", {}))
+    return _validate_against_old_spec(new["spec"], old.get("spec", {}))
 
 
-def _validate_rules(rules: Document, path: str) -> list[Cause]:
+def _validate_scaling_rules(rules: Document, path: str) -> list[Cause]:
     window, policies = rules.get("stabilizationWindowSeconds", 0), rules.get("policies", ())
     causes = []
     if window < 0:
@@ -97,12 +97,12 @@ def _validate_rules(rules: Document, path: str) -> list[Cause]:
     if window > _STABILIZATION_S_MAX:
         why = f"must be less than or equal to {_STABILIZATION_S_MAX}"
         causes.append(invalid(f"{path}.stabilizationWindowSeconds", window, why))
-    causes += one_of(f"{path}.selectPolicy", rules.get("selectPolicy", "Max"), ("Disabled", "Max", "Min"))
+    causes += validate_one_of(f"{path}.selectPolicy", rules.get("selectPolicy", "Max"), ("Disabled", "Max", "Min"))
     if not policies:
         causes.append(required(f"{path}.policies", "must specify at least one Policy"))
     for index, policy in enumerate(policies):
         here = f"{path}.policies[{index}]"
-        causes += one_of(f"{here}.type", policy.get("type", ""), ("Percent", "Pods"))
+        causes += validate_one_of(f"{here}.type", policy.get("type", ""), ("Percent", "Pods"))
         for field in ("value", "periodSeconds"):
             if policy.get(field, 0) < 1:
                 causes.append(invalid(f"{here}.{field}", policy.get(field, 0), "must be greater than zero"))
@@ -118,7 +118,7 @@ def _validate_status(new: Document, old: Document) -> list[Cause]:
     return validate_counts(new.get("status", {}), ("currentReplicas", "desiredReplicas"))
 
 
-def _cells(autoscaler: Document, now_s: float) -> list[Any]:
+def _table_cells(autoscaler: Document, now_s: float) -> list[Any]:
     spec = autoscaler.get("spec", {})
     target = spec.get("scaleTargetRef", {})
     low = spec.get("minReplicas")
@@ -147,8 +147,8 @@ HORIZONTALPODAUTOSCALERS = Resource(
     categories=("all",),
     subresources=("status",),
     columns=COLUMNS,
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     first_status={"desiredReplicas": 0},
     validate=_validate,
     validate_create=_validate_create,

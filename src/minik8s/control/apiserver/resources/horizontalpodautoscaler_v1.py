@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api import autoscaling_v1
-from minik8s.control.apiserver.resource import Conversion, Document, Resource
+from minik8s.control.apiserver.resource import Document, Resource, VersionConversion
 from minik8s.control.apiserver.resources.horizontalpodautoscaler import COLUMNS, HORIZONTALPODAUTOSCALERS
 
 _METRICS = "autoscaling.alpha.kubernetes.io/metrics"
@@ -64,7 +64,7 @@ def to_v2(document: Document) -> Document:
     spec, status = dict(document.get("spec", {})), dict(document.get("status", {}))
     metadata = dict(document["metadata"])
     annotations = dict(metadata.get("annotations", {}))
-    kept = {name: _parsed(annotations.pop(name, ""), form) for name, form in _KEPT.items()}
+    kept = {name: _parse_json_annotation(annotations.pop(name, ""), form) for name, form in _KEPT.items()}
     metrics = kept[_METRICS] or []
     utilization = spec.pop("targetCPUUtilizationPercentage", None)
     if utilization is not None:
@@ -88,7 +88,7 @@ def to_v2(document: Document) -> Document:
     return {"metadata": metadata, "spec": spec, "status": status}
 
 
-def _parsed(text: str, form: Any) -> Any:
+def _parse_json_annotation(text: str, form: Any) -> Any:
     """Parses the JSON in an annotation. As upstream, invalid values are ignored."""
     try:
         return msgspec.json.decode(text, type=form) if text else None
@@ -108,5 +108,5 @@ HORIZONTALPODAUTOSCALERS_V1 = Resource(
     validate=HORIZONTALPODAUTOSCALERS.validate,
     validate_create=HORIZONTALPODAUTOSCALERS.validate_create,
     validate_update=HORIZONTALPODAUTOSCALERS.validate_update,
-    conversion=Conversion(HORIZONTALPODAUTOSCALERS, from_v2, to_v2),
+    conversion=VersionConversion(HORIZONTALPODAUTOSCALERS, from_v2, to_v2),
 )

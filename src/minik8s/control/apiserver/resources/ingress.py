@@ -7,13 +7,19 @@ from typing import Any
 
 from minik8s.api import networking_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_faults, dns_subdomain_faults, port_name_faults, wildcard_faults
-from minik8s.control.apiserver.bodies.causes import each_invalid, invalid, not_supported, port_number, required
-from minik8s.control.apiserver.columns import AGE, NAME, NONE, Column
+from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, port_name_errors, wildcard_dns_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    invalid,
+    invalid_for_each_error,
+    not_supported,
+    required,
+    validate_port_number,
+)
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.addresses import address_of
-from minik8s.control.apiserver.rules.reference import validate_reference
+from minik8s.control.apiserver.rules.ip_addresses import parse_address
+from minik8s.control.apiserver.rules.object_reference import validate_reference
 from minik8s.control.apiserver.rules.servicestatus import balancer_cell, balancer_warnings, validate_ingress_status
+from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column
 
 _CLASS = "kubernetes.io/ingress.class"
 _PATH_TYPES = ("Exact", "ImplementationSpecific", "Prefix")
@@ -22,7 +28,7 @@ _FORBIDDEN_ENDS = ("/..", "/.")
 _HOSTS_SHOWN = 3
 
 
-def _default(ingress: Document) -> None:
+def _set_defaults(ingress: Document) -> None:
     ingress.setdefault("spec", {})
 
 
@@ -40,17 +46,17 @@ def _validate(ingress: Document) -> list[Cause]:
         for place, host in enumerate(tls.get("hosts", ())):
             causes += _validate_host(host, f"spec.tls[{index}].hosts[{place}]")
         if name := tls.get("secretName"):
-            causes += each_invalid(f"spec.tls[{index}].secretName", name, dns_subdomain_faults(name))
+            causes += invalid_for_each_error(f"spec.tls[{index}].secretName", name, dns_subdomain_errors(name))
     if "ingressClassName" in spec:
         name = spec["ingressClassName"]
-        causes += each_invalid("spec.ingressClassName", name, dns_subdomain_faults(name))
+        causes += invalid_for_each_error("spec.ingressClassName", name, dns_subdomain_errors(name))
     return causes
 
 
 def _validate_rule(rule: Document, path: str) -> list[Cause]:
     causes = []
     if host := rule.get("host"):
-        if address_of(host) is not None:
+        if parse_address(host) is not None:
             causes.append(invalid(f"{path}.host", host, "must be a DNS name, not an IP address"))
         causes += _validate_host(host, f"{path}.host")
     if "http" not in rule:
@@ -64,7 +70,7 @@ def _validate_rule(rule: Document, path: str) -> list[Cause]:
 
 
 def _validate_host(host: str, path: str) -> list[Cause]:
-    return each_invalid(path, host, wildcard_faults(host) if "*" in host else dns_subdomain_faults(host))
+    return invalid_for_each_error(path, host, wildcard_dns_errors(host) if "*" in host else dns_subdomain_errors(host))
 
 
 def _validate_path(item: Document, path: str) -> list[Cause]:
@@ -98,13 +104,15 @@ def _validate_backend(backend: Document, path: str) -> list[Cause]:
         return [invalid(path, "", "resource or service backend is required")]
     name, port = service.get("name", ""), service.get("port", {})
     here = f"{path}.service"
-    causes = each_invalid(f"{here}.name", name, dns_label_faults(name)) if name else [required(f"{here}.name")]
+    causes = (
+        invalid_for_each_error(f"{here}.name", name, dns_label_errors(name)) if name else [required(f"{here}.name")]
+    )
     if port.get("name") and port.get("number"):
         causes.append(invalid(path, "", "cannot set both port name & port number"))
     elif port.get("name"):
-        causes += each_invalid(f"{here}.port.name", port["name"], port_name_faults(port["name"]))
+        causes += invalid_for_each_error(f"{here}.port.name", port["name"], port_name_errors(port["name"]))
     elif port.get("number"):
-        causes += port_number(f"{here}.port.number", port["number"])
+        causes += validate_port_number(f"{here}.port.number", port["number"])
     else:
         causes.append(required(path, "port name or number is required"))
     return causes
@@ -118,7 +126,7 @@ def _validate_create(ingress: Document) -> list[Cause]:
     return [invalid(f"annotations.{_CLASS}", annotated, "must match `ingressClassName` when both are specified")]
 
 
-def _warn(ingress: Document, old: Document | None) -> list[str]:
+def _collect_warnings(ingress: Document, old: Document | None) -> list[str]:
     if old is not None or "ingressClassName" in ingress["spec"]:
         return []
     if _CLASS not in ingress["metadata"].get("annotations", {}):
@@ -126,7 +134,7 @@ def _warn(ingress: Document, old: Document | None) -> list[str]:
     return [f"annotation \"{_CLASS}\" is deprecated, please use 'spec.ingressClassName' instead"]
 
 
-def _hosts(rules: list[Document]) -> str:
+def _hosts_cell(rules: list[Document]) -> str:
     """Returns the table cell with the first hosts. As upstream, it counts the other rules, not hosts."""
     named = [index for index, rule in enumerate(rules) if rule.get("host")]
     shown = ",".join(rules[index]["host"] for index in named[:_HOSTS_SHOWN]) or "*"
@@ -135,11 +143,11 @@ def _hosts(rules: list[Document]) -> str:
     return shown
 
 
-def _cells(ingress: Document, now_s: float) -> list[Any]:
+def _table_cells(ingress: Document, now_s: float) -> list[Any]:
     spec = ingress.get("spec", {})
     return [
         spec.get("ingressClassName", NONE),
-        _hosts(spec.get("rules", [])),
+        _hosts_cell(spec.get("rules", [])),
         balancer_cell(ingress),
         "80, 443" if spec.get("tls") else "80",
     ]
@@ -158,12 +166,12 @@ INGRESSES = Resource(
         Column("Ports", description="80, and 443 with TLS."),
         AGE,
     ),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     first_status={"loadBalancer": {}},
     validate=_validate,
     validate_create=_validate_create,
     validate_status=validate_ingress_status,
     warn_status=balancer_warnings,
-    warn=_warn,
+    warn=_collect_warnings,
 )

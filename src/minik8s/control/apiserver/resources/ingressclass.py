@@ -7,24 +7,24 @@ from typing import Any
 
 from minik8s.api import networking_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_faults
-from minik8s.control.apiserver.bodies.causes import (
-    each_invalid,
+from minik8s.api.syntax.names import dns_label_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
     forbidden,
-    immutable,
-    one_of,
+    invalid_for_each_error,
     required,
     too_long,
+    validate_immutable,
+    validate_one_of,
 )
-from minik8s.control.apiserver.columns import AGE, NAME, NONE, Column
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.domainpath import validate_domain_path
-from minik8s.control.apiserver.rules.reference import validate_reference
+from minik8s.control.apiserver.rules.domain_prefixed_path import validate_domain_path
+from minik8s.control.apiserver.rules.object_reference import validate_reference
+from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column
 
 _CONTROLLER_BYTES_MAX = 250
 
 
-def _default(ingressclass: Document) -> None:
+def _set_defaults(ingressclass: Document) -> None:
     parameters = ingressclass.setdefault("spec", {}).get("parameters")
     if parameters is not None:
         parameters["scope"] = parameters.get("scope") or "Cluster"
@@ -45,21 +45,21 @@ def _validate(ingressclass: Document) -> list[Cause]:
 
 def _validate_scope(parameters: Document, path: str) -> list[Cause]:
     scope, namespace = parameters["scope"], parameters.get("namespace")
-    causes = one_of(f"{path}.scope", scope, ("Cluster", "Namespace"))
+    causes = validate_one_of(f"{path}.scope", scope, ("Cluster", "Namespace"))
     if scope == "Namespace" and namespace is None:
         causes.append(required(f"{path}.namespace", "`parameters.scope` is set to 'Namespace'"))
     elif scope == "Namespace":
-        causes += each_invalid(f"{path}.namespace", namespace, dns_label_faults(namespace or ""))
+        causes += invalid_for_each_error(f"{path}.namespace", namespace, dns_label_errors(namespace or ""))
     elif scope == "Cluster" and namespace is not None:
         causes.append(forbidden(f"{path}.namespace", "`parameters.scope` is set to 'Cluster'"))
     return causes
 
 
 def _validate_update(new: Document, old: Document) -> list[Cause]:
-    return immutable("spec.controller", new["spec"].get("controller"), old.get("spec", {}).get("controller"))
+    return validate_immutable("spec.controller", new["spec"].get("controller"), old.get("spec", {}).get("controller"))
 
 
-def _parameters(spec: Document) -> str:
+def _parameters_cell(spec: Document) -> str:
     parameters = spec.get("parameters")
     if parameters is None:
         return NONE
@@ -69,9 +69,9 @@ def _parameters(spec: Document) -> str:
     return f"{kind}/{parameters.get('name', '')}"
 
 
-def _cells(ingressclass: Document, now_s: float) -> list[Any]:
+def _table_cells(ingressclass: Document, now_s: float) -> list[Any]:
     spec = ingressclass.get("spec", {})
-    return [spec.get("controller", ""), _parameters(spec)]
+    return [spec.get("controller", ""), _parameters_cell(spec)]
 
 
 INGRESSCLASSES = Resource(
@@ -82,8 +82,8 @@ INGRESSCLASSES = Resource(
         Column("Parameters", description="The object that configures it."),
         AGE,
     ),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     validate=_validate,
     validate_update=_validate_update,
 )

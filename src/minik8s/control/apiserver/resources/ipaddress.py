@@ -7,35 +7,40 @@ from typing import Any
 
 from minik8s.api import networking_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.duration import age
-from minik8s.api.syntax.names import dns_subdomain_faults, path_segment_name
-from minik8s.control.apiserver.bodies.causes import each_invalid, immutable, invalid, required
-from minik8s.control.apiserver.columns import NAME, Column
+from minik8s.api.syntax.duration import format_object_age
+from minik8s.api.syntax.names import dns_subdomain_errors, path_segment_name
+from minik8s.control.apiserver.bodies.validation_causes import (
+    invalid,
+    invalid_for_each_error,
+    required,
+    validate_immutable,
+)
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.addresses import address_of, strict_address_faults
-from minik8s.control.apiserver.rules.clusterips import family_of
+from minik8s.control.apiserver.rules.clusterips import ip_family
+from minik8s.control.apiserver.rules.ip_addresses import parse_address, strict_address_errors
+from minik8s.control.apiserver.table_columns import NAME, Column
 
 ALLOCATOR = "ipallocator.k8s.io"  # the managed-by label of IPAddresses for Services
 
 
-def record_of(service: Document, address: str) -> Document:
+def ip_address_for_service(service: Document, address: str) -> Document:
     """Returns the IPAddress for a cluster IP of a Service."""
-    of, family = service["metadata"], family_of(address)
+    of, family = service["metadata"], ip_family(address)
     labels = {"ipaddress.kubernetes.io/ip-family": family, "ipaddress.kubernetes.io/managed-by": ALLOCATOR}
     parent = {"resource": "services", "namespace": of.get("namespace", ""), "name": of.get("name", "")}
     return {
         "kind": "IPAddress",
         "apiVersion": "networking.k8s.io/v1",
-        "metadata": {"name": str(address_of(address) or address), "labels": labels},
+        "metadata": {"name": str(parse_address(address) or address), "labels": labels},
         "spec": {"parentRef": parent},
     }
 
 
-def _name(name: str) -> str | None:
-    return "; ".join(strict_address_faults(name)) or None
+def _name_error(name: str) -> str | None:
+    return "; ".join(strict_address_errors(name)) or None
 
 
-def _default(address: Document) -> None:
+def _set_defaults(address: Document) -> None:
     address.setdefault("spec", {})
 
 
@@ -44,7 +49,7 @@ def _validate(address: Document) -> list[Cause]:
     if parent is None:
         return [required(path)]
     group = parent.get("group", "")
-    causes = each_invalid(f"{path}.group", group, dns_subdomain_faults(group)) if group else []
+    causes = invalid_for_each_error(f"{path}.group", group, dns_subdomain_errors(group)) if group else []
     for field in ("resource", "name", "namespace"):
         text = parent.get(field, "")
         if not text and field != "namespace":
@@ -55,24 +60,27 @@ def _validate(address: Document) -> list[Cause]:
 
 
 def _validate_update(new: Document, old: Document) -> list[Cause]:
-    return immutable("spec.parentRef", new["spec"].get("parentRef"), old.get("spec", {}).get("parentRef"))
+    return validate_immutable("spec.parentRef", new["spec"].get("parentRef"), old.get("spec", {}).get("parentRef"))
 
 
-def _cells(address: Document, now_s: float) -> list[Any]:
+def _table_cells(address: Document, now_s: float) -> list[Any]:
     parent = address.get("spec", {}).get("parentRef", {})
     steps = (parent.get(field, "") for field in ("resource", "namespace", "name"))
     resource, *rest = steps
     shown = f"{resource}.{parent['group']}" if parent.get("group") else resource
-    return ["/".join(filter(None, (shown, *rest))), age(address, now_s)]  # As upstream, one cell is missing.
+    return [
+        "/".join(filter(None, (shown, *rest))),
+        format_object_age(address, now_s),
+    ]  # As upstream, one cell is missing.
 
 
 IPADDRESSES = Resource(
     networking_v1.IPADDRESSES,
     short_names=("ip",),
     columns=(NAME, Column("ParentRef", description="The object that holds the address.")),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     validate=_validate,
     validate_update=_validate_update,
-    validate_name=_name,
+    validate_name=_name_error,
 )

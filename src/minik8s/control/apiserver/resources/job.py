@@ -4,17 +4,17 @@ from collections.abc import Iterator
 
 from minik8s.api import batch_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.duration import human, seconds_of
-from minik8s.api.syntax.names import dns_label_faults
+from minik8s.api.syntax.duration import human_duration, timestamp_to_epoch_s
+from minik8s.api.syntax.names import dns_label_errors
 from minik8s.api.syntax.selectors import label_selector_matches
-from minik8s.control.apiserver.bodies.causes import immutable, invalid, required
-from minik8s.control.apiserver.columns import AGE, NAME, SELECTOR, Column, template_columns
+from minik8s.control.apiserver.bodies.validation_causes import invalid, required, validate_immutable
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.jobspec import validate_job_spec
 from minik8s.control.apiserver.rules.jobstatus import validate_job_status
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
-from minik8s.control.apiserver.rules.podtemplate import default_template, is_readable, validate_selected
+from minik8s.control.apiserver.rules.podtemplate import default_template, is_valid_selector, validate_selector_matches
 from minik8s.control.apiserver.rules.podwarnings import warning_of_template
+from minik8s.control.apiserver.table_columns import AGE, NAME, SELECTOR, Column, template_columns
 
 UID_LABEL = "batch.kubernetes.io/controller-uid"
 NAME_LABEL = "batch.kubernetes.io/job-name"
@@ -26,7 +26,7 @@ _warn_of_template = warning_of_template("spec", "template")
 _SCHEDULING = ("nodeSelector", "tolerations", "schedulingGates")
 
 
-def _default(job: Document) -> None:
+def _set_defaults(job: Document) -> None:
     spec = job.setdefault("spec", {})
     default_template(spec)
     if "completions" not in spec and "parallelism" not in spec:
@@ -44,7 +44,7 @@ def _default(job: Document) -> None:
         job["metadata"]["labels"] = dict(labels)
 
 
-def _on_create(job: Document) -> None:
+def _prepare_for_create(job: Document) -> None:
     spec = job.setdefault("spec", {})
     if spec.get("manualSelector"):
         return
@@ -56,7 +56,7 @@ def _on_create(job: Document) -> None:
     spec.setdefault("selector", {}).setdefault("matchLabels", {}).setdefault(UID_LABEL, uid)
 
 
-def _warn(job: Document, old: Document | None) -> Iterator[str]:
+def _collect_warnings(job: Document, old: Document | None) -> Iterator[str]:
     spec = job["spec"]
     yield from _warn_of_template(job, old)
     is_large = spec.get("completions", 0) > _MANY and spec["parallelism"] > _MANY // 10
@@ -69,7 +69,7 @@ def _warn(job: Document, old: Document | None) -> Iterator[str]:
 
 def _validate(job: Document) -> list[Cause]:
     spec = job["spec"]
-    causes = _validate_generated(job) + _validate_spec(spec)
+    causes = _validate_generated_selector(job) + _validate_spec(spec)
     if spec["completionMode"] == "Indexed" and spec.get("completions", 0) > 0:
         causes += _validate_last_pod(job["metadata"].get("name", ""), spec["completions"])
     return causes
@@ -79,10 +79,12 @@ def _validate_spec(spec: Document) -> list[Cause]:
     selector = spec.get("selector")
     causes = validate_job_spec(spec, "spec")
     causes += [required("spec.selector")] if selector is None else validate_label_selector(selector, "spec.selector")
-    return causes + (validate_selected(spec["template"], selector, "spec.template") if is_readable(selector) else [])
+    return causes + (
+        validate_selector_matches(spec["template"], selector, "spec.template") if is_valid_selector(selector) else []
+    )
 
 
-def _validate_generated(job: Document) -> list[Cause]:
+def _validate_generated_selector(job: Document) -> list[Cause]:
     """Returns errors for a selector or labels that belong to another Job, for example because the Job was copied."""
     spec = job["spec"]
     selector = spec.get("selector")
@@ -97,7 +99,7 @@ def _validate_generated(job: Document) -> list[Cause]:
             causes.append(required(f"{path}[{key}]", f"must be '{value}'"))
         elif labels[key] != value:
             causes.append(invalid(f"{path}[{key}]", dict(sorted(labels.items())), f"must be '{value}'"))
-    if is_readable(selector) and not label_selector_matches(selector, expected):
+    if is_valid_selector(selector) and not label_selector_matches(selector, expected):
         causes.append(invalid("spec.selector", selector, "`selector` not auto-generated"))
     return causes
 
@@ -105,7 +107,7 @@ def _validate_generated(job: Document) -> list[Cause]:
 def _validate_last_pod(name: str, completions: int) -> list[Cause]:
     """Returns an error if the hostnames of an Indexed Job's pods would be too long."""
     hostname = f"{name}-{completions - 1}"
-    if not dns_label_faults(hostname):
+    if not dns_label_errors(hostname):
         return []
     return [invalid("metadata.name", name, f"will not able to create pod with invalid DNS label: {hostname}")]
 
@@ -115,20 +117,20 @@ def _validate_update(new: Document, old: Document) -> list[Cause]:
     completions, was = spec.get("completions"), before.get("completions")
     causes = _validate_spec(spec)  # As upstream, reported twice.
     if spec["completionMode"] != "Indexed":
-        causes += immutable("spec.completions", completions, was)
+        causes += validate_immutable("spec.completions", completions, was)
     elif completions not in (None, was, spec.get("parallelism")):  # elastic Indexed Jobs
         causes.append(invalid("spec.completions", completions, "can only be modified in tandem with spec.parallelism"))
-    causes += immutable("spec.selector", spec.get("selector"), before.get("selector"))
+    causes += validate_immutable("spec.selector", spec.get("selector"), before.get("selector"))
     causes += _validate_template_update(spec["template"], before.get("template", {}), old)
     for field in ("completionMode", "podFailurePolicy", "backoffLimitPerIndex", "managedBy", "successPolicy"):
-        causes += immutable(f"spec.{field}", spec.get(field), before.get(field))
+        causes += validate_immutable(f"spec.{field}", spec.get(field), before.get(field))
     return causes
 
 
 def _validate_template_update(template: Document, before: Document, old: Document) -> list[Cause]:
     """Returns errors for changes of the pod template, of which a suspended Job may change scheduling and resources."""
-    if not _is_resting(old):
-        return immutable("spec.template", template, before)
+    if not _is_suspended_and_idle(old):
+        return validate_immutable("spec.template", template, before)
     pods = [{k: v for k, v in each.get("spec", {}).items() if k not in _SCHEDULING} for each in (template, before)]
     for pod in pods:
         affinity = {kind: value for kind, value in pod.pop("affinity", {}).items() if kind != "nodeAffinity"}
@@ -136,10 +138,10 @@ def _validate_template_update(template: Document, before: Document, old: Documen
         for part in ("containers", "initContainers"):
             if part in pod:
                 pod[part] = [{k: v for k, v in each.items() if k != "resources"} for each in pod[part]]
-    return [] if pods[0] == pods[1] else immutable("spec.template.spec", template["spec"], before.get("spec"))
+    return [] if pods[0] == pods[1] else validate_immutable("spec.template.spec", template["spec"], before.get("spec"))
 
 
-def _is_resting(job: Document) -> bool:
+def _is_suspended_and_idle(job: Document) -> bool:
     """Whether a Job is suspended and has no active pods."""
     status = job.get("status", {})
     if not job.get("spec", {}).get("suspend") or status.get("active", 0):
@@ -149,7 +151,7 @@ def _is_resting(job: Document) -> bool:
     )
 
 
-def _status_word(job: Document) -> str:
+def _status_cell(job: Document) -> str:
     true = [item["type"] for item in job.get("status", {}).get("conditions", ()) if item["status"] == "True"]
     for kind, word in (("Complete", "Complete"), ("Failed", "Failed")):
         if kind in true:
@@ -162,7 +164,7 @@ def _status_word(job: Document) -> str:
     return "Running"
 
 
-def _completions(job: Document) -> str:
+def _completions_cell(job: Document) -> str:
     spec, done = job.get("spec", {}), job.get("status", {}).get("succeeded", 0)
     if "completions" in spec:
         return f"{done}/{spec['completions']}"
@@ -170,15 +172,15 @@ def _completions(job: Document) -> str:
     return f"{done}/1 of {parallelism}" if parallelism > 1 else f"{done}/1"
 
 
-def _duration(job: Document, now_s: float) -> str:
+def _duration_cell(job: Document, now_s: float) -> str:
     status = job.get("status", {})
     if not status.get("startTime"):
         return ""
-    end_s = seconds_of(status["completionTime"]) if status.get("completionTime") else now_s
-    return human(end_s - seconds_of(status["startTime"]))
+    end_s = timestamp_to_epoch_s(status["completionTime"]) if status.get("completionTime") else now_s
+    return human_duration(end_s - timestamp_to_epoch_s(status["startTime"]))
 
 
-def _fields(job: Document) -> dict[str, str]:
+def _selectable_fields(job: Document) -> dict[str, str]:
     return {"status.successful": str(job.get("status", {}).get("succeeded", 0))}
 
 
@@ -195,12 +197,12 @@ JOBS = Resource(
         *template_columns("spec", "template"),
         SELECTOR,
     ),
-    cells=lambda job, now_s: [_status_word(job), _completions(job), _duration(job, now_s)],
-    default=_default,
-    on_create=_on_create,
+    cells=lambda job, now_s: [_status_cell(job), _completions_cell(job), _duration_cell(job, now_s)],
+    default=_set_defaults,
+    on_create=_prepare_for_create,
     validate=_validate,
     validate_update=_validate_update,
-    warn=_warn,
+    warn=_collect_warnings,
     validate_status=validate_job_status,
-    fields=_fields,
+    fields=_selectable_fields,
 )

@@ -5,9 +5,9 @@ Defines its validation and table columns.
 
 from minik8s.api import coordination_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import invalid, not_negative
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.control.apiserver.bodies.validation_causes import invalid, validate_non_negative
 from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 # Fields of CoordinatedLeaderElection, which is disabled as upstream.
 _COORDINATED = ("strategy", "preferredHolder")
@@ -18,15 +18,15 @@ def _validate(lease: Document) -> list[Cause]:
     causes = []
     if spec.get("leaseDurationSeconds", 1) <= 0:
         causes.append(invalid("spec.leaseDurationSeconds", spec["leaseDurationSeconds"], "must be greater than 0"))
-    return causes + not_negative("spec.leaseTransitions", spec.get("leaseTransitions", 0))
+    return causes + validate_non_negative("spec.leaseTransitions", spec.get("leaseTransitions", 0))
 
 
-def _on_create(lease: Document) -> None:
+def _prepare_for_create(lease: Document) -> None:
     for name in _COORDINATED:
         lease.get("spec", {}).pop(name, None)
 
 
-def _on_update(new: Document, old: Document) -> None:
+def _prepare_for_update(new: Document, old: Document) -> None:
     for name in _COORDINATED:
         if name not in old.get("spec", {}):
             new.get("spec", {}).pop(name, None)
@@ -37,7 +37,7 @@ LEASES = Resource(
     needs_revision=True,
     columns=(NAME, Column("Holder", description="Who holds the lease."), AGE),
     cells=lambda lease, now_s: [lease.get("spec", {}).get("holderIdentity", "")],
-    on_create=_on_create,
-    on_update=_on_update,
+    on_create=_prepare_for_create,
+    on_update=_prepare_for_update,
     validate=_validate,
 )

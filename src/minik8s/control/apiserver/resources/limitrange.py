@@ -5,11 +5,17 @@ Defines its defaults and validation.
 
 from minik8s.api import core_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import label_key_faults
+from minik8s.api.syntax.names import label_key_errors
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.causes import duplicate, each_invalid, forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    forbidden,
+    invalid,
+    invalid_for_each_error,
+    required,
+)
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.resourcenames import is_shared, validate_container_name, validate_name
+from minik8s.control.apiserver.rules.resourcenames import is_overcommit_allowed, validate_container_name, validate_name
 
 _PARTS = ("max", "min", "default", "defaultRequest", "maxLimitRequestRatio")
 _TYPES = ("Container", "PersistentVolumeClaim", "Pod")
@@ -25,7 +31,7 @@ _ORDER = (
 )
 
 
-def _default(limits: Document) -> None:
+def _set_defaults(limits: Document) -> None:
     """Fills in missing default limits and requests of containers from `max`, `default` and `min`."""
     for item in limits.setdefault("spec", {}).setdefault("limits", []):
         if item.get("type") != "Container":
@@ -42,7 +48,7 @@ def _default(limits: Document) -> None:
                 del item[part]
 
 
-def _on_create(limits: Document) -> None:
+def _prepare_for_create(limits: Document) -> None:
     # As upstream: the name defaults to the uid.
     metadata = limits["metadata"]
     if not metadata.get("name") and "uid" in metadata:
@@ -54,7 +60,7 @@ def _validate(limits: Document) -> list[Cause]:
     seen = set()
     for index, item in enumerate(limits["spec"]["limits"]):
         path, kind = f"spec.limits[{index}]", item.get("type", "")
-        errors = each_invalid(f"{path}.type", kind, label_key_faults(kind))
+        errors = invalid_for_each_error(f"{path}.type", kind, label_key_errors(kind))
         if not errors and "/" not in kind and kind not in _TYPES:
             errors.append(invalid(f"{path}.type", kind, "must be a standard limit type or fully qualified"))
         causes += errors
@@ -80,17 +86,21 @@ def _validate_item(item: Document, kind: str, path: str) -> list[Cause]:
     for part, amounts in parts.items():
         causes += [cause for name in amounts for cause in validate(name, f"{path}.{part}[{name}]")]
     for name in sorted({name for amounts in parts.values() for name in amounts}):
-        causes += _validate_amounts({part: each[name] for part, each in parts.items() if name in each}, name, path)
+        causes += _validate_resource_bounds(
+            {part: each[name] for part, each in parts.items() if name in each}, name, path
+        )
     return causes
 
 
-def _validate_amounts(texts: dict[str, str], name: str, path: str) -> list[Cause]:
+def _validate_resource_bounds(texts: dict[str, str], name: str, path: str) -> list[Cause]:
     """Returns errors for the limits of one resource, such as a minimum above the maximum."""
     amounts = {part: parse(text) for part, text in texts.items()}
     causes = []
     for low, high, place, shown in _ORDER:
         if low in amounts and high in amounts and amounts[low] > amounts[high]:
-            why = f"{_WORDS[low]} value {texts[low]} is greater than {_words_of(low, high)} value {texts[high]}"
+            why = (
+                f"{_WORDS[low]} value {texts[low]} is greater than {_upper_bound_label(low, high)} value {texts[high]}"
+            )
             causes.append(invalid(f"{path}.{place}[{name}]", texts[shown], why))
     if (ratio := amounts.get("maxLimitRequestRatio")) is not None:
         here, text = f"{path}.maxLimitRequestRatio[{name}]", texts["maxLimitRequestRatio"]
@@ -100,20 +110,20 @@ def _validate_amounts(texts: dict[str, str], name: str, path: str) -> list[Cause
             limit = float(amounts["max"] / low_amount)
             causes.append(invalid(here, text, f"ratio {text} is greater than max/min = {limit:f}"))
     default, request = texts.get("default"), texts.get("defaultRequest")
-    if default and request and not is_shared(name) and amounts["default"] != amounts["defaultRequest"]:
+    if default and request and not is_overcommit_allowed(name) and amounts["default"] != amounts["defaultRequest"]:
         why = f"default value {default} must equal to defaultRequest value {request} in {name}"
         causes.append(invalid(f"{path}.defaultRequest[{name}]", request, why))
     return causes
 
 
-def _words_of(low: str, high: str) -> str:
+def _upper_bound_label(low: str, high: str) -> str:
     return "default limit" if (low, high) == ("defaultRequest", "default") else _WORDS[high]
 
 
 LIMITRANGES = Resource(
     core_v1.LIMITRANGES,
     short_names=("limits",),
-    default=_default,
-    on_create=_on_create,
+    default=_set_defaults,
+    on_create=_prepare_for_create,
     validate=_validate,
 )

@@ -5,25 +5,30 @@ Defines its defaults, validation and table columns.
 
 from minik8s.api import admissionregistration_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import invalid, one_of, required
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.control.apiserver.bodies.validation_causes import invalid, required, validate_one_of
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.policyspec import PARAM_KIND, PolicyVariables, default_match, validate_policy
+from minik8s.control.apiserver.rules.admission_policy_spec import (
+    PARAM_KIND,
+    PolicyExpressionValidator,
+    default_match_resources,
+    validate_policy,
+)
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _FIELDS = {"ApplyConfiguration": "applyConfiguration", "JSONPatch": "jsonPatch"}
 _RESULTS = {"ApplyConfiguration": "Object", "JSONPatch": "list(JSONPatch)"}
 
 
-def _default(policy: Document) -> None:
+def _set_defaults(policy: Document) -> None:
     spec = policy.setdefault("spec", {})
     spec.setdefault("failurePolicy", "Fail")
     if "matchConstraints" in spec:
-        default_match(spec["matchConstraints"])
+        default_match_resources(spec["matchConstraints"])
 
 
 def _validate(policy: Document) -> list[Cause]:
     spec = policy["spec"]
-    variables = PolicyVariables(has_params="paramKind" in spec)
+    variables = PolicyExpressionValidator(has_params="paramKind" in spec)
     causes = validate_policy(spec, variables, is_mutating=True)
     if not spec.get("mutations"):
         causes.append(required("spec.mutations", "mutations must contain at least one item"))
@@ -31,22 +36,22 @@ def _validate(policy: Document) -> list[Cause]:
         causes += _validate_mutation(mutation, f"spec.mutations[{index}]", variables)
     if not spec.get("reinvocationPolicy"):
         return [*causes, required("spec.reinvocationPolicy")]
-    return causes + one_of("spec.reinvocationPolicy", spec["reinvocationPolicy"], ("IfNeeded", "Never"))
+    return causes + validate_one_of("spec.reinvocationPolicy", spec["reinvocationPolicy"], ("IfNeeded", "Never"))
 
 
-def _validate_mutation(mutation: Document, path: str, variables: PolicyVariables) -> list[Cause]:
+def _validate_mutation(mutation: Document, path: str, variables: PolicyExpressionValidator) -> list[Cause]:
     kind = mutation.get("patchType", "")
     if not kind:
         return [required(f"{path}.patchType")]
     if kind not in _FIELDS:
-        return one_of(f"{path}.patchType", kind, _FIELDS)
+        return validate_one_of(f"{path}.patchType", kind, _FIELDS)
     field, causes = _FIELDS[kind], []
     if field not in mutation:
         causes.append(required(f"{path}.{field}", f"must be specified when patchType is {kind}"))
     elif not (expression := mutation[field].get("expression", "").strip()):
         causes.append(required(f"{path}.{field}.expression"))
     else:
-        causes += variables.faults(expression, f"{path}.{field}.expression", (_RESULTS[kind],), mutates=True)
+        causes += variables.expression_errors(expression, f"{path}.{field}.expression", (_RESULTS[kind],), mutates=True)
     return causes + [
         invalid(f"{path}.{other}", f"{{{other}}}", f"must not be specified when patchType is {kind}")
         for other in _FIELDS.values()
@@ -65,6 +70,6 @@ MUTATINGADMISSIONPOLICIES = Resource(
         AGE,
     ),
     cells=lambda policy, now_s: [len(policy.get("spec", {}).get("mutations", ()))],
-    default=_default,
+    default=_set_defaults,
     validate=_validate,
 )

@@ -6,17 +6,17 @@ Defines its defaults, validation and table columns.
 from minik8s.api import admissionregistration_v1
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.policyspec import (
+from minik8s.control.apiserver.rules.admission_policy_spec import (
     BINDING_COLUMNS,
     default_binding,
     validate_binding,
-    validate_mutated,
+    validate_mutating_operations,
 )
 
 
 def _validate(binding: Document) -> list[Cause]:
     spec = binding["spec"]
-    return validate_binding(spec) + validate_mutated(spec.get("matchResources", {}), "spec.matchResources")
+    return validate_binding(spec) + validate_mutating_operations(spec.get("matchResources", {}), "spec.matchResources")
 
 
 MUTATINGADMISSIONPOLICYBINDINGS = Resource(

@@ -5,28 +5,28 @@ Defines its defaults, validation and table columns.
 
 from minik8s.api import core_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import label_name
-from minik8s.control.apiserver.bodies.causes import invalid
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.api.syntax.names import dns_label_name_error
+from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.objectmeta import validate_finalizer
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 FINALIZER = "kubernetes"  # removed by the namespace controller when the namespace is empty
 NAME_LABEL = "kubernetes.io/metadata.name"
 
 
-def _on_create(namespace: Document) -> None:
+def _prepare_for_create(namespace: Document) -> None:
     finalizers = namespace.setdefault("spec", {}).setdefault("finalizers", [])
     if FINALIZER not in finalizers:
         finalizers.append(FINALIZER)
 
 
-def _on_update(new: Document, old: Document) -> None:
+def _prepare_for_update(new: Document, old: Document) -> None:
     # As kube-apiserver: only namespaces/finalize changes spec.finalizers.
     new["spec"] = old.get("spec", {})
 
 
-def _default(namespace: Document) -> None:
+def _set_defaults(namespace: Document) -> None:
     if name := namespace["metadata"].get("name"):
         namespace["metadata"].setdefault("labels", {})[NAME_LABEL] = name
 
@@ -45,7 +45,7 @@ def _validate_status(new: Document, old: Document) -> list[Cause]:
     return [invalid("status.Phase", phase, f"may only be '{expected}' if `deletionTimestamp` is {when}")]
 
 
-def _fields(namespace: Document) -> dict[str, str]:
+def _selectable_fields(namespace: Document) -> dict[str, str]:
     return {"status.phase": namespace.get("status", {}).get("phase", "")}
 
 
@@ -56,12 +56,12 @@ NAMESPACES = Resource(
     subresources=("finalize", "status"),
     columns=(NAME, Column("Status", description="Active, or Terminating while it is emptied."), AGE),
     cells=lambda namespace, now_s: [namespace.get("status", {}).get("phase", "")],
-    default=_default,
+    default=_set_defaults,
     first_status={"phase": "Active"},
-    on_create=_on_create,
-    on_update=_on_update,
+    on_create=_prepare_for_create,
+    on_update=_prepare_for_update,
     validate=_validate,
     validate_status=_validate_status,
-    validate_name=label_name,
-    fields=_fields,
+    validate_name=dns_label_name_error,
+    fields=_selectable_fields,
 )

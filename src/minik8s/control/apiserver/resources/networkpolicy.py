@@ -8,17 +8,24 @@ from typing import Any
 from minik8s.api import networking_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.selectors import format_label_selector
-from minik8s.control.apiserver.bodies.causes import each_invalid, forbidden, invalid, one_of, port_number, required
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.control.apiserver.bodies.validation_causes import (
+    forbidden,
+    invalid,
+    invalid_for_each_error,
+    required,
+    validate_one_of,
+    validate_port_number,
+)
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.addresses import network_faults, network_of, network_warnings
+from minik8s.control.apiserver.rules.ip_addresses import network_errors, network_warnings, parse_network
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.probe import validate_port_reference
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _DIRECTIONS = (("ingress", "from"), ("egress", "to"))
 
 
-def _default(policy: Document) -> None:
+def _set_defaults(policy: Document) -> None:
     spec = policy.setdefault("spec", {})
     spec.setdefault("podSelector", {})
     for direction, _ in _DIRECTIONS:
@@ -44,12 +51,12 @@ def _validate(policy: Document) -> list[Cause]:
         causes.append(invalid("spec.policyTypes", types, "may not specify more than two policyTypes"))
         return causes
     for index, kind in enumerate(types):
-        causes += one_of(f"spec.policyTypes[{index}]", kind, ("Ingress", "Egress"))
+        causes += validate_one_of(f"spec.policyTypes[{index}]", kind, ("Ingress", "Egress"))
     return causes
 
 
 def _validate_port(port: Document, path: str) -> list[Cause]:
-    causes = one_of(f"{path}.protocol", port["protocol"], ("TCP", "UDP", "SCTP"))
+    causes = validate_one_of(f"{path}.protocol", port["protocol"], ("TCP", "UDP", "SCTP"))
     number, end, here = port.get("port"), port.get("endPort"), f"{path}.endPort"
     if end is not None and not isinstance(number, int):
         why = "not specified" if number is None else "non-numeric"
@@ -59,7 +66,7 @@ def _validate_port(port: Document, path: str) -> list[Cause]:
     if end is not None and isinstance(number, int):
         if end < number:
             causes.append(invalid(here, number, "must be greater than or equal to `port`"))
-        causes += port_number(here, end)
+        causes += validate_port_number(here, end)
     return causes
 
 
@@ -71,50 +78,50 @@ def _validate_peer(peer: Document, path: str) -> list[Cause]:
         if name in peer:
             causes += validate_label_selector(peer[name], f"{path}.{name}")
     if "ipBlock" in peer:
-        causes += _validate_block(peer["ipBlock"], f"{path}.ipBlock")
+        causes += _validate_ip_block(peer["ipBlock"], f"{path}.ipBlock")
         if len(peer) > 1:
             causes.append(forbidden(path, "may not specify both ipBlock and another peer"))
     return causes
 
 
-def _validate_block(block: Document, path: str) -> list[Cause]:
+def _validate_ip_block(block: Document, path: str) -> list[Cause]:
     text = block.get("cidr", "")
     if not text:
         return [required(f"{path}.cidr")]
-    network = network_of(text)
-    causes = each_invalid(f"{path}.cidr", text, network_faults(text))
+    network = parse_network(text)
+    causes = invalid_for_each_error(f"{path}.cidr", text, network_errors(text))
     for index, excepted in enumerate(block.get("except", ())):
-        here, inner = f"{path}.except[{index}]", network_of(excepted)
-        if errors := network_faults(excepted):
-            causes += each_invalid(here, excepted, errors)
-        elif network and inner and (inner.version != network.version or not _is_within(inner, network)):
+        here, inner = f"{path}.except[{index}]", parse_network(excepted)
+        if errors := network_errors(excepted):
+            causes += invalid_for_each_error(here, excepted, errors)
+        elif network and inner and (inner.version != network.version or not _is_strict_subnet(inner, network)):
             causes.append(invalid(here, excepted, "must be a strict subset of `cidr`"))
     return causes
 
 
-def _warn(policy: Document, old: Document | None) -> list[str]:
+def _collect_warnings(policy: Document, old: Document | None) -> list[str]:
     return [
         warning
         for direction, peers in _DIRECTIONS
         for index, rule in enumerate(policy["spec"].get(direction, ()))
         for place, peer in enumerate(rule.get(peers, ()))
         if "ipBlock" in peer
-        for warning in _block_warnings(peer["ipBlock"], f"spec.{direction}[{index}].{peers}[{place}].ipBlock")
+        for warning in _ip_block_warnings(peer["ipBlock"], f"spec.{direction}[{index}].{peers}[{place}].ipBlock")
     ]
 
 
-def _block_warnings(block: Document, path: str) -> list[str]:
+def _ip_block_warnings(block: Document, path: str) -> list[str]:
     warnings = network_warnings(f"{path}.cidr", block["cidr"])
     for index, excepted in enumerate(block.get("except", ())):
         warnings += network_warnings(f"{path}.except[{index}]", excepted)
     return warnings
 
 
-def _is_within(inner: Any, outer: Any) -> bool:
+def _is_strict_subnet(inner: Any, outer: Any) -> bool:
     return bool(inner != outer and inner.subnet_of(outer))
 
 
-def _cells(policy: Document, now_s: float) -> list[Any]:
+def _table_cells(policy: Document, now_s: float) -> list[Any]:
     selector = format_label_selector(policy.get("spec", {}).get("podSelector", {}))
     return [selector]
 
@@ -123,8 +130,8 @@ NETWORKPOLICIES = Resource(
     networking_v1.NETWORKPOLICIES,
     short_names=("netpol",),
     columns=(NAME, Column("Pod-Selector", description="The pods it is about."), AGE),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     validate=_validate,
-    warn=_warn,
+    warn=_collect_warnings,
 )

@@ -5,13 +5,20 @@ from typing import Any
 from minik8s.api import core_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.duration import UNKNOWN
-from minik8s.api.syntax.names import label_key_faults, label_value_faults
-from minik8s.control.apiserver.bodies.causes import duplicate, each_invalid, forbidden, invalid, one_of, required
-from minik8s.control.apiserver.columns import AGE, NAME, NONE, Column
+from minik8s.api.syntax.names import label_key_errors, label_value_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    forbidden,
+    invalid,
+    invalid_for_each_error,
+    required,
+    validate_one_of,
+)
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.addresses import network_faults, network_of, network_warnings
+from minik8s.control.apiserver.rules.ip_addresses import network_errors, network_warnings, parse_network
 from minik8s.control.apiserver.rules.podspec import EFFECTS
-from minik8s.control.apiserver.rules.resourcenames import validate_amount
+from minik8s.control.apiserver.rules.resourcenames import validate_quantity
+from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column
 
 _ROLE_PREFIX = "node-role.kubernetes.io/"
 _ROLE_LABEL = "kubernetes.io/role"
@@ -42,7 +49,7 @@ _COLUMNS = (
 )
 
 
-def _status_word(node: Document) -> str:
+def _status_cell(node: Document) -> str:
     ready = [item for item in node.get("status", {}).get("conditions", ()) if item["type"] == "Ready"]
     words = [("Ready" if item["status"] == "True" else "NotReady") for item in ready] or ["Unknown"]
     if node.get("spec", {}).get("unschedulable"):
@@ -50,42 +57,42 @@ def _status_word(node: Document) -> str:
     return ",".join(words)
 
 
-def _roles(labels: dict[str, str]) -> str:
+def _roles_cell(labels: dict[str, str]) -> str:
     roles = {key.removeprefix(_ROLE_PREFIX) for key in labels if key.startswith(_ROLE_PREFIX)}
     roles.add(labels.get(_ROLE_LABEL, ""))
     return ",".join(sorted(roles - {""})) or NONE
 
 
-def _address(node: Document, kind: str) -> str:
+def _node_address(node: Document, kind: str) -> str:
     addresses = node.get("status", {}).get("addresses", ())
     return next((address["address"] for address in addresses if address["type"] == kind), NONE)
 
 
-def _cells(node: Document, now_s: float) -> list[Any]:
+def _table_cells(node: Document, now_s: float) -> list[Any]:
     info = node.get("status", {}).get("nodeInfo", {})
     return [
-        _status_word(node),
-        _roles(node["metadata"].get("labels", {})),
+        _status_cell(node),
+        _roles_cell(node["metadata"].get("labels", {})),
         info.get("kubeletVersion", ""),
-        _address(node, "InternalIP"),
-        _address(node, "ExternalIP"),
+        _node_address(node, "InternalIP"),
+        _node_address(node, "ExternalIP"),
         info.get("osImage") or UNKNOWN,
-        _kernel(info),
+        _kernel_version_cell(info),
         info.get("containerRuntimeVersion") or UNKNOWN,
     ]
 
 
-def _fields(node: Document) -> dict[str, str]:
+def _selectable_fields(node: Document) -> dict[str, str]:
     return {"spec.unschedulable": "true" if node.get("spec", {}).get("unschedulable") else "false"}
 
 
-def _kernel(info: Document) -> str:
+def _kernel_version_cell(info: Document) -> str:
     version, architecture = info.get("kernelVersion") or UNKNOWN, info.get("architecture")
     return f"{version} ({architecture})" if architecture else version
 
 
-def _default(node: Document) -> None:
-    _settle_ranges(node.setdefault("spec", {}))
+def _set_defaults(node: Document) -> None:
+    _sync_pod_cidrs(node.setdefault("spec", {}))
     _default_status(node, node)
 
 
@@ -98,7 +105,7 @@ def _default_status(new: Document, old: Document) -> None:
         status.setdefault("allocatable", dict(status["capacity"]))
 
 
-def _settle_ranges(spec: Document) -> None:
+def _sync_pod_cidrs(spec: Document) -> None:
     """Makes podCIDR and podCIDRs agree; the older field podCIDR wins."""
     first, ranges = spec.get("podCIDR"), spec.get("podCIDRs", [])
     if first and first != next(iter(ranges), None):
@@ -107,13 +114,13 @@ def _settle_ranges(spec: Document) -> None:
         spec["podCIDR"] = ranges[0]
 
 
-def _on_create(node: Document) -> None:
+def _prepare_for_create(node: Document) -> None:
     """Removes spec.configSource: dynamic kubelet configuration is not supported."""
     node.get("spec", {}).pop("configSource", None)
     node.get("status", {}).pop("config", None)
 
 
-def _on_update(new: Document, old: Document) -> None:
+def _prepare_for_update(new: Document, old: Document) -> None:
     if "configSource" not in old.get("spec", {}):
         new["spec"].pop("configSource", None)
 
@@ -121,11 +128,11 @@ def _on_update(new: Document, old: Document) -> None:
 def _validate(node: Document) -> list[Cause]:
     spec, path = node.get("spec", {}), "spec.podCIDRs"
     causes = _validate_taints(spec.get("taints", []), "metadata.taints")  # Upstream's field path.
-    causes += _validate_amounts(node)
+    causes += _validate_quantities(node)
     ranges = spec.get("podCIDRs", [])
     for index, text in enumerate(ranges):
-        causes += each_invalid(f"{path}[{index}]", text, network_faults(text))
-    families = {network.version for network in map(network_of, ranges) if network}
+        causes += invalid_for_each_error(f"{path}[{index}]", text, network_errors(text))
+    families = {network.version for network in map(parse_network, ranges) if network}
     if len(ranges) > 2 or len(ranges) > len(families) > 0:
         causes.append(invalid(path, ranges, "may specify no more than one CIDR for each IP family"))
     return causes
@@ -136,27 +143,27 @@ def _validate_taints(taints: list[Document], path: str) -> list[Cause]:
     for index, taint in enumerate(taints):
         here = f"{path}[{index}]"
         key, value, effect = (taint.get(name, "") for name in ("key", "value", "effect"))
-        causes += each_invalid(f"{here}.key", key, label_key_faults(key))
-        causes += each_invalid(f"{here}.value", value, label_value_faults(value))
-        causes += one_of(f"{here}.effect", effect, EFFECTS) if effect else [required(f"{here}.effect")]
+        causes += invalid_for_each_error(f"{here}.key", key, label_key_errors(key))
+        causes += invalid_for_each_error(f"{here}.value", value, label_value_errors(value))
+        causes += validate_one_of(f"{here}.effect", effect, EFFECTS) if effect else [required(f"{here}.effect")]
         if (key, effect) in seen:
             causes.append(duplicate(here, taint))
         seen.add((key, effect))
     return causes
 
 
-def _validate_amounts(node: Document) -> list[Cause]:
+def _validate_quantities(node: Document) -> list[Cause]:
     return [
         cause
         for field in ("capacity", "allocatable")
         for name, amount in node.get("status", {}).get(field, {}).items()
-        for cause in validate_amount(name, amount, f"status.{field}.{name}")
+        for cause in validate_quantity(name, amount, f"status.{field}.{name}")
     ]
 
 
 def _validate_update(new: Document, old: Document) -> list[Cause]:
     spec, before = new.get("spec", {}), old.get("spec", {})
-    causes = _validate_amounts(new)
+    causes = _validate_quantities(new)
     seen = set()
     for index, address in enumerate(new.get("status", {}).get("addresses", ())):
         place = (address["type"], address["address"])
@@ -172,7 +179,7 @@ def _validate_update(new: Document, old: Document) -> list[Cause]:
     return causes
 
 
-def _warn(node: Document, old: Document | None) -> list[str]:
+def _collect_warnings(node: Document, old: Document | None) -> list[str]:
     spec = node.get("spec", {})
     warnings = ["spec.configSource: the feature is removed"] if "configSource" in spec else []
     if spec.get("externalID"):
@@ -188,15 +195,15 @@ NODES = Resource(
     short_names=("no",),
     subresources=("proxy", "status"),
     columns=_COLUMNS,
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     first_status=None,  # Kubelets register nodes with a status.
-    on_create=_on_create,
-    on_update=_on_update,
+    on_create=_prepare_for_create,
+    on_update=_prepare_for_update,
     prepare_status=_default_status,
     validate=_validate,
     validate_status=_validate_update,
-    warn=_warn,
+    warn=_collect_warnings,
     validate_update=_validate_update,
-    fields=_fields,
+    fields=_selectable_fields,
 )

@@ -8,28 +8,28 @@ from typing import Any
 
 from minik8s.api import core_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_subdomain_faults
+from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.causes import (
-    each_invalid,
+from minik8s.control.apiserver.bodies.validation_causes import (
     forbidden,
-    immutable,
     invalid,
+    invalid_for_each_error,
     not_supported,
-    one_of,
     required,
+    validate_immutable,
+    validate_one_of,
 )
-from minik8s.control.apiserver.columns import AGE, NAME, Column
 from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.rules.access_modes import VOLUME_MODES, access_modes_cell, validate_access_modes
 from minik8s.control.apiserver.rules.affinity import validate_node_selector
 from minik8s.control.apiserver.rules.nodelabels import RENAMED, expression_warnings
-from minik8s.control.apiserver.rules.persistentsource import SOURCES, WITHOUT_MOUNT_OPTIONS, validate_sources
-from minik8s.control.apiserver.rules.status import any_status
+from minik8s.control.apiserver.rules.persistent_volume_source import SOURCES, WITHOUT_MOUNT_OPTIONS, validate_sources
+from minik8s.control.apiserver.rules.status import accept_any_status
 from minik8s.control.apiserver.rules.storageclassname import CLASS_ANNOTATION, CLASS_DEPRECATED
 from minik8s.control.apiserver.rules.storagesource import default_source
 from minik8s.control.apiserver.rules.volumecolumns import ATTRIBUTES_CLASS, MODE, STORAGE_CLASS
-from minik8s.control.apiserver.rules.volumemodes import VOLUME_MODES, access_modes_cell, validate_access_modes
-from minik8s.kit.data.tree import copied
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
+from minik8s.kit.data.json_tree import deep_copy
 
 _RECLAIM_POLICIES = ("Delete", "Recycle", "Retain")
 _OPTIONS = "volume.beta.kubernetes.io/mount-options"
@@ -49,19 +49,19 @@ _GONE = {
 _SPELLED = {"storageos": "storageOS"}
 
 
-def _default(volume: Document) -> None:
+def _set_defaults(volume: Document) -> None:
     spec = volume.setdefault("spec", {})
     spec["persistentVolumeReclaimPolicy"] = spec.get("persistentVolumeReclaimPolicy") or "Retain"
     spec.setdefault("volumeMode", "Filesystem")
     default_source(spec)
 
 
-def _on_create(volume: Document) -> None:
+def _prepare_for_create(volume: Document) -> None:
     if created := volume["metadata"].get("creationTimestamp"):
         volume["status"]["lastPhaseTransitionTime"] = created
 
 
-def _stamp_status(new: Document, old: Document, now: str) -> None:
+def _set_phase_transition_time(new: Document, old: Document, now: str) -> None:
     """Sets lastPhaseTransitionTime when the phase changes, unless the client sets it."""
     status, before, field = new.get("status", {}), old.get("status", {}), "lastPhaseTransitionTime"
     if status.get("phase") != before.get("phase"):
@@ -87,18 +87,20 @@ def _validate(volume: Document) -> list[Cause]:
             causes.append(invalid(f"spec.capacity[{name}]", int(parse(amount)), "must be a valid resource quantity"))
         if parse(amount) <= 0:
             causes.append(invalid(f"spec.capacity[{name}]", amount, "must be greater than zero"))
-    causes += one_of("spec.persistentVolumeReclaimPolicy", spec["persistentVolumeReclaimPolicy"], _RECLAIM_POLICIES)
+    causes += validate_one_of(
+        "spec.persistentVolumeReclaimPolicy", spec["persistentVolumeReclaimPolicy"], _RECLAIM_POLICIES
+    )
     if "nodeAffinity" in spec:
         causes += _validate_affinity(spec["nodeAffinity"], "spec.nodeAffinity.required")
     causes += validate_sources(spec, "spec")
-    if spec["persistentVolumeReclaimPolicy"] == "Recycle" and _is_root(spec.get("hostPath", {}).get("path", "")):
+    if spec["persistentVolumeReclaimPolicy"] == "Recycle" and _is_root_path(spec.get("hostPath", {}).get("path", "")):
         why = "may not be 'recycle' for a hostPath mount of '/'"
         causes.append(forbidden("spec.persistentVolumeReclaimPolicy", why))
     if name := spec.get("storageClassName"):
-        causes += each_invalid("spec.storageClassName", name, dns_subdomain_faults(name))
-    causes += one_of("spec.volumeMode", spec["volumeMode"], VOLUME_MODES)
+        causes += invalid_for_each_error("spec.storageClassName", name, dns_subdomain_errors(name))
+    causes += validate_one_of("spec.volumeMode", spec["volumeMode"], VOLUME_MODES)
     if "volumeAttributesClassName" in spec:
-        causes += _validate_attributes(spec, "spec.volumeAttributesClassName")
+        causes += _validate_attributes_class(spec, "spec.volumeAttributesClassName")
     if _OPTIONS in volume["metadata"].get("annotations", {}) and WITHOUT_MOUNT_OPTIONS & spec.keys():
         why = "may not specify mount options for this volume type"
         causes.append(forbidden(f"metadata.annotations.{_OPTIONS}", why))
@@ -111,13 +113,13 @@ def _validate_affinity(affinity: Document, path: str) -> list[Cause]:
     return validate_node_selector(affinity["required"], path)
 
 
-def _is_root(path: str) -> bool:
+def _is_root_path(path: str) -> bool:
     return path != "" and normpath(path).strip("/") == ""
 
 
-def _validate_attributes(spec: Document, path: str) -> list[Cause]:
+def _validate_attributes_class(spec: Document, path: str) -> list[Cause]:
     name = spec["volumeAttributesClassName"]
-    causes = each_invalid(path, name, dns_subdomain_faults(name)) if name else []
+    causes = invalid_for_each_error(path, name, dns_subdomain_errors(name)) if name else []
     if not name:
         causes.append(required(path, "an empty string is disallowed"))
     if "csi" not in spec:
@@ -125,7 +127,7 @@ def _validate_attributes(spec: Document, path: str) -> list[Cause]:
     return causes
 
 
-def _warn(volume: Document, old: Document | None) -> list[str]:
+def _collect_warnings(volume: Document, old: Document | None) -> list[str]:
     spec, annotations = volume["spec"], volume["metadata"].get("annotations", {})
     warnings = [f"metadata.annotations[{key}]: {why}" for key, why in _ANNOTATIONS.items() if key in annotations]
     if spec["persistentVolumeReclaimPolicy"] == "Recycle":
@@ -148,9 +150,11 @@ def _validate_update(new: Document, old: Document) -> list[Cause]:
     if sources[0] != sources[1]:
         where = "spec.persistentvolumesource"
         causes.append(forbidden(where, f"{where} is immutable after creation"))
-    causes += immutable("volumeMode", spec["volumeMode"], before.get("volumeMode", "Filesystem"))
+    causes += validate_immutable("volumeMode", spec["volumeMode"], before.get("volumeMode", "Filesystem"))
     affinity = before.get("nodeAffinity")
-    if affinity is not None and _renamed(spec.get("nodeAffinity")) != _renamed(affinity):
+    if affinity is not None and _replace_deprecated_labels(spec.get("nodeAffinity")) != _replace_deprecated_labels(
+        affinity
+    ):
         why = "field is immutable, except for updating from beta label to GA"
         causes.append(invalid("nodeAffinity", spec.get("nodeAffinity"), why))
     if "volumeAttributesClassName" in before and "volumeAttributesClassName" not in spec:
@@ -158,18 +162,18 @@ def _validate_update(new: Document, old: Document) -> list[Cause]:
     return causes
 
 
-def _renamed(affinity: Document | None) -> Document | None:
+def _replace_deprecated_labels(affinity: Document | None) -> Document | None:
     """Returns a node affinity with deprecated labels replaced by the current ones."""
     if affinity is None:
         return None
-    renamed = copied(affinity)
+    renamed = deep_copy(affinity)
     for term in renamed.get("required", {}).get("nodeSelectorTerms", ()):
         for expression in term.get("matchExpressions", ()):
             expression["key"] = RENAMED.get(expression["key"], expression["key"])
     return renamed
 
 
-def _cells(volume: Document, now_s: float) -> list[Any]:
+def _table_cells(volume: Document, now_s: float) -> list[Any]:
     spec, status = volume.get("spec", {}), volume.get("status", {})
     claim = spec.get("claimRef")
     is_going = "deletionTimestamp" in volume["metadata"]
@@ -201,13 +205,13 @@ PERSISTENTVOLUMES = Resource(
         AGE,
         MODE,
     ),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     first_status={"phase": "Pending"},
-    on_create=_on_create,
-    stamp_status=_stamp_status,
+    on_create=_prepare_for_create,
+    stamp_status=_set_phase_transition_time,
     validate=_validate,
-    validate_status=any_status,
-    warn=_warn,
+    validate_status=accept_any_status,
+    warn=_collect_warnings,
     validate_update=_validate_update,
 )

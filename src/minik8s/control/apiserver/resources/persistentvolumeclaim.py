@@ -8,17 +8,17 @@ from typing import Any
 from minik8s.api import core_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.causes import forbidden, invalid, not_supported
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, not_supported
 from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.rules.access_modes import access_modes_cell
 from minik8s.control.apiserver.rules.claimspec import default_claim_spec, validate_claim_spec
-from minik8s.control.apiserver.rules.podwarnings import STORAGE, fractional_bytes
+from minik8s.control.apiserver.rules.podwarnings import STORAGE, fractional_byte_warnings
 from minik8s.control.apiserver.rules.storageclassname import (
     CLASS_ANNOTATION,
     storage_class_warnings,
 )
 from minik8s.control.apiserver.rules.volumecolumns import ATTRIBUTES_CLASS, MODE, STORAGE_CLASS
-from minik8s.control.apiserver.rules.volumemodes import access_modes_cell
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _RESIZING = (
     "ControllerResizeInProgress",
@@ -30,22 +30,22 @@ _RESIZING = (
 _SOURCES = (("", "PersistentVolumeClaim"), ("snapshot.storage.k8s.io", "VolumeSnapshot"))
 
 
-def _default(claim: Document) -> None:
+def _set_defaults(claim: Document) -> None:
     default_claim_spec(claim.setdefault("spec", {}))
     claim.setdefault("status", {}).setdefault("phase", "Pending")
 
 
-def _on_create(claim: Document) -> None:
-    _settle_source(claim.setdefault("spec", {}))
+def _prepare_for_create(claim: Document) -> None:
+    _sync_data_sources(claim.setdefault("spec", {}))
 
 
-def _on_update(new: Document, old: Document) -> None:
+def _prepare_for_update(new: Document, old: Document) -> None:
     before = old.get("spec", {})
-    _settle_source(new["spec"], has_one="dataSource" in before or "dataSourceRef" in before)
-    _settle_source(before, has_one=True)  # Old objects may have only one of the two fields.
+    _sync_data_sources(new["spec"], has_one="dataSource" in before or "dataSourceRef" in before)
+    _sync_data_sources(before, has_one=True)  # Old objects may have only one of the two fields.
 
 
-def _settle_source(spec: Document, *, has_one: bool = False) -> None:
+def _sync_data_sources(spec: Document, *, has_one: bool = False) -> None:
     """Makes dataSource and dataSourceRef agree.
 
     As upstream, each is derived from the other. A dataSource of an unsupported kind is removed.
@@ -67,8 +67,11 @@ def _validate(claim: Document) -> list[Cause]:
     return validate_claim_spec(claim["spec"], "spec")
 
 
-def _warn(claim: Document, old: Document | None) -> list[str]:
-    return [*storage_class_warnings(claim), *fractional_bytes(claim["spec"]["resources"], "spec.resources", STORAGE)]
+def _collect_warnings(claim: Document, old: Document | None) -> list[str]:
+    return [
+        *storage_class_warnings(claim),
+        *fractional_byte_warnings(claim["spec"]["resources"], "spec.resources", STORAGE),
+    ]
 
 
 def _validate_update(new: Document, old: Document) -> list[Cause]:
@@ -120,7 +123,7 @@ def _validate_status(new: Document, old: Document) -> list[Cause]:
     ]
 
 
-def _cells(claim: Document, now_s: float) -> list[Any]:
+def _table_cells(claim: Document, now_s: float) -> list[Any]:
     spec, status = claim.get("spec", {}), claim.get("status", {})
     is_going = "deletionTimestamp" in claim["metadata"]
     volume = spec.get("volumeName", "")
@@ -148,13 +151,13 @@ PERSISTENTVOLUMECLAIMS = Resource(
         AGE,
         MODE,
     ),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     first_status={"phase": "Pending"},
-    on_create=_on_create,
-    on_update=_on_update,
+    on_create=_prepare_for_create,
+    on_update=_prepare_for_update,
     validate=_validate,
     validate_status=_validate_status,
-    warn=_warn,
+    warn=_collect_warnings,
     validate_update=_validate_update,
 )

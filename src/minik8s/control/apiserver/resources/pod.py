@@ -5,15 +5,14 @@ from typing import Any
 
 from minik8s.api import core_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import forbidden
-from minik8s.control.apiserver.columns import AGE, NAME, NONE, Column
+from minik8s.control.apiserver.bodies.validation_causes import forbidden
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.affinity import merge_label_keys
 from minik8s.control.apiserver.rules.ephemeralcontainers import validate_ephemeral_create
 from minik8s.control.apiserver.rules.podannotations import (
-    apply_apparmor,
+    copy_apparmor_to_fields,
     validate_pod_annotations,
-    validate_profiles,
+    validate_profiles_agree,
 )
 from minik8s.control.apiserver.rules.podcontext import MIRROR
 from minik8s.control.apiserver.rules.poddefaults import default_pod
@@ -24,6 +23,7 @@ from minik8s.control.apiserver.rules.podupdate import validate_pod_update
 from minik8s.control.apiserver.rules.podwarnings import warn_of_pod
 from minik8s.control.apiserver.rules.qos import qos_class
 from minik8s.control.apiserver.rules.volume import validate_claims_of_pod
+from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column
 
 _ENDS = {"Succeeded": "The pod has completed successfully.", "Failed": "The pod failed."}
 _COLUMNS = (
@@ -39,7 +39,7 @@ _COLUMNS = (
 )
 
 
-def _on_create(pod: Document) -> None:
+def _prepare_for_create(pod: Document) -> None:
     spec = pod.get("spec", {})
     pod["status"] = {"phase": "Pending", "qosClass": qos_class(spec)}
     if spec.get("schedulingGates"):
@@ -50,11 +50,11 @@ def _on_create(pod: Document) -> None:
         pod["status"]["conditions"] = [gated]
 
 
-def _settle(pod: Document) -> Sequence[str]:
+def _complete_after_admission(pod: Document) -> Sequence[str]:
     spec = pod["spec"]
     if "affinity" in spec or "topologySpreadConstraints" in spec:
         merge_label_keys(spec, pod["metadata"].get("labels", {}))
-    return apply_apparmor(pod)
+    return copy_apparmor_to_fields(pod)
 
 
 def _validate(pod: Document) -> list[Cause]:
@@ -71,10 +71,10 @@ def _validate_create(pod: Document) -> list[Cause]:
     causes += validate_ephemeral_create(pod)
     if spec.get("nodeName") and spec.get("schedulingGates"):
         causes.append(forbidden("spec.nodeName", "cannot be set until all schedulingGates have been cleared"))
-    return causes + validate_profiles(annotations, spec, "spec")
+    return causes + validate_profiles_agree(annotations, spec, "spec")
 
 
-def _gates(pod: Document) -> str:
+def _readiness_gates_cell(pod: Document) -> str:
     gates = [gate["conditionType"] for gate in pod.get("spec", {}).get("readinessGates", ())]
     conditions = pod.get("status", {}).get("conditions", ())
     true = {condition["type"] for condition in conditions if condition["status"] == "True"}
@@ -89,7 +89,7 @@ def _row_conditions(pod: Document) -> list[Document]:
     return [{"type": "Completed", "status": "True", "reason": phase, "message": _ENDS[phase]}]
 
 
-def _cells(pod: Document, now_s: float) -> list[Any]:
+def _table_cells(pod: Document, now_s: float) -> list[Any]:
     spec, status = pod.get("spec", {}), pod.get("status", {})
     summary = summarize(pod, now_s)
     return [
@@ -99,11 +99,11 @@ def _cells(pod: Document, now_s: float) -> list[Any]:
         next((address["ip"] for address in status.get("podIPs", ())), status.get("podIP") or NONE),
         spec.get("nodeName") or NONE,
         status.get("nominatedNodeName") or NONE,
-        _gates(pod),
+        _readiness_gates_cell(pod),
     ]
 
 
-def _fields(pod: Document) -> dict[str, str]:
+def _selectable_fields(pod: Document) -> dict[str, str]:
     spec, status = pod.get("spec", {}), pod.get("status", {})
     return {
         "spec.nodeName": spec.get("nodeName", ""),
@@ -137,17 +137,17 @@ PODS = Resource(
         "status",
     ),
     columns=_COLUMNS,
-    cells=_cells,
+    cells=_table_cells,
     row_conditions=_row_conditions,
     default=default_pod,
-    on_create=_on_create,
+    on_create=_prepare_for_create,
     prepare_status=complete_status,
-    settle=_settle,
+    settle=_complete_after_admission,
     validate=_validate,
     validate_create=_validate_create,
     validate_update=validate_pod_update,
     validate_status=validate_pod_status,
     warn=warn_of_pod,
     warn_status=warn_of_pod_status,
-    fields=_fields,
+    fields=_selectable_fields,
 )

@@ -7,20 +7,20 @@ from typing import Any
 
 from minik8s.api import policy_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import invalid, one_of
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.control.apiserver.bodies.validation_causes import invalid, validate_one_of
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.conditions import validate_conditions
-from minik8s.control.apiserver.rules.int_or_percent import validate_share
+from minik8s.control.apiserver.rules.int_or_percent import validate_int_or_percent
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.replicastatus import validate_counts
-from minik8s.control.apiserver.rules.status import with_counts
+from minik8s.control.apiserver.rules.status import make_zero_counts_hook
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _COUNTS = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
 _POLICIES = ("AlwaysAllow", "IfHealthyBudget")
 
 
-def _default(budget: Document) -> None:
+def _set_defaults(budget: Document) -> None:
     budget.setdefault("spec", {})
 
 
@@ -31,11 +31,11 @@ def _validate(budget: Document) -> list[Cause]:
         causes.append(invalid("spec", spec, "minAvailable and maxUnavailable cannot be both set"))
     for field in ("minAvailable", "maxUnavailable"):
         if field in spec:
-            causes += validate_share(spec[field], f"spec.{field}", limit=100)
+            causes += validate_int_or_percent(spec[field], f"spec.{field}", limit=100)
     if "selector" in spec:
         causes += validate_label_selector(spec["selector"], "spec.selector")
     if "unhealthyPodEvictionPolicy" in spec:
-        causes += one_of("spec.unhealthyPodEvictionPolicy", spec["unhealthyPodEvictionPolicy"], _POLICIES)
+        causes += validate_one_of("spec.unhealthyPodEvictionPolicy", spec["unhealthyPodEvictionPolicy"], _POLICIES)
     return causes
 
 
@@ -44,7 +44,7 @@ def _validate_status(new: Document, old: Document) -> list[Cause]:
     return validate_conditions(status.get("conditions", ()), "status.conditions") + validate_counts(status, _COUNTS)
 
 
-def _cells(budget: Document, now_s: float) -> list[Any]:
+def _table_cells(budget: Document, now_s: float) -> list[Any]:
     spec = budget.get("spec", {})
     return [
         str(spec.get("minAvailable", "N/A")),
@@ -65,10 +65,10 @@ PODDISRUPTIONBUDGETS = Resource(
         Column("Allowed Disruptions", "integer", description="How many may be taken down now."),
         AGE,
     ),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     first_status=dict.fromkeys(_COUNTS, 0),
     validate=_validate,
-    prepare_status=with_counts(*_COUNTS),
+    prepare_status=make_zero_counts_hook(*_COUNTS),
     validate_status=_validate_status,
 )

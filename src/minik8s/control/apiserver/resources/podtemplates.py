@@ -5,17 +5,17 @@ from typing import Any
 from minik8s.api import core_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.selectors import format_labels
-from minik8s.control.apiserver.columns import NAME, Column, template_columns
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.podtemplate import default_template, validate_template
 from minik8s.control.apiserver.rules.podwarnings import warning_of_template
+from minik8s.control.apiserver.table_columns import NAME, Column, template_columns
 
 
 def _validate(podtemplate: Document) -> list[Cause]:
     return validate_template(podtemplate["template"], "template")
 
 
-def _cells(podtemplate: Document, now_s: float) -> list[Any]:
+def _table_cells(podtemplate: Document, now_s: float) -> list[Any]:
     return [format_labels(podtemplate.get("template", {}).get("metadata", {}).get("labels", {}))]
 
 
@@ -27,7 +27,7 @@ PODTEMPLATES = Resource(
         *template_columns("template", priority=0),
         Column("Pod Labels", description="Labels that pods made of it have."),
     ),
-    cells=_cells,
+    cells=_table_cells,
     default=default_template,
     validate=_validate,
     warn=warning_of_template("template"),

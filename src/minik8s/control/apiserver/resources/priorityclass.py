@@ -4,9 +4,9 @@ from typing import Any
 
 from minik8s.api import scheduling_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import forbidden, immutable, one_of, required
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.control.apiserver.bodies.validation_causes import forbidden, required, validate_immutable, validate_one_of
 from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 # As kube-apiserver: the two built-in classes.
 SYSTEM_CLASSES = {"system-cluster-critical": 2_000_000_000, "system-node-critical": 2_000_001_000}
@@ -14,7 +14,7 @@ VALUE_MAX = 1_000_000_000  # the highest priority of user-defined classes
 _SYSTEM_PREFIX = "system-"
 
 
-def _default(priorityclass: Document) -> None:
+def _set_defaults(priorityclass: Document) -> None:
     priorityclass.setdefault("value", 0)
     priorityclass.setdefault("preemptionPolicy", "PreemptLowerPriority")
 
@@ -30,15 +30,15 @@ def _validate(priorityclass: Document) -> list[Cause]:
         causes.append(forbidden("value", f"maximum allowed value of a user defined priority is {VALUE_MAX}"))
     if not (policy := priorityclass["preemptionPolicy"]):
         return [*causes, required("preemptionPolicy")]
-    return causes + one_of("preemptionPolicy", policy, ("PreemptLowerPriority", "Never"))
+    return causes + validate_one_of("preemptionPolicy", policy, ("PreemptLowerPriority", "Never"))
 
 
 def _validate_update(new: Document, old: Document) -> list[Cause]:
     causes = [] if new["value"] == old.get("value", 0) else [forbidden("value", "may not be changed in an update.")]
-    return causes + immutable("preemptionPolicy", new["preemptionPolicy"], old.get("preemptionPolicy"))
+    return causes + validate_immutable("preemptionPolicy", new["preemptionPolicy"], old.get("preemptionPolicy"))
 
 
-def _cells(priorityclass: Document, now_s: float) -> list[Any]:
+def _table_cells(priorityclass: Document, now_s: float) -> list[Any]:
     return [
         priorityclass.get("value", 0),
         bool(priorityclass.get("globalDefault")),
@@ -56,8 +56,8 @@ PRIORITYCLASSES = Resource(
         AGE,
         Column("PreemptionPolicy", description="Whether its pods may take the place of others."),
     ),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     validate=_validate,
     validate_update=_validate_update,
 )

@@ -8,16 +8,16 @@ from typing import Any
 
 from minik8s.api import flowcontrol_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import forbidden, invalid, one_of, required
-from minik8s.control.apiserver.columns import AGE, NAME, NONE, Column
+from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required, validate_one_of
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.conditions import validate_types
+from minik8s.control.apiserver.rules.conditions import validate_condition_types
+from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column
 
 _QUEUES_MAX = 10_000_000
 _HASH_BITS_MAX = 60  # the number of hash bits for shuffle sharding
 
 
-def _default(level: Document) -> None:
+def _set_defaults(level: Document) -> None:
     spec = level.setdefault("spec", {})
     if (limited := spec.get("limited")) is not None:
         limited.setdefault("nominalConcurrencyShares", 30)
@@ -39,14 +39,14 @@ def _validate(level: Document) -> list[Cause]:
     if kind == "Exempt":
         if limited is not None:
             causes.append(forbidden("spec.limited", "must be nil if the type is not Limited"))
-        return causes if exempt is None else causes + _shares(exempt, "spec.exempt")
+        return causes if exempt is None else causes + _validate_shares(exempt, "spec.exempt")
     if kind != "Limited":
-        return causes + one_of("spec.type", kind, ("Exempt", "Limited"))
+        return causes + validate_one_of("spec.type", kind, ("Exempt", "Limited"))
     if exempt is not None:
         causes.append(forbidden("spec.exempt", "must be nil if the type is Limited"))
     if limited is None:
         return [*causes, required("spec.limited", "must not be empty when type is Limited")]
-    causes += _shares(limited, "spec.limited") + _response(
+    causes += _validate_shares(limited, "spec.limited") + _validate_limit_response(
         limited.get("limitResponse", {}), "spec.limited.limitResponse"
     )
     if (borrowed := limited.get("borrowingLimitPercent", 0)) < 0:
@@ -55,7 +55,7 @@ def _validate(level: Document) -> list[Cause]:
     return causes
 
 
-def _shares(part: Document, path: str) -> list[Cause]:
+def _validate_shares(part: Document, path: str) -> list[Cause]:
     shares, lendable, causes = part["nominalConcurrencyShares"], part["lendablePercent"], []
     if shares < 0:
         causes.append(invalid(f"{path}.nominalConcurrencyShares", shares, "must be a non-negative integer"))
@@ -64,7 +64,7 @@ def _shares(part: Document, path: str) -> list[Cause]:
     return causes
 
 
-def _response(response: Document, path: str) -> list[Cause]:
+def _validate_limit_response(response: Document, path: str) -> list[Cause]:
     """Returns errors for limitResponse: whether excess requests are queued or rejected."""
     kind, queuing = response.get("type", ""), response.get("queuing")
     path = f"{path}.queuing"
@@ -72,7 +72,7 @@ def _response(response: Document, path: str) -> list[Cause]:
         why = "must be nil if limited.limitResponse.type is not Limited"
         return [] if queuing is None else [forbidden(path, why)]
     if kind != "Queue":
-        return one_of(f"{path.removesuffix('.queuing')}.type", kind, ("Queue", "Reject"))
+        return validate_one_of(f"{path.removesuffix('.queuing')}.type", kind, ("Queue", "Reject"))
     if queuing is None:
         return [required(path, "must not be empty if limited.limitResponse.type is Limited")]
     queues, hand = queuing["queues"], queuing["handSize"]
@@ -92,10 +92,10 @@ def _response(response: Document, path: str) -> list[Cause]:
 
 
 def _validate_status(new: Document, old: Document) -> list[Cause]:
-    return validate_types(new.get("status", {}).get("conditions", ()), "status.conditions")
+    return validate_condition_types(new.get("status", {}).get("conditions", ()), "status.conditions")
 
 
-def _cells(level: Document, now_s: float) -> list[Any]:
+def _table_cells(level: Document, now_s: float) -> list[Any]:
     spec = level.get("spec", {})
     shares = (spec.get("limited") or spec.get("exempt") or {}).get("nominalConcurrencyShares", NONE)
     queuing = spec.get("limited", {}).get("limitResponse", {}).get("queuing", {})
@@ -115,8 +115,8 @@ PRIORITYLEVELCONFIGURATIONS = Resource(
         Column("QueueLengthLimit", description="How many requests may wait in one."),
         AGE,
     ),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     validate=_validate,
     validate_status=_validate_status,
 )

@@ -7,11 +7,11 @@ from typing import Any
 
 from minik8s.api import apps_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.columns import AGE, NAME, SELECTOR, Column, template_columns
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.podtemplate import default_template, validate_same_selector, validate_workload
 from minik8s.control.apiserver.rules.podwarnings import warning_of_template
-from minik8s.control.apiserver.rules.replicastatus import replicas_rule
+from minik8s.control.apiserver.rules.replicastatus import replica_status_validator
+from minik8s.control.apiserver.table_columns import AGE, NAME, SELECTOR, Column, template_columns
 
 COLUMNS = (
     NAME,
@@ -22,10 +22,12 @@ COLUMNS = (
     *template_columns("spec", "template"),
 )
 PARTS = ("fullyLabeledReplicas", "readyReplicas", "availableReplicas")
-_validate_status = replicas_rule(counts=("replicas", *PARTS, "observedGeneration", "terminatingReplicas"), within=PARTS)
+_validate_status = replica_status_validator(
+    counts=("replicas", *PARTS, "observedGeneration", "terminatingReplicas"), within=PARTS
+)
 
 
-def _default(replicaset: Document) -> None:
+def _set_defaults(replicaset: Document) -> None:
     spec = replicaset.setdefault("spec", {})
     default_template(spec)
     spec.setdefault("replicas", 1)
@@ -35,7 +37,7 @@ def _validate(replicaset: Document) -> list[Cause]:
     return validate_workload(replicaset["spec"])
 
 
-def cells(workload: Document, now_s: float) -> list[Any]:
+def replica_table_cells(workload: Document, now_s: float) -> list[Any]:
     """Returns the cells of a ReplicaSet or ReplicationController: desired, current and ready pods."""
     spec, status = workload.get("spec", {}), workload.get("status", {})
     return [
@@ -54,8 +56,8 @@ REPLICASETS = Resource(
         *COLUMNS,
         SELECTOR,
     ),
-    cells=cells,
-    default=_default,
+    cells=replica_table_cells,
+    default=_set_defaults,
     first_status={"replicas": 0},
     validate=_validate,
     validate_update=validate_same_selector,

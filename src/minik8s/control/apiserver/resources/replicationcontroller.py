@@ -2,22 +2,22 @@
 
 from minik8s.api import core_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import invalid, not_negative, required
-from minik8s.control.apiserver.columns import LABELS_SELECTOR
+from minik8s.control.apiserver.bodies.validation_causes import invalid, required, validate_non_negative
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.resources.replicaset import COLUMNS, PARTS, cells
+from minik8s.control.apiserver.resources.replicaset import COLUMNS, PARTS, replica_table_cells
 from minik8s.control.apiserver.rules.podtemplate import (
     default_template,
     validate_always_restarts,
     validate_template,
 )
 from minik8s.control.apiserver.rules.podwarnings import warning_of_template
-from minik8s.control.apiserver.rules.replicastatus import replicas_rule
+from minik8s.control.apiserver.rules.replicastatus import replica_status_validator
+from minik8s.control.apiserver.table_columns import LABELS_SELECTOR
 
-_validate_status = replicas_rule(counts=("replicas", *PARTS, "observedGeneration"), within=PARTS)
+_validate_status = replica_status_validator(counts=("replicas", *PARTS, "observedGeneration"), within=PARTS)
 
 
-def _default(controller: Document) -> None:
+def _set_defaults(controller: Document) -> None:
     spec = controller.setdefault("spec", {})
     spec.setdefault("replicas", 1)
     if "template" not in spec:
@@ -33,9 +33,9 @@ def _default(controller: Document) -> None:
 def _validate(controller: Document) -> list[Cause]:
     spec = controller["spec"]
     selector, template = spec.get("selector", {}), spec.get("template")
-    causes = not_negative("spec.minReadySeconds", spec.get("minReadySeconds", 0))
+    causes = validate_non_negative("spec.minReadySeconds", spec.get("minReadySeconds", 0))
     causes += [] if selector else [required("spec.selector")]
-    causes += not_negative("spec.replicas", spec["replicas"])
+    causes += validate_non_negative("spec.replicas", spec["replicas"])
     if template is None:
         return [*causes, required("spec.template")]
     labels = template["metadata"].get("labels", {})
@@ -46,7 +46,7 @@ def _validate(controller: Document) -> list[Cause]:
     return causes + validate_always_restarts(template["spec"], "spec.template.spec", owner="ReplicationController")
 
 
-def _fields(controller: Document) -> dict[str, str]:
+def _selectable_fields(controller: Document) -> dict[str, str]:
     return {"status.replicas": str(controller.get("status", {}).get("replicas", 0))}
 
 
@@ -60,11 +60,11 @@ REPLICATIONCONTROLLERS = Resource(
         *COLUMNS,
         LABELS_SELECTOR,
     ),
-    cells=cells,
-    default=_default,
+    cells=replica_table_cells,
+    default=_set_defaults,
     first_status={"replicas": 0},
     validate=_validate,
     warn=warning_of_template("spec", "template"),
     validate_status=_validate_status,
-    fields=_fields,
+    fields=_selectable_fields,
 )

@@ -7,10 +7,10 @@ from typing import Any
 
 from minik8s.api import core_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import invalid, required
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.control.apiserver.bodies.validation_causes import invalid, required
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.resourcenames import is_quota, validate_amount, validate_quota_name
+from minik8s.control.apiserver.rules.resourcenames import is_quota_resource, validate_quantity, validate_quota_name
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _COMPUTE = frozenset({"cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"})
 _OF_PODS = _COMPUTE | {"pods"}
@@ -33,25 +33,31 @@ _ONLY_EXISTS = (
 _PAIRS = ({"BestEffort", "NotBestEffort"}, {"Terminating", "NotTerminating"})
 
 
-def _default(quota: Document) -> None:
+def _set_defaults(quota: Document) -> None:
     quota.setdefault("spec", {})
 
 
 def _validate(quota: Document) -> list[Cause]:
     spec = quota["spec"]
-    return _validate_amounts(spec.get("hard", {}), "spec.hard") + _validate_scopes(spec) + _validate_selector(spec)
+    return (
+        _validate_quantities(spec.get("hard", {}), "spec.hard")
+        + _validate_scopes(spec)
+        + _validate_scope_selector(spec)
+    )
 
 
 def _validate_status(new: Document, old: Document) -> list[Cause]:
     status = new.get("status", {})
-    return [cause for part in ("hard", "used") for cause in _validate_amounts(status.get(part, {}), f"status.{part}")]
+    return [
+        cause for part in ("hard", "used") for cause in _validate_quantities(status.get(part, {}), f"status.{part}")
+    ]
 
 
-def _validate_amounts(amounts: dict[str, str], path: str) -> list[Cause]:
+def _validate_quantities(amounts: dict[str, str], path: str) -> list[Cause]:
     causes = []
     for name, amount in amounts.items():
         here = f"{path}[{name}]"
-        causes += validate_quota_name(name, here) + validate_amount(name, amount, here)
+        causes += validate_quota_name(name, here) + validate_quantity(name, amount, here)
     return causes
 
 
@@ -61,11 +67,11 @@ def _validate_scopes(spec: Document) -> list[Cause]:
     for scope in scopes:
         if scope not in _SCOPES:
             causes.append(invalid("spec.scopes", scopes, "unsupported scope"))
-        causes += [invalid("spec.scopes", scopes, _UNSUPPORTED) for _ in _beyond(scope, spec)]
-    return causes + _validate_pairs(set(scopes), scopes)
+        causes += [invalid("spec.scopes", scopes, _UNSUPPORTED) for _ in _resources_outside_scope(scope, spec)]
+    return causes + _validate_scope_conflicts(set(scopes), scopes)
 
 
-def _validate_selector(spec: Document) -> list[Cause]:
+def _validate_scope_selector(spec: Document) -> list[Cause]:
     selector = spec.get("scopeSelector")
     if selector is None:
         return []
@@ -75,7 +81,7 @@ def _validate_selector(spec: Document) -> list[Cause]:
         scope, operator, values = each.get("scopeName", ""), each.get("operator", ""), each.get("values", [])
         if scope not in _SCOPES:
             causes.append(invalid(f"{path}.scopeName", scope, "unsupported scope"))
-        causes += [invalid(path, selector, _UNSUPPORTED) for _ in _beyond(scope, spec)]
+        causes += [invalid(path, selector, _UNSUPPORTED) for _ in _resources_outside_scope(scope, spec)]
         if scope in _SCOPES and scope not in _CLASSES and operator != "Exists":
             causes.append(invalid(f"{path}.operator", operator, _ONLY_EXISTS))
         if operator in ("In", "NotIn"):
@@ -88,18 +94,18 @@ def _validate_selector(spec: Document) -> list[Cause]:
                 causes.append(invalid(f"{path}.values", values, why))
         else:
             causes.append(invalid(f"{path}.operator", operator, "not a valid selector operator"))
-    return causes + _validate_pairs({each.get("scopeName") for each in expressions}, spec.get("scopes"))
+    return causes + _validate_scope_conflicts({each.get("scopeName") for each in expressions}, spec.get("scopes"))
 
 
-def _beyond(scope: str, spec: Document) -> list[str]:
+def _resources_outside_scope(scope: str, spec: Document) -> list[str]:
     """Returns the limits of a quota that a scope does not support."""
     resources = _SCOPES.get(scope)
     if resources is None:
         return []
-    return [name for name in spec.get("hard", {}) if is_quota(name) and name not in resources]
+    return [name for name in spec.get("hard", {}) if is_quota_resource(name) and name not in resources]
 
 
-def _validate_pairs(scopes: set[Any], shown: Any) -> list[Cause]:
+def _validate_scope_conflicts(scopes: set[Any], shown: Any) -> list[Cause]:
     return [invalid("spec.scopes", shown, "conflicting scopes") for pair in _PAIRS if pair <= scopes]
 
 
@@ -108,7 +114,7 @@ def _validate_update(new: Document, old: Document) -> list[Cause]:
     return [] if set(scopes) == set(before) else [invalid("spec.scopes", scopes, "field is immutable")]
 
 
-def _cells(quota: Document, now_s: float) -> list[Any]:
+def _table_cells(quota: Document, now_s: float) -> list[Any]:
     status = quota.get("status", {})
     hard, used = status.get("hard", {}), status.get("used", {})
     cells: dict[bool, list[str]] = {True: [], False: []}
@@ -128,8 +134,8 @@ RESOURCEQUOTAS = Resource(
         Column("Limit", description="The sum of limits, of what it may be."),
         AGE,
     ),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     validate=_validate,
     validate_update=_validate_update,
     validate_status=_validate_status,

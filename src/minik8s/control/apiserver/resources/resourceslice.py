@@ -8,27 +8,27 @@ from typing import Any
 
 from minik8s.api import resource_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import immutable, invalid, required
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.control.apiserver.bodies.validation_causes import invalid, required, validate_immutable
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.affinity import validate_node_selector
-from minik8s.control.apiserver.rules.devicenames import validate_driver, validate_each, validate_pool
+from minik8s.control.apiserver.rules.devicenames import validate_driver_name, validate_pool_name, validate_unique_items
 from minik8s.control.apiserver.rules.resource_slice_device import (
     validate_counter_sets,
     validate_device,
     validate_node_name,
 )
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _DEVICES_MAX = 128
 _DEVICES_MAX_IF_INTRICATE = 64
 _PLACES = ("nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection")
 
 
-def _default(slice_: Document) -> None:
+def _set_defaults(slice_: Document) -> None:
     slice_.setdefault("spec", {}).setdefault("pool", {})
 
 
-def _stamp(slice_: Document, now: str) -> None:
+def _set_taint_time_added(slice_: Document, now: str) -> None:
     """Sets when taints were added. Pods tolerate them for a limited time from then on."""
     for device in slice_.get("spec", {}).get("devices") or ():
         for taint in device.get("taints") or ():
@@ -39,29 +39,29 @@ def _validate(slice_: Document) -> list[Cause]:
     spec = slice_["spec"]
     pool, devices = spec["pool"], spec.get("devices", [])
     causes = [
-        *validate_driver(spec.get("driver", ""), "spec.driver"),
-        *validate_pool(pool.get("name", ""), "spec.pool.name"),
+        *validate_driver_name(spec.get("driver", ""), "spec.driver"),
+        *validate_pool_name(pool.get("name", ""), "spec.pool.name"),
     ]
     if pool.get("resourceSliceCount", 0) <= 0:
         why = "must be greater than zero"
         causes.append(invalid("spec.pool.resourceSliceCount", pool.get("resourceSliceCount", 0), why))
     if pool.get("generation", 0) < 0:
         causes.append(invalid("spec.pool.generation", pool["generation"], "must be greater than or equal to zero"))
-    causes += _validate_place(spec)
+    causes += _validate_node_selection(spec)
     if "sharedCounters" in spec and "devices" in spec:
         causes.append(invalid("spec", "", "only one of `sharedCounters` or `devices` is allowed"))
     validate = partial(validate_device, places_itself=spec.get("perDeviceNodeSelection", False))
-    count_max = _DEVICES_MAX_IF_INTRICATE if any(map(_is_intricate, devices)) else _DEVICES_MAX
-    causes += validate_each(devices, count_max, validate, "spec.devices", lambda device: device.get("name", ""))
+    count_max = _DEVICES_MAX_IF_INTRICATE if any(map(_uses_advanced_features, devices)) else _DEVICES_MAX
+    causes += validate_unique_items(devices, count_max, validate, "spec.devices", lambda device: device.get("name", ""))
     return causes + validate_counter_sets(spec.get("sharedCounters", []), "spec.sharedCounters")
 
 
-def _is_intricate(device: Document) -> bool:
+def _uses_advanced_features(device: Document) -> bool:
     values = [value for attribute in device.get("attributes", {}).values() for value in attribute.values()]
     return bool(device.get("taints") or device.get("consumesCounters") or any(isinstance(v, list) for v in values))
 
 
-def _validate_place(spec: Document) -> list[Cause]:
+def _validate_node_selection(spec: Document) -> list[Cause]:
     causes = []
     if "nodeName" in spec:
         why = "must be either unset or set to a non-empty string"
@@ -87,18 +87,18 @@ def _validate_place(spec: Document) -> list[Cause]:
 def _validate_update(new: Document, old: Document) -> list[Cause]:
     before = old.get("spec", {})
     return [
-        *immutable("spec.driver", new["spec"].get("driver"), before.get("driver")),
-        *immutable("spec.pool.name", new["spec"]["pool"].get("name"), before.get("pool", {}).get("name")),
-        *immutable("spec.nodeName", new["spec"].get("nodeName"), before.get("nodeName")),
+        *validate_immutable("spec.driver", new["spec"].get("driver"), before.get("driver")),
+        *validate_immutable("spec.pool.name", new["spec"]["pool"].get("name"), before.get("pool", {}).get("name")),
+        *validate_immutable("spec.nodeName", new["spec"].get("nodeName"), before.get("nodeName")),
     ]
 
 
-def _fields(slice_: Document) -> dict[str, str]:
+def _selectable_fields(slice_: Document) -> dict[str, str]:
     spec = slice_.get("spec", {})
     return {"spec.driver": spec.get("driver", ""), "spec.nodeName": spec.get("nodeName", "")}
 
 
-def _cells(slice_: Document, now_s: float) -> list[Any]:
+def _table_cells(slice_: Document, now_s: float) -> list[Any]:
     spec = slice_.get("spec", {})
     return [spec.get("nodeName", ""), spec.get("driver", ""), spec.get("pool", {}).get("name", "")]
 
@@ -113,10 +113,10 @@ RESOURCESLICES = Resource(
         Column("Pool", description="The pool they belong to."),
         AGE,
     ),
-    cells=_cells,
-    default=_default,
-    stamp=_stamp,
+    cells=_table_cells,
+    default=_set_defaults,
+    stamp=_set_taint_time_added,
     validate=_validate,
     validate_update=_validate_update,
-    fields=_fields,
+    fields=_selectable_fields,
 )

@@ -2,19 +2,24 @@
 
 from minik8s.api import node_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_faults
-from minik8s.control.apiserver.bodies.causes import duplicate, each_invalid, immutable, required
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.api.syntax.names import dns_label_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    invalid_for_each_error,
+    required,
+    validate_immutable,
+)
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.nodelabels import DEPRECATED
 from minik8s.control.apiserver.rules.objectmeta import validate_labels
-from minik8s.control.apiserver.rules.requirements import validate_resources
+from minik8s.control.apiserver.rules.resource_requirements import validate_resources
 from minik8s.control.apiserver.rules.toleration import validate_tolerations
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 
 def _validate(runtimeclass: Document) -> list[Cause]:
     handler = runtimeclass.get("handler", "")
-    causes = each_invalid("handler", handler, dns_label_faults(handler)) if handler else [required("handler")]
+    causes = invalid_for_each_error("handler", handler, dns_label_errors(handler)) if handler else [required("handler")]
     if "overhead" in runtimeclass:
         causes += validate_resources({"limits": runtimeclass["overhead"].get("podFixed", {})}, "overhead")
     scheduling = runtimeclass.get("scheduling", {})
@@ -30,13 +35,13 @@ def _validate(runtimeclass: Document) -> list[Cause]:
     return causes
 
 
-def _warn(runtimeclass: Document, old: Document | None) -> list[str]:
+def _collect_warnings(runtimeclass: Document, old: Document | None) -> list[str]:
     labels = runtimeclass.get("scheduling", {}).get("nodeSelector", {})
     return [f"scheduling.nodeSelector: {DEPRECATED[label]}" for label in labels if label in DEPRECATED]
 
 
 def _validate_update(new: Document, old: Document) -> list[Cause]:
-    return immutable("handler", new.get("handler", ""), old.get("handler", ""))
+    return validate_immutable("handler", new.get("handler", ""), old.get("handler", ""))
 
 
 RUNTIMECLASSES = Resource(
@@ -45,6 +50,6 @@ RUNTIMECLASSES = Resource(
     columns=(NAME, Column("Handler", description="What the container runtime calls it."), AGE),
     cells=lambda runtimeclass, now_s: [runtimeclass.get("handler", "")],
     validate=_validate,
-    warn=_warn,
+    warn=_collect_warnings,
     validate_update=_validate_update,
 )

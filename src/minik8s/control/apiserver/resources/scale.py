@@ -8,15 +8,15 @@ from msgspec.structs import replace
 from minik8s.api import autoscaling_v1
 from minik8s.api.errors import Cause, bad_request, invalid
 from minik8s.api.syntax.selectors import from_label_selector
-from minik8s.control.apiserver.bodies.causes import not_negative
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.control.apiserver.bodies.validation_causes import validate_non_negative
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.kit.data.tree import copied
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
+from minik8s.kit.data.json_tree import deep_copy
 
 _SHOWN = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
 
 
-def scale_of(target: Document, *, desired: int, there: int, selector: str) -> Document:
+def build_scale(target: Document, *, desired: int, there: int, selector: str) -> Document:
     """Returns the Scale of an object with `desired` replicas in its spec, and `there` in its status."""
     return {
         "kind": SCALES.kind,
@@ -30,10 +30,10 @@ def scale_of(target: Document, *, desired: int, there: int, selector: str) -> Do
 def read_scale(target: Document) -> Document:
     """Returns the Scale of a workload."""
     spec, there = target.get("spec", {}), target.get("status", {}).get("replicas", 0)
-    return scale_of(target, desired=spec.get("replicas", 0), there=there, selector=_selector(target, spec))
+    return build_scale(target, desired=spec.get("replicas", 0), there=there, selector=_selector_string(target, spec))
 
 
-def _selector(target: Document, spec: Document) -> str:
+def _selector_string(target: Document, spec: Document) -> str:
     """Returns the pod selector as a query string.
 
     ReplicationControllers have a map of labels instead of a LabelSelector.
@@ -44,8 +44,10 @@ def _selector(target: Document, spec: Document) -> str:
     return str(from_label_selector(selector) or "")
 
 
-def read_config(target: Resource, config: Document, write: Callable[[Document, Document], Document]) -> Document:
-    """Converts an applied Scale to a configuration for the scaled object. Raises StatusError BadRequest."""
+def scale_to_apply_config(
+    target: Resource, config: Document, write: Callable[[Document, Document], Document]
+) -> Document:
+    """Converts an applied Scale to a configuration for the scaled object. Raises StatusError InvalidCsr."""
     if (config.get("apiVersion"), config.get("kind")) != (SCALES.api_version, SCALES.kind):
         api_version = config.get("apiVersion", "")
         raise bad_request(
@@ -63,7 +65,7 @@ def write_scale(target: Document, scale: Document) -> Document:
     """
     if causes := _validate(scale):
         raise invalid(SCALES.kind, SCALES.group, target["metadata"]["name"], causes)
-    new = copied(target)
+    new = deep_copy(target)
     new.setdefault("spec", {})["replicas"] = scale.get("spec", {}).get("replicas", 0)
     for name in ("resourceVersion", "uid"):
         if scale["metadata"].get(name):
@@ -72,10 +74,10 @@ def write_scale(target: Document, scale: Document) -> Document:
 
 
 def _validate(scale: Document) -> list[Cause]:
-    return not_negative("spec.replicas", scale.get("spec", {}).get("replicas", 0))
+    return validate_non_negative("spec.replicas", scale.get("spec", {}).get("replicas", 0))
 
 
-def _cells(scale: Document, now_s: float) -> list[Any]:
+def _table_cells(scale: Document, now_s: float) -> list[Any]:
     desired, there = (scale.get(part, {}).get("replicas", 0) for part in ("spec", "status"))
     return [desired, there]
 
@@ -88,6 +90,6 @@ SCALES = Resource(
         Column("Available", "integer", description="How many replicas there are."),
         AGE,
     ),
-    cells=_cells,
+    cells=_table_cells,
     validate=_validate,
 )

@@ -7,11 +7,18 @@ import msgspec
 
 from minik8s.api import core_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import config_key_faults
-from minik8s.control.apiserver.bodies.causes import each_invalid, forbidden, immutable, invalid, required, too_long
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.api.syntax.names import config_key_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    forbidden,
+    invalid,
+    invalid_for_each_error,
+    required,
+    too_long,
+    validate_immutable,
+)
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.kit.crypto.keypair import pair_fault
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
+from minik8s.kit.crypto.keypair import key_pair_error
 
 SIZE_BYTES_MAX = 1024 * 1024
 _OF_ACCOUNTS = "kubernetes.io/service-account-token"
@@ -25,7 +32,7 @@ _REQUIRED = {
 }
 
 
-def _default(secret: Document) -> None:
+def _set_defaults(secret: Document) -> None:
     secret["type"] = secret.get("type") or "Opaque"
     if texts := secret.pop("stringData", None):  # Write-only: merged into `data`.
         data = secret.setdefault("data", {})
@@ -36,7 +43,7 @@ def _validate(secret: Document) -> list[Cause]:
     causes = []
     data = secret.get("data", {})
     for key in data:
-        causes += each_invalid(f"data[{key}]", key, config_key_faults(key))
+        causes += invalid_for_each_error(f"data[{key}]", key, config_key_errors(key))
     if sum(len(value) * 3 // 4 for value in data.values()) > SIZE_BYTES_MAX:
         causes.append(too_long("data", SIZE_BYTES_MAX))
     return causes + _validate_type(secret, data)
@@ -66,22 +73,22 @@ def _is_json(encoded: str) -> bool:
     return True
 
 
-def _warn(secret: Document, old: Document | None) -> list[str]:
+def _collect_warnings(secret: Document, old: Document | None) -> list[str]:
     if secret["type"] != _OF_SERVERS:
         return []
     certificate, key = (base64.b64decode(secret["data"][name]) for name in _REQUIRED[_OF_SERVERS])
-    return [error] if (error := pair_fault(certificate, key)) else []
+    return [error] if (error := key_pair_error(certificate, key)) else []
 
 
 def _validate_update(new: Document, old: Document) -> list[Cause]:
-    causes = immutable("type", new["type"], old.get("type"))
+    causes = validate_immutable("type", new["type"], old.get("type"))
     if old.get("immutable"):
         why = "field is immutable when `immutable` is set"
         causes += [forbidden(field, why) for field in ("immutable", "data") if new.get(field) != old.get(field)]
     return causes
 
 
-def _fields(secret: Document) -> dict[str, str]:
+def _selectable_fields(secret: Document) -> dict[str, str]:
     return {"type": secret.get("type", "")}
 
 
@@ -94,9 +101,9 @@ SECRETS = Resource(
         AGE,
     ),
     cells=lambda secret, now_s: [secret.get("type", ""), len(secret.get("data", ()))],
-    default=_default,
+    default=_set_defaults,
     validate=_validate,
-    warn=_warn,
+    warn=_collect_warnings,
     validate_update=_validate_update,
-    fields=_fields,
+    fields=_selectable_fields,
 )

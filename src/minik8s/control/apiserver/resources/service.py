@@ -8,13 +8,12 @@ from typing import Any
 
 from minik8s.api import core_v1
 from minik8s.api.syntax.duration import UNKNOWN
-from minik8s.api.syntax.names import label_name
-from minik8s.control.apiserver.bodies.causes import invalid
-from minik8s.control.apiserver.columns import AGE, LABELS_SELECTOR, NAME, NONE, Column
-from minik8s.control.apiserver.resource import Document, Resource, UniqueValue
-from minik8s.control.apiserver.resources.ipaddress import IPADDRESSES, record_of
-from minik8s.control.apiserver.rules.addresses import address_warnings, network_warnings
+from minik8s.api.syntax.names import dns_label_name_error
+from minik8s.control.apiserver.bodies.validation_causes import invalid
+from minik8s.control.apiserver.resource import ClusterUniqueValue, Document, Resource
+from minik8s.control.apiserver.resources.ipaddress import IPADDRESSES, ip_address_for_service
 from minik8s.control.apiserver.rules.clusterips import cluster_ips
+from minik8s.control.apiserver.rules.ip_addresses import address_warnings, network_warnings
 from minik8s.control.apiserver.rules.servicespec import (
     default_service,
     has_cluster_ip,
@@ -27,20 +26,21 @@ from minik8s.control.apiserver.rules.servicestatus import (
     default_service_status,
     validate_service_status,
 )
-from minik8s.control.apiserver.rules.serviceupdate import complete_cluster_ips, keep_allocated
+from minik8s.control.apiserver.rules.serviceupdate import complete_cluster_ips, keep_allocated_values
+from minik8s.control.apiserver.table_columns import AGE, LABELS_SELECTOR, NAME, NONE, Column
 
 _HINTS, _MODE = "service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode"
 
 
-def claims(service: Document) -> list[UniqueValue]:
+def unique_values(service: Document) -> list[ClusterUniqueValue]:
     """Returns the cluster IPs and node ports of a Service, which must be unique in the cluster."""
     spec = service.get("spec", {})
     held = []
     for address in cluster_ips(service):
         why = f"failed to allocate IP {address}: provided IP is already allocated"
-        record = record_of(service, address)
+        record = ip_address_for_service(service, address)
         taken = invalid("spec.clusterIPs", spec.get("clusterIPs", [address]), why)
-        held.append(UniqueValue(f"serviceips/{record['metadata']['name']}", taken, (IPADDRESSES, record)))
+        held.append(ClusterUniqueValue(f"serviceips/{record['metadata']['name']}", taken, (IPADDRESSES, record)))
     # A node port belongs to one Service for all protocols. Two of its ports may share it for different protocols.
     places: dict[int, str] = {}
     for index, port in enumerate(spec.get("ports", ())):
@@ -49,25 +49,25 @@ def claims(service: Document) -> list[UniqueValue]:
     for number, place in places.items():
         if number:
             taken = invalid(place, number, "provided port is already allocated")
-            held.append(UniqueValue(f"servicenodeports/{number}", taken))
+            held.append(ClusterUniqueValue(f"servicenodeports/{number}", taken))
     return held
 
 
-def _warn(service: Document, old: Document | None) -> list[str]:
+def _collect_warnings(service: Document, old: Document | None) -> list[str]:
     spec, annotations = service["spec"], service["metadata"].get("annotations", {})
     warnings = [f"annotation {_HINTS} is deprecated, please use {_MODE} instead"] if _HINTS in annotations else []
     if has_cluster_ip(service):
-        warnings += _spelling("clusterIPs", spec, address_warnings)
+        warnings += _non_canonical_warnings("clusterIPs", spec, address_warnings)
     addresses, kind, is_addressed = spec.get("externalIPs"), spec["type"], spec.get("clusterIP") != "None"
     if not is_addressed and kind == "ClusterIP":
         ignored = {"loadBalancerIP": spec.get("loadBalancerIP"), "externalIPs": addresses}
         ignored["SessionAffinity"] = spec.get("sessionAffinity") != "None"
         warnings += [f"spec.{name} is ignored for headless services" for name, is_set in ignored.items() if is_set]
-    warnings += _spelling("externalIPs", spec, address_warnings)
+    warnings += _non_canonical_warnings("externalIPs", spec, address_warnings)
     if addresses and is_addressed and kind != "ExternalName":
         warnings.append("spec.externalIPs is deprecated and may no longer be implemented in some clusters")
     warnings += address_warnings("spec.loadBalancerIP", spec.get("loadBalancerIP", ""))
-    warnings += _spelling("loadBalancerSourceRanges", spec, network_warnings)
+    warnings += _non_canonical_warnings("loadBalancerSourceRanges", spec, network_warnings)
     if kind == "ExternalName" and addresses:
         warnings.append('spec.externalIPs is ignored when spec.type is "ExternalName"')
     if kind != "ExternalName" and spec.get("externalName"):
@@ -77,7 +77,7 @@ def _warn(service: Document, old: Document | None) -> list[str]:
     return warnings
 
 
-def _spelling(field: str, spec: Document, warnings: Callable[[str, str], list[str]]) -> list[str]:
+def _non_canonical_warnings(field: str, spec: Document, warnings: Callable[[str, str], list[str]]) -> list[str]:
     """Returns warnings for addresses or CIDRs in a field that are not in canonical form."""
     return [
         warning
@@ -86,7 +86,7 @@ def _spelling(field: str, spec: Document, warnings: Callable[[str, str], list[st
     ]
 
 
-def _external(service: Document) -> str:
+def _external_ip_cell(service: Document) -> str:
     spec = service.get("spec", {})
     addresses = spec.get("externalIPs", [])
     match spec.get("type", "ClusterIP"):
@@ -99,22 +99,22 @@ def _external(service: Document) -> str:
     return UNKNOWN
 
 
-def _port(port: Document) -> str:
+def _format_port(port: Document) -> str:
     node_port = f":{port['nodePort']}" if port.get("nodePort") else ""
     return f"{port['port']}{node_port}/{port.get('protocol', 'TCP')}"
 
 
-def _cells(service: Document, now_s: float) -> list[Any]:
+def _table_cells(service: Document, now_s: float) -> list[Any]:
     spec = service.get("spec", {})
     return [
         spec.get("type", "ClusterIP"),
         next(iter(spec.get("clusterIPs", ())), NONE),
-        _external(service),
-        ",".join(map(_port, spec.get("ports", ()))) or NONE,
+        _external_ip_cell(service),
+        ",".join(map(_format_port, spec.get("ports", ()))) or NONE,
     ]
 
 
-def _fields(service: Document) -> dict[str, str]:
+def _selectable_fields(service: Document) -> dict[str, str]:
     spec = service.get("spec", {})
     return {"spec.clusterIP": spec.get("clusterIP", ""), "spec.type": spec.get("type", "")}
 
@@ -135,18 +135,18 @@ SERVICES = Resource(
         AGE,
         LABELS_SELECTOR,
     ),
-    cells=_cells,
+    cells=_table_cells,
     default=default_service,
     first_status={"loadBalancer": {}},
     on_create=complete_cluster_ips,
-    on_update=keep_allocated,
+    on_update=keep_allocated_values,
     prepare_status=default_service_status,
     validate=validate_service,
     validate_status=validate_service_status,
-    warn=_warn,
+    warn=_collect_warnings,
     warn_status=balancer_warnings,
     validate_update=validate_service_update,
-    validate_name=label_name,
-    claims=claims,
-    fields=_fields,
+    validate_name=dns_label_name_error,
+    claims=unique_values,
+    fields=_selectable_fields,
 )

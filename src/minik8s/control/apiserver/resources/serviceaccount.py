@@ -1,12 +1,12 @@
 """ServiceAccount: the identity with which a pod authenticates to the API server."""
 
 from minik8s.api import core_v1
-from minik8s.control.apiserver.columns import AGE, NAME
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.mountable_secrets import ANNOTATION as _MOUNTABLE
+from minik8s.control.apiserver.table_columns import AGE, NAME
 
 
-def _warn(account: Document, old: Document | None) -> list[str]:
+def _collect_warnings(account: Document, old: Document | None) -> list[str]:
     had, has = (_MOUNTABLE in (each or account)["metadata"].get("annotations", {}) for each in (old, account))
     if not has or (old is not None and had):
         return []
@@ -20,5 +20,5 @@ SERVICEACCOUNTS = Resource(
     short_names=("sa",),
     subresources=("token",),
     columns=(NAME, AGE),
-    warn=_warn,
+    warn=_collect_warnings,
 )

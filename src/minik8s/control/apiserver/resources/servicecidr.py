@@ -7,16 +7,21 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_net
 
 from minik8s.api import networking_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import each_invalid, immutable, invalid, required
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.control.apiserver.bodies.validation_causes import (
+    invalid,
+    invalid_for_each_error,
+    required,
+    validate_immutable,
+)
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.addresses import network_of, strict_network_faults
-from minik8s.control.apiserver.rules.status import any_status
+from minik8s.control.apiserver.rules.ip_addresses import parse_network, strict_network_errors
+from minik8s.control.apiserver.rules.status import accept_any_status
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 DEFAULT = "kubernetes"
 
 
-def networks_of(cidrs: list[Document], configured: IPv4Network | IPv6Network) -> list[IPv4Network | IPv6Network]:
+def service_networks(cidrs: list[Document], configured: IPv4Network | IPv6Network) -> list[IPv4Network | IPv6Network]:
     """Returns the ranges of an IP family, given the ServiceCIDRs and the configured range."""
     ranges = [
         network
@@ -29,7 +34,7 @@ def networks_of(cidrs: list[Document], configured: IPv4Network | IPv6Network) ->
     return ranges if ranges and has_default else [configured, *ranges]
 
 
-def has_address(network: IPv4Network | IPv6Network, address: IPv4Address | IPv6Address) -> bool:
+def is_allocatable_address(network: IPv4Network | IPv6Network, address: IPv4Address | IPv6Address) -> bool:
     """Whether a cluster IP can be in this range. The first address, and for IPv4 the last one, are reserved."""
     ends = (network[0], network[-1]) if network.version == 4 else (network[0],)
     return address in network and address not in ends
@@ -41,7 +46,7 @@ def is_ready(cidr: Document) -> bool:
     return all(each["status"] == "True" for each in conditions if each["type"] == "Ready")
 
 
-def _default(cidr: Document) -> None:
+def _set_defaults(cidr: Document) -> None:
     cidr.setdefault("spec", {})
 
 
@@ -54,9 +59,9 @@ def _validate(cidr: Document) -> list[Cause]:
     causes = [
         cause
         for index, text in enumerate(cidrs)
-        for cause in each_invalid(f"{path}[{index}]", text, strict_network_faults(text))
+        for cause in invalid_for_each_error(f"{path}[{index}]", text, strict_network_errors(text))
     ]
-    families = [network.version for network in map(network_of, cidrs) if network]
+    families = [network.version for network in map(parse_network, cidrs) if network]
     if len(families) == 2 and families[0] == families[1]:
         why = "may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and 2001:db8::/64"
         causes.append(invalid(path, cidrs, why))
@@ -67,11 +72,11 @@ def _validate_update(new: Document, old: Document) -> list[Cause]:
     """Returns errors for changes of the ranges. Only a range of the other IP family can be added."""
     cidrs, before = new["spec"].get("cidrs", []), old.get("spec", {}).get("cidrs", [])
     if len(cidrs) != len(before) and (len(before), len(cidrs)) != (1, 2):
-        return immutable("spec.cidrs", cidrs, before)
+        return validate_immutable("spec.cidrs", cidrs, before)
     return [
         cause
         for index, (text, had) in enumerate(zip(cidrs, before, strict=False))
-        for cause in immutable(f"spec.cidrs[{index}]", text, had)
+        for cause in validate_immutable(f"spec.cidrs[{index}]", text, had)
     ]
 
 
@@ -80,8 +85,8 @@ SERVICECIDRS = Resource(
     subresources=("status",),
     columns=(NAME, Column("CIDRs", description="The ranges."), AGE),
     cells=lambda cidr, now_s: [",".join(cidr.get("spec", {}).get("cidrs", ()))],
-    default=_default,
+    default=_set_defaults,
     validate=_validate,
     validate_update=_validate_update,
-    validate_status=any_status,
+    validate_status=accept_any_status,
 )

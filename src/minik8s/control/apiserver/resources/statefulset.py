@@ -8,23 +8,29 @@ from typing import Any
 
 from minik8s.api import apps_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_faults, label_name
-from minik8s.control.apiserver.bodies.causes import each_invalid, forbidden, invalid, not_negative, one_of
-from minik8s.control.apiserver.columns import AGE, NAME, Column, template_columns
+from minik8s.api.syntax.names import dns_label_errors, dns_label_name_error
+from minik8s.control.apiserver.bodies.validation_causes import (
+    forbidden,
+    invalid,
+    invalid_for_each_error,
+    validate_non_negative,
+    validate_one_of,
+)
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.claimspec import default_claim_spec, validate_claim_spec
-from minik8s.control.apiserver.rules.int_or_percent import is_zero, validate_share
+from minik8s.control.apiserver.rules.int_or_percent import is_zero, validate_int_or_percent
 from minik8s.control.apiserver.rules.podtemplate import (
     default_template,
-    is_readable,
+    is_valid_selector,
     validate_always_restarts,
-    validate_selected,
     validate_selector,
+    validate_selector_matches,
     validate_template,
 )
-from minik8s.control.apiserver.rules.podwarnings import fractional_bytes, warning_of_template
-from minik8s.control.apiserver.rules.replicastatus import replicas_rule
-from minik8s.control.apiserver.rules.status import with_counts
+from minik8s.control.apiserver.rules.podwarnings import fractional_byte_warnings, warning_of_template
+from minik8s.control.apiserver.rules.replicastatus import replica_status_validator
+from minik8s.control.apiserver.rules.status import make_zero_counts_hook
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column, template_columns
 
 _MAY_CHANGE = frozenset(
     {
@@ -44,12 +50,12 @@ _ONLY = (
 _RETENTION = ("whenDeleted", "whenScaled")
 _warn_of_template = warning_of_template("spec", "template")
 _PARTS = ("readyReplicas", "currentReplicas", "updatedReplicas", "availableReplicas")
-_validate_status = replicas_rule(
+_validate_status = replica_status_validator(
     counts=("replicas", *_PARTS, "observedGeneration", "collisionCount"), within=_PARTS, ready="status.readyReplicas"
 )
 
 
-def _default(statefulset: Document) -> None:
+def _set_defaults(statefulset: Document) -> None:
     spec = statefulset.setdefault("spec", {})
     default_template(spec)
     spec["podManagementPolicy"] = spec.get("podManagementPolicy") or "OrderedReady"
@@ -74,16 +80,16 @@ def _default(statefulset: Document) -> None:
         claim.setdefault("status", {}).setdefault("phase", "Pending")
 
 
-def _on_create(statefulset: Document) -> None:
-    _rolling(statefulset).pop("maxUnavailable", None)
+def _prepare_for_create(statefulset: Document) -> None:
+    _rolling_update_strategy(statefulset).pop("maxUnavailable", None)
 
 
-def _on_update(new: Document, old: Document) -> None:
-    if "maxUnavailable" not in _rolling(old):
-        _rolling(new).pop("maxUnavailable", None)
+def _prepare_for_update(new: Document, old: Document) -> None:
+    if "maxUnavailable" not in _rolling_update_strategy(old):
+        _rolling_update_strategy(new).pop("maxUnavailable", None)
 
 
-def _rolling(statefulset: Document) -> Document:
+def _rolling_update_strategy(statefulset: Document) -> Document:
     """Returns updateStrategy.rollingUpdate.
 
     As upstream, pods are replaced one by one: MaxUnavailableStatefulSet is off.
@@ -92,12 +98,14 @@ def _rolling(statefulset: Document) -> Document:
     return rolling
 
 
-def _warn(statefulset: Document, old: Document | None) -> Iterator[str]:
+def _collect_warnings(statefulset: Document, old: Document | None) -> Iterator[str]:
     yield from _warn_of_template(statefulset, old)
     # As upstream, whose path differs in updates.
     part = "" if old is None else ".Spec"
     for index, claim in enumerate(statefulset["spec"].get("volumeClaimTemplates", ())):
-        yield from fractional_bytes(claim["spec"]["resources"], f"spec.volumeClaimTemplates[{index}]{part}.resources")
+        yield from fractional_byte_warnings(
+            claim["spec"]["resources"], f"spec.volumeClaimTemplates[{index}]{part}.resources"
+        )
     if statefulset["spec"]["revisionHistoryLimit"] < 0:
         what = "a negative value retains all historical revisions; a value >= 0 is recommended"
         yield f"spec.revisionHistoryLimit: {what}"
@@ -111,21 +119,21 @@ def _validate(statefulset: Document) -> list[Cause]:
     causes += _validate_strategy(spec["updateStrategy"], "spec.updateStrategy")
     for name in _RETENTION:
         path = f"spec.persistentVolumeClaimRetentionPolicy.{name}"
-        causes += one_of(path, spec["persistentVolumeClaimRetentionPolicy"][name], ("Retain", "Delete"))
-    causes += not_negative("spec.replicas", spec["replicas"])
-    causes += not_negative("spec.minReadySeconds", spec.get("minReadySeconds", 0))
-    causes += not_negative("spec.ordinals.start", spec.get("ordinals", {}).get("start", 0))
+        causes += validate_one_of(path, spec["persistentVolumeClaimRetentionPolicy"][name], ("Retain", "Delete"))
+    causes += validate_non_negative("spec.replicas", spec["replicas"])
+    causes += validate_non_negative("spec.minReadySeconds", spec.get("minReadySeconds", 0))
+    causes += validate_non_negative("spec.ordinals.start", spec.get("ordinals", {}).get("start", 0))
     selector = spec.get("selector")
     causes += validate_selector(selector, "spec.selector", noun="statefulset")
-    if is_readable(selector):
-        causes += validate_selected(template, selector, "spec.template")
-        causes += validate_template(template | {"spec": _pod_of(spec)}, "spec.template")
+    if is_valid_selector(selector):
+        causes += validate_selector_matches(template, selector, "spec.template")
+        causes += validate_template(template | {"spec": _template_with_claim_volumes(spec)}, "spec.template")
     else:
         causes.append(invalid("spec.selector", selector, ""))
     return causes + validate_always_restarts(template["spec"], "spec.template.spec", owner="StatefulSet")
 
 
-def _pod_of(spec: Document) -> Document:
+def _template_with_claim_volumes(spec: Document) -> Document:
     """Returns the pod template with volumes for its volumeClaimTemplates, which containers may mount."""
     claims = {claim["metadata"].get("name", "") for claim in spec.get("volumeClaimTemplates", ())}
     pod = {name: value for name, value in spec["template"]["spec"].items() if name not in ("hostname", "subdomain")}
@@ -143,7 +151,7 @@ def _validate_create(statefulset: Document) -> list[Cause]:
     for index, claim in enumerate(spec.get("volumeClaimTemplates", ())):
         causes += validate_claim_spec(claim["spec"], f"spec.volumeClaimTemplates[{index}].spec")
     if name := spec["serviceName"]:
-        causes += each_invalid("spec.serviceName", name, dns_label_faults(name))
+        causes += invalid_for_each_error("spec.serviceName", name, dns_label_errors(name))
     return causes
 
 
@@ -155,10 +163,10 @@ def _validate_strategy(strategy: Document, path: str) -> list[Cause]:
         return []
     if kind == "OnDelete":
         return [invalid(f"{path}.rollingUpdate", rolling, "only allowed for updateStrategy 'RollingUpdate'")]
-    causes = not_negative(f"{path}.rollingUpdate.partition", rolling.get("partition", 0))
+    causes = validate_non_negative(f"{path}.rollingUpdate.partition", rolling.get("partition", 0))
     if "maxUnavailable" in rolling:
         share = rolling["maxUnavailable"]
-        causes += validate_share(share, f"{path}.rollingUpdate.maxUnavailable", limit=100)
+        causes += validate_int_or_percent(share, f"{path}.rollingUpdate.maxUnavailable", limit=100)
         if is_zero(share):
             causes.append(invalid(f"{path}.rollingUpdate.maxUnavailable", share, "cannot be 0"))
     return causes
@@ -172,7 +180,7 @@ def _validate_update(new: Document, old: Document) -> list[Cause]:
     return []
 
 
-def _cells(statefulset: Document, now_s: float) -> list[Any]:
+def _table_cells(statefulset: Document, now_s: float) -> list[Any]:
     spec, status = statefulset.get("spec", {}), statefulset.get("status", {})
     return [
         f"{status.get('readyReplicas', 0)}/{spec.get('replicas', 0)}",
@@ -190,16 +198,16 @@ STATEFULSETS = Resource(
         AGE,
         *template_columns("spec", "template"),
     ),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     first_status={"replicas": 0, "availableReplicas": 0},
-    on_create=_on_create,
-    on_update=_on_update,
+    on_create=_prepare_for_create,
+    on_update=_prepare_for_update,
     validate=_validate,
     validate_create=_validate_create,
     validate_update=_validate_update,
-    warn=_warn,
-    prepare_status=with_counts("availableReplicas"),
+    warn=_collect_warnings,
+    prepare_status=make_zero_counts_hook("availableReplicas"),
     validate_status=_validate_status,
-    validate_name=label_name,
+    validate_name=dns_label_name_error,
 )

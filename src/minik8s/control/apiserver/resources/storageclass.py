@@ -6,43 +6,47 @@ from msgspec.structs import replace
 
 from minik8s.api import storage_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import label_key_faults
-from minik8s.control.apiserver.bodies.causes import (
+from minik8s.api.syntax.names import label_key_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
-    each_invalid,
-    immutable,
     invalid,
-    one_of,
+    invalid_for_each_error,
     required,
     too_long,
+    validate_immutable,
+    validate_one_of,
 )
-from minik8s.control.apiserver.columns import AGE, NAME, Column
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.nodelabels import DEPRECATED
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 DEFAULT_ANNOTATION = "storageclass.kubernetes.io/is-default-class"
 _PARAMETERS_MAX = 512
 _PARAMETERS_BYTES_MAX = 256 * 1024
 
 
-def _default(storageclass: Document) -> None:
+def _set_defaults(storageclass: Document) -> None:
     storageclass.setdefault("reclaimPolicy", "Delete")
     storageclass.setdefault("volumeBindingMode", "Immediate")
 
 
 def _validate(storageclass: Document) -> list[Cause]:
     provisioner = storageclass.get("provisioner", "")
-    causes = each_invalid("provisioner", provisioner, label_key_faults(provisioner.lower())) if provisioner else []
+    causes = (
+        invalid_for_each_error("provisioner", provisioner, label_key_errors(provisioner.lower())) if provisioner else []
+    )
     if not provisioner:
         causes.append(required("provisioner"))
     causes += validate_parameters(storageclass.get("parameters", {}))
-    causes += one_of("reclaimPolicy", storageclass["reclaimPolicy"], ("Delete", "Retain"))
-    causes += one_of("volumeBindingMode", storageclass["volumeBindingMode"], ("Immediate", "WaitForFirstConsumer"))
+    causes += validate_one_of("reclaimPolicy", storageclass["reclaimPolicy"], ("Delete", "Retain"))
+    causes += validate_one_of(
+        "volumeBindingMode", storageclass["volumeBindingMode"], ("Immediate", "WaitForFirstConsumer")
+    )
     terms: list[dict[str, set[str]]] = []
     for index, term in enumerate(storageclass.get("allowedTopologies", ())):
         path = f"allowedTopologies[{index}].matchLabelExpressions"
         expressions = term.get("matchLabelExpressions", [])
-        causes += _validate_expressions(expressions, path)
+        causes += _validate_topology_terms(expressions, path)
         meant = {each.get("key", ""): set(each.get("values", ())) for each in expressions}
         if not meant or meant in terms:  # As upstream, an empty term counts as a duplicate.
             causes.append(duplicate(path, ""))
@@ -59,7 +63,7 @@ def validate_parameters(parameters: dict[str, str]) -> list[Cause]:
     return [*causes, too_long("parameters", _PARAMETERS_BYTES_MAX)] if size_bytes > _PARAMETERS_BYTES_MAX else causes
 
 
-def _validate_expressions(expressions: list[Document], path: str) -> list[Cause]:
+def _validate_topology_terms(expressions: list[Document], path: str) -> list[Cause]:
     causes, keys = [], set()
     for index, expression in enumerate(expressions):
         here, key, seen = f"{path}[{index}]", expression.get("key", ""), set()
@@ -69,14 +73,14 @@ def _validate_expressions(expressions: list[Document], path: str) -> list[Cause]
             if value in seen:
                 causes.append(duplicate(f"{here}.values[{place}]", value))
             seen.add(value)
-        causes += each_invalid(f"{here}.key", key, label_key_faults(key))
+        causes += invalid_for_each_error(f"{here}.key", key, label_key_errors(key))
         if key in keys:
             causes.append(duplicate(f"{here}.key", key))
         keys.add(key)
     return causes
 
 
-def _warn(storageclass: Document, old: Document | None) -> list[str]:
+def _collect_warnings(storageclass: Document, old: Document | None) -> list[str]:
     return [
         f"allowedTopologies[{index}].matchLabelExpressions[{place}].key: {DEPRECATED[expression['key']]}"
         for index, term in enumerate(storageclass.get("allowedTopologies", ()))
@@ -87,16 +91,16 @@ def _warn(storageclass: Document, old: Document | None) -> list[str]:
 
 def _validate_update(new: Document, old: Document) -> list[Cause]:
     fields = ("parameters", "provisioner", "reclaimPolicy", "volumeBindingMode")
-    return [cause for field in fields for cause in immutable(field, new.get(field), old.get(field))]
+    return [cause for field in fields for cause in validate_immutable(field, new.get(field), old.get(field))]
 
 
-def _name(storageclass: Document, now_s: float) -> str:
+def _name_cell(storageclass: Document, now_s: float) -> str:
     metadata = storageclass["metadata"]
     is_default = metadata.get("annotations", {}).get(DEFAULT_ANNOTATION) == "true"
     return f"{metadata['name']} (default)" if is_default else metadata["name"]
 
 
-def _cells(storageclass: Document, now_s: float) -> list[Any]:
+def _table_cells(storageclass: Document, now_s: float) -> list[Any]:
     return [
         storageclass.get("provisioner", ""),
         storageclass.get("reclaimPolicy", "Delete"),
@@ -110,16 +114,16 @@ STORAGECLASSES = Resource(
     returns_deleted=True,
     short_names=("sc",),
     columns=(
-        replace(NAME, cell=_name),
+        replace(NAME, cell=_name_cell),
         Column("Provisioner", description="Who makes the volumes."),
         Column("ReclaimPolicy", description="What becomes of them when their claims go."),
         Column("VolumeBindingMode", description="When they are bound."),
         Column("AllowVolumeExpansion", description="Whether they may grow."),
         AGE,
     ),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     validate=_validate,
-    warn=_warn,
+    warn=_collect_warnings,
     validate_update=_validate_update,
 )

@@ -1,4 +1,4 @@
-"""TokenReview: returns the user of a bearer token. Handled by `virtual_resources/userreviews`."""
+"""TokenReview: returns the user of a bearer token. Handled by `virtual_resources/authentication_reviews`."""
 
 from minik8s.api import authentication_v1
 from minik8s.control.apiserver.resource import Resource

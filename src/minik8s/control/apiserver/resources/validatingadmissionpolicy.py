@@ -7,44 +7,59 @@ from collections.abc import Sequence
 
 from minik8s.api import admissionregistration_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import label_key_faults
-from minik8s.control.apiserver.bodies.causes import duplicate, each_invalid, invalid, one_of, repeated, required
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.api.syntax.names import label_key_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    duplicate_indices,
+    invalid,
+    invalid_for_each_error,
+    required,
+    validate_one_of,
+)
 from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.rules.admission_policy_spec import (
+    PARAM_KIND,
+    PolicyExpressionValidator,
+    default_match_resources,
+    validate_policy,
+)
 from minik8s.control.apiserver.rules.conditions import validate_conditions
-from minik8s.control.apiserver.rules.policyspec import PARAM_KIND, PolicyVariables, default_match, validate_policy
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _AUDITS_MAX = 20
 _AUDIT_BYTES_MAX = 5 * 1024
 
 
-def _default(policy: Document) -> None:
+def _set_defaults(policy: Document) -> None:
     spec = policy.setdefault("spec", {})
     spec.setdefault("failurePolicy", "Fail")
     if "matchConstraints" in spec:
-        default_match(spec["matchConstraints"])
+        default_match_resources(spec["matchConstraints"])
 
 
-def _settle(policy: Document) -> Sequence[str]:
-    policy["status"] = _checked(policy, 1)
+def _set_initial_status(policy: Document) -> Sequence[str]:
+    policy["status"] = _type_checked_status(policy, 1)
     return ()
 
 
-def _on_update(new: Document, old: Document) -> None:
+def _prepare_for_update(new: Document, old: Document) -> None:
     if new.get("spec") != old.get("spec"):
-        new["status"] = new.get("status", {}) | _checked(new, old["metadata"].get("generation", 0) + 1)
+        new["status"] = new.get("status", {}) | _type_checked_status(new, old["metadata"].get("generation", 0) + 1)
 
 
-def _checked(policy: Document, generation: int) -> Document:
+def _type_checked_status(policy: Document, generation: int) -> Document:
     """Returns the status with the result of type checking. Upstream's controller adds it shortly after the write."""
     from minik8s.control.apiserver.cel import policy_type_checking
 
-    return {"observedGeneration": generation, "typeChecking": policy_type_checking.check(policy.get("spec", {}))}
+    return {
+        "observedGeneration": generation,
+        "typeChecking": policy_type_checking.type_check_policy(policy.get("spec", {})),
+    }
 
 
 def _validate(policy: Document) -> list[Cause]:
     spec = policy["spec"]
-    variables = PolicyVariables(has_params="paramKind" in spec, has_variables=bool(spec.get("variables")))
+    variables = PolicyExpressionValidator(has_params="paramKind" in spec, has_variables=bool(spec.get("variables")))
     causes = validate_policy(spec, variables, is_mutating=False)
     validations, audits = spec.get("validations", []), spec.get("auditAnnotations", [])
     if not validations and not audits:
@@ -56,21 +71,21 @@ def _validate(policy: Document) -> list[Cause]:
         causes.append(
             invalid("spec.auditAnnotations", audits, f"must not have more than {_AUDITS_MAX} auditAnnotations")
         )
-    again = repeated(audit.get("key", "") for audit in audits)
+    again = duplicate_indices(audit.get("key", "") for audit in audits)
     for index, audit in enumerate(audits):
         path = f"spec.auditAnnotations[{index}]"
-        causes += _validate_audit(audit, path, policy["metadata"].get("name", ""), variables)
+        causes += _validate_audit_annotation(audit, path, policy["metadata"].get("name", ""), variables)
         if index in again:
             causes.append(duplicate(f"{path}.key", audit.get("key", "")))
     return causes
 
 
-def _validate_rule(validation: Document, path: str, variables: PolicyVariables) -> list[Cause]:
-    causes = variables.faults(validation.get("expression", ""), f"{path}.expression", ("bool",))
+def _validate_rule(validation: Document, path: str, variables: PolicyExpressionValidator) -> list[Cause]:
+    causes = variables.expression_errors(validation.get("expression", ""), f"{path}.expression", ("bool",))
     if expression := validation.get("messageExpression", ""):
         here = f"{path}.messageExpression"
         if expression.strip():
-            causes += variables.faults(expression, here, ("string",), has_authorizer=False)
+            causes += variables.expression_errors(expression, here, ("string",), has_authorizer=False)
         else:
             causes.append(invalid(here, expression, "must be non-empty if specified"))
     if message := validation.get("message", ""):
@@ -79,20 +94,24 @@ def _validate_rule(validation: Document, path: str, variables: PolicyVariables) 
         elif {"\n", "\r"} & set(message.strip()):
             causes.append(invalid(f"{path}.message", message, "must not contain line breaks"))
     if "reason" in validation:
-        causes += one_of(f"{path}.reason", validation["reason"], ("Forbidden", "Invalid", "RequestEntityTooLarge"))
+        causes += validate_one_of(
+            f"{path}.reason", validation["reason"], ("Forbidden", "Invalid", "RequestEntityTooLarge")
+        )
     return causes
 
 
-def _validate_audit(audit: Document, path: str, policy: str, variables: PolicyVariables) -> list[Cause]:
+def _validate_audit_annotation(
+    audit: Document, path: str, policy: str, variables: PolicyExpressionValidator
+) -> list[Cause]:
     key = f"{policy}/{audit.get('key', '')}"
     expression = audit.get("valueExpression", "").strip()
-    causes = each_invalid(f"{path}.key", key, label_key_faults(key))
+    causes = invalid_for_each_error(f"{path}.key", key, label_key_errors(key))
     if not expression:
         return [*causes, required(f"{path}.valueExpression", "valueExpression is not specified")]
     if len(expression.encode()) > _AUDIT_BYTES_MAX:
         why = f"must not exceed {_AUDIT_BYTES_MAX} bytes in length"
         return [*causes, required(f"{path}.valueExpression", why)]
-    return causes + variables.faults(expression, f"{path}.valueExpression", ("string", "null_type"))
+    return causes + variables.expression_errors(expression, f"{path}.valueExpression", ("string", "null_type"))
 
 
 def _validate_status(new: Document, old: Document) -> list[Cause]:
@@ -116,9 +135,9 @@ VALIDATINGADMISSIONPOLICIES = Resource(
         AGE,
     ),
     cells=lambda policy, now_s: [len(policy.get("spec", {}).get("validations", ()))],
-    default=_default,
-    settle=_settle,
-    on_update=_on_update,
+    default=_set_defaults,
+    settle=_set_initial_status,
+    on_update=_prepare_for_update,
     validate=_validate,
     validate_status=_validate_status,
 )

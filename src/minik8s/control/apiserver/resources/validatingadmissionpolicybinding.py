@@ -5,9 +5,15 @@ Defines its defaults, validation and table columns.
 
 from minik8s.api import admissionregistration_v1
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import duplicate, invalid, one_of, repeated, required
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    duplicate_indices,
+    invalid,
+    required,
+    validate_one_of,
+)
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.policyspec import BINDING_COLUMNS, default_binding, validate_binding
+from minik8s.control.apiserver.rules.admission_policy_spec import BINDING_COLUMNS, default_binding, validate_binding
 
 
 def _validate(binding: Document) -> list[Cause]:
@@ -15,9 +21,9 @@ def _validate(binding: Document) -> list[Cause]:
 
 
 def _validate_actions(actions: list[str]) -> list[Cause]:
-    path, causes, again = "spec.validationActions", [], repeated(actions)
+    path, causes, again = "spec.validationActions", [], duplicate_indices(actions)
     for index, action in enumerate(actions):
-        causes += one_of(f"{path}[{index}]", action, ("Audit", "Deny", "Warn"))
+        causes += validate_one_of(f"{path}[{index}]", action, ("Audit", "Deny", "Warn"))
         if index in again:
             causes.append(duplicate(f"{path}[{index}]", action))
     if {"Deny", "Warn"} <= set(actions):

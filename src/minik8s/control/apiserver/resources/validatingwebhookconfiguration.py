@@ -13,7 +13,7 @@ from minik8s.control.apiserver.rules.webhookrule import (
 )
 
 
-def _default(configuration: Document) -> None:
+def _set_defaults(configuration: Document) -> None:
     for webhook in configuration.get("webhooks", ()):
         default_webhook(webhook)
 
@@ -23,7 +23,7 @@ VALIDATINGWEBHOOKCONFIGURATIONS = Resource(
     needs_revision=True,
     categories=("api-extensions",),
     columns=COLUMNS,
-    default=_default,
+    default=_set_defaults,
     validate_create=validate_new_configuration,
     validate_update=validate_changed_configuration,
 )

@@ -4,28 +4,34 @@ from typing import Any
 
 from minik8s.api import storage_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_subdomain_faults
-from minik8s.control.apiserver.bodies.causes import each_invalid, forbidden, immutable, required, too_long
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.api.syntax.names import dns_subdomain_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    forbidden,
+    invalid_for_each_error,
+    required,
+    too_long,
+    validate_immutable,
+)
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.drivername import driver_name_faults
-from minik8s.control.apiserver.rules.persistentsource import SOURCES
-from minik8s.control.apiserver.rules.volumemodes import validate_access_modes
+from minik8s.control.apiserver.rules.access_modes import validate_access_modes
+from minik8s.control.apiserver.rules.drivername import driver_name_errors
+from minik8s.control.apiserver.rules.persistent_volume_source import SOURCES
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _BYTES_MAX, _MESSAGE_BYTES_MAX = 256 * 1024, 1024
 _NOT_INLINE = ("claimRef", "capacity", "nodeAffinity", "storageClassName")
 
 
-def _default(attachment: Document) -> None:
+def _set_defaults(attachment: Document) -> None:
     attachment.setdefault("spec", {}).setdefault("source", {})
 
 
 def _validate(attachment: Document) -> list[Cause]:
     spec, status = attachment["spec"], attachment.get("status", {})
     attacher, node = spec.get("attacher", ""), spec.get("nodeName", "")
-    causes = driver_name_faults(attacher, "spec.attacher") if attacher else [required("spec.attacher")]
+    causes = driver_name_errors(attacher, "spec.attacher") if attacher else [required("spec.attacher")]
     causes += _validate_source(spec["source"], "spec.source")
-    causes += each_invalid("spec.nodeName", node, dns_subdomain_faults(node))
+    causes += invalid_for_each_error("spec.nodeName", node, dns_subdomain_errors(node))
     if sum(len(name) + len(value) for name, value in status.get("attachmentMetadata", {}).items()) > _BYTES_MAX:
         causes.append(too_long("status.attachmentMetadata", _BYTES_MAX))
     for field in ("attachError", "detachError"):
@@ -40,13 +46,13 @@ def _validate_source(source: Document, path: str) -> list[Cause]:
         wrong = required if name is None else forbidden
         return [wrong(path, "must specify exactly one of inlineVolumeSpec and persistentVolumeName")]
     if volume is not None:
-        return _validate_inline(volume, f"{path}.inlineVolumeSpec")
+        return _validate_inline_volume(volume, f"{path}.inlineVolumeSpec")
     here = f"{path}.persistentVolumeName"
     causes = [] if name else [required(here, "must specify non empty persistentVolumeName")]
-    return causes + each_invalid(here, name, dns_subdomain_faults(name or ""))
+    return causes + invalid_for_each_error(here, name, dns_subdomain_errors(name or ""))
 
 
-def _validate_inline(volume: Document, path: str) -> list[Cause]:
+def _validate_inline_volume(volume: Document, path: str) -> list[Cause]:
     """Returns errors for an inline volume that was migrated to a CSI driver.
 
     It must have neither capacity nor claimRef.
@@ -63,10 +69,10 @@ def _validate_inline(volume: Document, path: str) -> list[Cause]:
 
 
 def _validate_update(new: Document, old: Document) -> list[Cause]:
-    return immutable("spec", new["spec"], old.get("spec"))
+    return validate_immutable("spec", new["spec"], old.get("spec"))
 
 
-def _cells(attachment: Document, now_s: float) -> list[Any]:
+def _table_cells(attachment: Document, now_s: float) -> list[Any]:
     spec = attachment.get("spec", {})
     return [
         spec.get("attacher", ""),
@@ -89,8 +95,8 @@ VOLUMEATTACHMENTS = Resource(
         Column("Attached", "boolean", description="Whether it is."),
         AGE,
     ),
-    cells=_cells,
-    default=_default,
+    cells=_table_cells,
+    default=_set_defaults,
     first_status={"attached": False},
     validate=_validate,
     validate_update=_validate_update,

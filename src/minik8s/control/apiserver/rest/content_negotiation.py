@@ -51,7 +51,7 @@ class ResponseFormat(msgspec.Struct, frozen=True):
 
 
 @functools.lru_cache(256)
-def check_produced(accept: str) -> None:
+def check_acceptable(accept: str) -> None:
     """Raises StatusError NotAcceptable if a client accepts none of the formats of built-in kinds.
 
     As upstream's router, which checks this first, and treats `application/*` as a format of its own.
@@ -67,7 +67,7 @@ def negotiate(accept: str, *, is_watch: bool = False, has_table: bool = True) ->
 
     Protobuf is never used: Go's clients, which prefer it, also accept JSON. As upstream, a watch is never YAML.
     """
-    for kind, parameters in clauses(accept):
+    for kind, parameters in parse_accept_header(accept):
         form = parameters.get("as", "")
         is_yaml = kind in _YAML_TYPES
         if kind not in _JSON_RANGES and not is_yaml:
@@ -84,15 +84,15 @@ def negotiate(accept: str, *, is_watch: bool = False, has_table: bool = True) ->
     raise StatusError("NotAcceptable", f"only the following media types are accepted: {accepted}")
 
 
-def check_include(shape: ResponseFormat, request: Request) -> None:
-    """Raises StatusError BadRequest for a table request with an invalid `includeObject` parameter."""
+def check_include_object(shape: ResponseFormat, request: Request) -> None:
+    """Raises StatusError InvalidCsr for a table request with an invalid `includeObject` parameter."""
     include = request.query.get("includeObject", "")
     if shape.form == TABLE and include not in ("", "Metadata", "Object", "None"):
         why = f"includeObject: Invalid value: \"{include}\": must be 'Metadata', 'Object', 'None', or empty"
         raise errors.bad_request(f"Unable to convert to Table as requested: {why}")
 
 
-def negotiate_failure(accept: str) -> ResponseFormat:
+def negotiate_error_format(accept: str) -> ResponseFormat:
     """Returns the format of an error: JSON or YAML, never a table. Never raises."""
     try:
         return ResponseFormat(is_yaml=negotiate(accept).is_yaml)
@@ -100,18 +100,18 @@ def negotiate_failure(accept: str) -> ResponseFormat:
         return ResponseFormat()
 
 
-def clauses(accept: str) -> list[tuple[str, dict[str, str]]]:
+def parse_accept_header(accept: str) -> list[tuple[str, dict[str, str]]]:
     """Returns (media type, parameters) of an Accept header, sorted by quality, then by position."""
     parsed = []
     for clause in accept.split(",") if accept else [""]:
         kind, *rest = (part.strip() for part in clause.split(";"))
         parameters = dict(part.split("=", 1) for part in rest if "=" in part)
-        parsed.append((_quality(parameters.get("q", "1")), kind.lower(), parameters))
+        parsed.append((_parse_quality(parameters.get("q", "1")), kind.lower(), parameters))
     parsed.sort(key=lambda each: -each[0])
     return [(kind, parameters) for _, kind, parameters in parsed]
 
 
-def _quality(text: str) -> float:
+def _parse_quality(text: str) -> float:
     try:
         return float(text)
     except ValueError:
@@ -125,13 +125,13 @@ def to_yaml(body: bytes) -> bytes:
     return yaml.dump(_decode(body), Dumper=yaml.CSafeDumper, default_flow_style=False, allow_unicode=True).encode()
 
 
-def accepts(accept: str, *parameters: str) -> bool:
-    """Whether one clause of a header has all of `parameters`: `accepts(h, "g=apidiscovery.k8s.io", "v=v2")`."""
+def accepts_parameters(accept: str, *parameters: str) -> bool:
+    """Whether one clause of a header has all `parameters`, such as `("g=apidiscovery.k8s.io", "v=v2")`."""
     clauses = [{part.strip() for part in clause.split(";")} for clause in accept.split(",")]
     return any(clause.issuperset(parameters) for clause in clauses)
 
 
-def render(shape: ResponseFormat, resource: Resource, request: Request, body: bytes, now_s: float) -> bytes:
+def render_response(shape: ResponseFormat, resource: Resource, request: Request, body: bytes, now_s: float) -> bytes:
     """Returns an object or list in the requested format."""
     if not shape.form:
         return body
@@ -140,17 +140,21 @@ def render(shape: ResponseFormat, resource: Resource, request: Request, body: by
     is_list = kind == f"{resource.kind}List"
     if shape.form == (PARTIAL if is_list else PARTIAL_LIST) and (is_list or kind == resource.kind):
         what = "a list" if is_list else "not a list"
-        message = f"you requested {shape.form}, but the requested object is {what} ({_go_name(resource, str(kind))})"
+        message = (
+            f"you requested {shape.form}, but the requested object is {what} ({_go_type_name(resource, str(kind))})"
+        )
         raise StatusError("NotAcceptable", message)
     if is_list:
-        return _encode(_list_shaped(shape, resource, request, document, now_s))
+        return _encode(_list_in_requested_format(shape, resource, request, document, now_s))
     if kind == SCALES.kind:
         resource = SCALES
     elif kind != resource.kind:
         return body  # A Status.
     if shape.form == TABLE:
-        return _encode(_table(shape, resource, request, [document], {"resourceVersion": _revision(document)}, now_s))
-    return _encode(printers.partial(resource, document, shape.api_version))
+        return _encode(
+            _build_table(shape, resource, request, [document], {"resourceVersion": _resource_version(document)}, now_s)
+        )
+    return _encode(printers.partial_object_metadata(resource, document, shape.api_version))
 
 
 def event_renderer(
@@ -168,47 +172,49 @@ def event_renderer(
     def line(event: WatchEvent) -> bytes:
         nonlocal has_columns
         if not shape.form or event.type == "ERROR":
-            return _line(event, event.object)
+            return _watch_event_line(event, event.object)
         columns = has_columns and shape.form == TABLE
         has_columns = has_columns and event.type == "BOOKMARK"
         return lines.get(
-            event, (f"{shape.form}/{shape.version}", include, columns), lambda: _line(event, shaped(event, columns))
+            event,
+            (f"{shape.form}/{shape.version}", include, columns),
+            lambda: _watch_event_line(event, shaped(event, columns)),
         )
 
     def shaped(event: WatchEvent, columns: bool) -> bytes:
         document = _decode(event.object)
         if shape.form != TABLE:
-            return _encode(printers.partial(resource, document, shape.api_version))
-        metadata = {"resourceVersion": _revision(document)}
+            return _encode(printers.partial_object_metadata(resource, document, shape.api_version))
+        metadata = {"resourceVersion": _resource_version(document)}
         if event.type != "BOOKMARK":
-            return _encode(_table(shape, resource, request, [document], metadata, now_s(), columns=columns))
-        table = _table(shape, resource, request, [], metadata, now_s(), columns=columns)
+            return _encode(_build_table(shape, resource, request, [document], metadata, now_s(), columns=columns))
+        table = _build_table(shape, resource, request, [], metadata, now_s(), columns=columns)
         # A bookmark has only metadata, which tells clients where the initial events end.
-        row = {"cells": [""] * len(resource.columns), "object": printers.partial(resource, document)}
+        row = {"cells": [""] * len(resource.columns), "object": printers.partial_object_metadata(resource, document)}
         return _encode(table | {"rows": [row]})
 
     return line
 
 
-def _go_name(resource: Resource, kind: str) -> str:
+def _go_type_name(resource: Resource, kind: str) -> str:
     return (
         "*unstructured.Unstructured" if resource.custom else f"*{(resource.group or 'core').partition('.')[0]}.{kind}"
     )
 
 
-def _line(event: WatchEvent, body: bytes) -> bytes:
+def _watch_event_line(event: WatchEvent, body: bytes) -> bytes:
     return b'{"type":"%b","object":%b}\n' % (event.type.encode(), body)
 
 
-def _list_shaped(
+def _list_in_requested_format(
     shape: ResponseFormat, resource: Resource, request: Request, document: Document, now_s: float
 ) -> Document:
     if shape.form == TABLE:
-        return _table(shape, resource, request, document["items"], document["metadata"], now_s)
-    return printers.partial_list(resource, document["items"], document["metadata"], shape.api_version)
+        return _build_table(shape, resource, request, document["items"], document["metadata"], now_s)
+    return printers.partial_metadata_list(resource, document["items"], document["metadata"], shape.api_version)
 
 
-def _table(
+def _build_table(
     shape: ResponseFormat,
     resource: Resource,
     request: Request,
@@ -219,12 +225,12 @@ def _table(
     columns: bool = True,
 ) -> Document:
     include = request.query.get("includeObject") or "Metadata"
-    table = printers.table(
+    table = printers.build_table(
         resource, documents, now_s=now_s, include_object=include, list_meta=metadata, columns=columns
     )
     return table if shape.version == "v1" else table | {"apiVersion": shape.api_version}
 
 
-def _revision(document: Document) -> str:
+def _resource_version(document: Document) -> str:
     revision: str = document.get("metadata", {}).get("resourceVersion", "")
     return revision

@@ -16,7 +16,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver.fairness.priority_and_fairness import FairQueueing
 from minik8s.control.apiserver.fairness.priority_level import QueuedRequest
-from minik8s.control.apiserver.request.authorization import Attributes, of_request
+from minik8s.control.apiserver.request.authorization import Attributes, attributes_from_request
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.request_lifecycle import is_long_running
 from minik8s.control.apiserver.rest import routes
@@ -24,7 +24,7 @@ from minik8s.control.apiserver.rest import routes
 _HELD_BYTES_MAX = 64 * 1024  # buffered for a queued request; then reading from the socket pauses
 
 
-class DeferredConnection(asyncio.Protocol):
+class DeferredParsingProtocol(asyncio.Protocol):
     """Holds back the bytes of queued requests, as an asyncio protocol between a transport and `inside` (HTTP)."""
 
     def __init__(self, inside: asyncio.Protocol, gate: FairQueueing) -> None:
@@ -39,7 +39,7 @@ class DeferredConnection(asyncio.Protocol):
         self._ticket: QueuedRequest | None = None
         self._timer: asyncio.TimerHandle | None = None
 
-    def asked(self, user: User) -> QueuedRequest | None:
+    def on_request_parsed(self, user: User) -> QueuedRequest | None:
         """Records the user of the request that was just parsed. Returns its ticket, if it was queued."""
         self._is_shared = self._is_shared or (self._user is not None and user.name != self._user.name)
         self._user = user
@@ -48,10 +48,10 @@ class DeferredConnection(asyncio.Protocol):
         self._stop_timer()
         return self._ticket
 
-    def answered(self, *, is_read: bool) -> None:
+    def on_response_sent(self, *, is_read: bool) -> None:
         """Records that a response was sent. If the request was read to its end, the next bytes are another request."""
         if not self._held:
-            self._let_go()
+            self._cancel_queued_request()
             self._is_open = not is_read
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -62,13 +62,13 @@ class DeferredConnection(asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self._transport = None
         self._held.clear()
-        self._let_go()
+        self._cancel_queued_request()
         self._inside.connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
         if self._held:
-            self._hold(data)
-        elif self._is_open or self._is_shared or not self._gate.is_busy or not self._knock(data):
+            self._buffer_data(data)
+        elif self._is_open or self._is_shared or not self._gate.is_busy or not self._enqueue_if_busy(data):
             self._is_open = True
             self._inside.data_received(data)
 
@@ -81,26 +81,28 @@ class DeferredConnection(asyncio.Protocol):
     def resume_writing(self) -> None:
         self._inside.resume_writing()
 
-    def _knock(self, data: bytes) -> bool:
+    def _enqueue_if_busy(self, data: bytes) -> bool:
         """Queues a request if necessary. Returns whether it must wait."""
-        parsed = _intent(self._user, data) if self._user else None
+        parsed = _parse_request_attributes(self._user, data) if self._user else None
         if parsed is None:
             return False
         intent, request = parsed
         if is_long_running(request) and intent.verb != "watch":
             return False
-        self._hold(data)
-        self._ticket = self._gate.enqueue_unread(self._gate.flow_of(intent), intent, request, self._enter)
-        self._timer = asyncio.get_running_loop().call_later(self._gate.wait_s, self._time_out)
+        self._buffer_data(data)
+        self._ticket = self._gate.enqueue_unparsed(
+            self._gate.flow_for_request(intent), intent, request, self._forward_buffered_data
+        )
+        self._timer = asyncio.get_running_loop().call_later(self._gate.wait_s, self._on_queue_timeout)
         return True
 
-    def _hold(self, data: bytes) -> None:
+    def _buffer_data(self, data: bytes) -> None:
         self._held.append(data)
         self._held_bytes += len(data)
         if self._held_bytes > _HELD_BYTES_MAX and self._transport:
             self._transport.pause_reading()
 
-    def _enter(self) -> None:
+    def _forward_buffered_data(self) -> None:
         """Passes the bytes of a request on to the HTTP protocol."""
         if not self._held:
             return
@@ -110,7 +112,7 @@ class DeferredConnection(asyncio.Protocol):
         self._held_bytes, self._is_open = 0, True
         self._inside.data_received(data)
 
-    def _time_out(self) -> None:
+    def _on_queue_timeout(self) -> None:
         """Handles a request that was queued for too long, by passing it on to be rejected.
 
         If the bytes were not a request, its seat is freed.
@@ -118,15 +120,15 @@ class DeferredConnection(asyncio.Protocol):
         assert self._ticket
         self._timer = None
         if self._held and not self._ticket.refusal:
-            self._gate.give_up(self._ticket)
-            self._enter()
+            self._gate.reject_timed_out(self._ticket)
+            self._forward_buffered_data()
         else:
-            self._let_go()
+            self._cancel_queued_request()
 
-    def _let_go(self) -> None:
+    def _cancel_queued_request(self) -> None:
         self._stop_timer()
         if self._ticket:
-            self._gate.forget(self._ticket)
+            self._gate.cancel_queued(self._ticket)
             self._ticket = None
 
     def _stop_timer(self) -> None:
@@ -135,13 +137,13 @@ class DeferredConnection(asyncio.Protocol):
             self._timer = None
 
 
-def deferred_connection_of(http: web.Request) -> DeferredConnection | None:
-    """Returns the DeferredConnection of a request, or None if requests are not delayed."""
+def deferred_connection_of(http: web.Request) -> DeferredParsingProtocol | None:
+    """Returns the DeferredParsingProtocol of a request, or None if requests are not delayed."""
     deferred = http.transport.get_protocol() if http.transport else None
-    return deferred if isinstance(deferred, DeferredConnection) else None
+    return deferred if isinstance(deferred, DeferredParsingProtocol) else None
 
 
-def _intent(user: User, data: bytes) -> tuple[Attributes, Request | None] | None:
+def _parse_request_attributes(user: User, data: bytes) -> tuple[Attributes, Request | None] | None:
     """Parses the first line of a request into its attributes. Returns None if the headers are incomplete or invalid."""
     first, _, rest = data.partition(b"\r\n")
     words = first.decode("latin-1").split(" ")
@@ -152,4 +154,6 @@ def _intent(user: User, data: bytes) -> tuple[Attributes, Request | None] | None
         request = routes.parse(method, unquote(path), dict(parse_qsl(query, keep_blank_values=True)) if query else {})
     except (StatusError, ValueError):
         return None
-    return (of_request(user, request) if request else Attributes(user, method.lower(), path=unquote(path))), request
+    return (
+        attributes_from_request(user, request) if request else Attributes(user, method.lower(), path=unquote(path))
+    ), request

@@ -1,7 +1,7 @@
 """Builds the discovery documents (API groups, versions and resources) from the list of served resources. Pure.
 
-`aggregated` builds the two documents that kubectl 1.27 and later request. The older format has a document for each
-group and version, which is also used by scripts and by `kubectl auth can-i` and `drain`.
+`aggregated_discovery` builds the two documents that kubectl 1.27 and later request. The older format has a document for
+each group and version, which is also used by scripts and by `kubectl auth can-i` and `drain`.
 """
 
 import base64
@@ -9,7 +9,7 @@ import hashlib
 from collections.abc import Iterable, Sequence
 
 from minik8s.control.apiserver import version_conversion
-from minik8s.control.apiserver.request.endpoints_and_verbs import SUBRESOURCES, verbs_of
+from minik8s.control.apiserver.request.endpoints_and_verbs import SUBRESOURCES, supported_verbs
 from minik8s.control.apiserver.resource import Document, Resource
 
 # Kinds whose storageVersionHash upstream computes from an older version.
@@ -18,9 +18,9 @@ _STORED_AS_V1BETA1 = frozenset(
 )
 
 
-def aggregated(resources: Sequence[Resource], path: str, version: str) -> Document:
+def aggregated_discovery(resources: Sequence[Resource], path: str, version: str) -> Document:
     """Returns the APIGroupDiscoveryList for `/api` or `/apis`, in version v2 or v2beta1."""
-    groups = [""] if path == "/api" else _groups(resources)
+    groups = [""] if path == "/api" else _group_names(resources)
     return {
         "kind": "APIGroupDiscoveryList",
         "apiVersion": f"apidiscovery.k8s.io/{version}",
@@ -29,38 +29,38 @@ def aggregated(resources: Sequence[Resource], path: str, version: str) -> Docume
     }
 
 
-def documents(resources: Sequence[Resource]) -> dict[str, Document]:
+def legacy_documents(resources: Sequence[Resource]) -> dict[str, Document]:
     """Returns the documents of the older format by path: `/api`, `/apis`, `/api/v1`, `/apis/apps`, …"""
     by_path: dict[str, Document] = {
-        "/api": {"kind": "APIVersions", "versions": _versions(resources, ""), "serverAddressByClientCIDRs": []},
+        "/api": {"kind": "APIVersions", "versions": _group_versions(resources, ""), "serverAddressByClientCIDRs": []},
         "/apis": {
             "kind": "APIGroupList",
             "apiVersion": "v1",
-            "groups": [_group(resources, group) for group in _groups(resources)],
+            "groups": [_api_group_document(resources, group) for group in _group_names(resources)],
         },
     }
-    for group in _groups(resources):
-        by_path[f"/apis/{group}"] = {"kind": "APIGroup", "apiVersion": "v1", **_group(resources, group)}
+    for group in _group_names(resources):
+        by_path[f"/apis/{group}"] = {"kind": "APIGroup", "apiVersion": "v1", **_api_group_document(resources, group)}
     for resource in resources:
-        by_path.setdefault(group_path(resource), _resource_list(resources, resource))
+        by_path.setdefault(group_version_path(resource), _resource_list(resources, resource))
     return by_path
 
 
-def group_path(resource: Resource) -> str:
+def group_version_path(resource: Resource) -> str:
     """Returns the path of a group and version: `/api/v1`, `/apis/apps/v1`."""
     return f"/apis/{resource.group}/{resource.version}" if resource.group else f"/api/{resource.version}"
 
 
-def _groups(resources: Iterable[Resource]) -> list[str]:
+def _group_names(resources: Iterable[Resource]) -> list[str]:
     """Returns the names of API groups in the order of their first resource, without the core group."""
     return list(dict.fromkeys(resource.group for resource in resources if resource.group))
 
 
-def _versions(resources: Iterable[Resource], group: str) -> list[str]:
+def _group_versions(resources: Iterable[Resource], group: str) -> list[str]:
     return list(dict.fromkeys(resource.version for resource in resources if resource.group == group))
 
 
-def _members(resources: Iterable[Resource], group: str, version: str) -> list[Resource]:
+def _resources_in_version(resources: Iterable[Resource], group: str, version: str) -> list[Resource]:
     members = [item for item in resources if (item.group, item.version) == (group, version)]
     return sorted(members, key=lambda item: item.plural)
 
@@ -69,10 +69,10 @@ def _aggregated_group(resources: Sequence[Resource], group: str) -> Document:
     versions = [
         {
             "version": version,
-            "resources": [_aggregated_resource(item) for item in _members(resources, group, version)],
+            "resources": [_aggregated_resource(item) for item in _resources_in_version(resources, group, version)],
             "freshness": "Current",
         }
-        for version in _versions(resources, group)
+        for version in _group_versions(resources, group)
     ]
     return {"metadata": {"name": group} if group else {}, "versions": versions}
 
@@ -83,9 +83,9 @@ def _aggregated_resource(resource: Resource) -> Document:
         "responseKind": {"group": resource.group, "version": resource.version, "kind": resource.kind},
         "scope": "Namespaced" if resource.namespaced else "Cluster",
         "singularResource": resource.singular_name,
-        "verbs": verbs_of(resource),
+        "verbs": supported_verbs(resource),
     }
-    document |= _names(resource)
+    document |= _short_names_and_categories(resource)
     if resource.subresources:
         document["subresources"] = [_aggregated_subresource(resource, name) for name in resource.subresources]
     return document
@@ -101,31 +101,33 @@ def _aggregated_subresource(resource: Resource, name: str) -> Document:
     }
 
 
-def _group(resources: Sequence[Resource], group: str) -> Document:
-    versions = [{"groupVersion": f"{group}/{version}", "version": version} for version in _versions(resources, group)]
+def _api_group_document(resources: Sequence[Resource], group: str) -> Document:
+    versions = [
+        {"groupVersion": f"{group}/{version}", "version": version} for version in _group_versions(resources, group)
+    ]
     return {"name": group, "versions": versions, "preferredVersion": versions[0]}
 
 
 def _resource_list(resources: Sequence[Resource], of: Resource) -> Document:
     entries: list[Document] = []
-    for resource in _members(resources, of.group, of.version):
+    for resource in _resources_in_version(resources, of.group, of.version):
         entries.append(
             {
                 "name": resource.plural,
                 "singularName": resource.singular_name,
                 "namespaced": resource.namespaced,
                 "kind": resource.kind,
-                "verbs": verbs_of(resource),
-                **_names(resource),
-                **_storage_version(resource),
+                "verbs": supported_verbs(resource),
+                **_short_names_and_categories(resource),
+                **_storage_version_hash(resource),
             }
         )
-        entries += [_subresource(resource, name) for name in resource.subresources]
+        entries += [_subresource_entry(resource, name) for name in resource.subresources]
     type_meta = {"apiVersion": "v1"} if of.group else {}  # As upstream: the core group has no apiVersion here.
     return {"kind": "APIResourceList", **type_meta, "groupVersion": of.api_version, "resources": entries}
 
 
-def _subresource(resource: Resource, name: str) -> Document:
+def _subresource_entry(resource: Resource, name: str) -> Document:
     verbs, response_kind = SUBRESOURCES[name]
     entry: Document = {"name": f"{resource.plural}/{name}", "singularName": "", "namespaced": resource.namespaced}
     if response_kind:
@@ -136,7 +138,7 @@ def _subresource(resource: Resource, name: str) -> Document:
     }
 
 
-def _storage_version(resource: Resource) -> Document:
+def _storage_version_hash(resource: Resource) -> Document:
     """Returns the storageVersionHash, which changes with the storage version.
 
     As upstream; used by storage migrators.
@@ -149,6 +151,6 @@ def _storage_version(resource: Resource) -> Document:
     return {"storageVersionHash": base64.b64encode(digest).decode()}
 
 
-def _names(resource: Resource) -> Document:
+def _short_names_and_categories(resource: Resource) -> Document:
     names = {"shortNames": list(resource.short_names), "categories": list(resource.categories)}
     return {key: value for key, value in names.items() if value}

@@ -21,29 +21,29 @@ from prometheus_client import CollectorRegistry
 
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
-from minik8s.api.fault_injection.fault_files import FaultDirectory
+from minik8s.api.fault_injection.fault_files import ActiveFaultsDirectory
 from minik8s.api.fault_injection.faults import PASSED_ON
 from minik8s.api.request import JSON, Request, WatchEvent
+from minik8s.control.apiserver.aggregation.aggregated_discovery import empty_resource_list
 from minik8s.control.apiserver.aggregation.aggregator import (
+    AggregatedApi,
     Aggregator,
     BackendNotRunning,
     BackendUnavailable,
-    RemoteApi,
 )
-from minik8s.control.apiserver.aggregation.remotes import nothing_served
-from minik8s.control.apiserver.audit.event import Origin
+from minik8s.control.apiserver.audit.event import RequestOrigin
 from minik8s.control.apiserver.authn.authenticator import Authenticator
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
 from minik8s.control.apiserver.bodies import protobuf
 from minik8s.control.apiserver.fairness.priority_level import Flow
-from minik8s.control.apiserver.faults.handler import ConnectionCut, FaultyHandler
+from minik8s.control.apiserver.faults.handler import DropConnection, FaultInjectingHandler
 from minik8s.control.apiserver.faults.stale_reads import StaleWatcher
-from minik8s.control.apiserver.faults.watcher import FaultyWatcher
-from minik8s.control.apiserver.handler import Api, Handler
+from minik8s.control.apiserver.faults.watcher import FaultInjectingWatcher
+from minik8s.control.apiserver.handler import KubernetesApi, UserRequestHandler
 from minik8s.control.apiserver.metrics import Metrics
-from minik8s.control.apiserver.reads.converted import ConvertedWatcher
+from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher
-from minik8s.control.apiserver.request.authorization import Attributes, of_request
+from minik8s.control.apiserver.request.authorization import Attributes, attributes_from_request
 from minik8s.control.apiserver.request.users import ANONYMOUS, SERVER, User
 from minik8s.control.apiserver.request_lifecycle import RequestContext, RequestLifecycle
 from minik8s.control.apiserver.rest import (
@@ -55,15 +55,19 @@ from minik8s.control.apiserver.rest import (
     zpages,
 )
 from minik8s.control.apiserver.rest.deferred_parsing import deferred_connection_of
-from minik8s.control.apiserver.rest.documents import Documents
+from minik8s.control.apiserver.rest.discovery_documents import DiscoveryDocuments
 from minik8s.control.apiserver.rest.logs import check_log_options, open_log
-from minik8s.control.apiserver.rest.non_resource_paths import NonResourcePaths
-from minik8s.control.apiserver.rest.proxy_backends import Proxies
+from minik8s.control.apiserver.rest.non_resource_paths import NonResourceHandler
+from minik8s.control.apiserver.rest.proxy_backends import ProxyBackends
 from minik8s.control.apiserver.rest.watch_event_cache import WatchEventCache
-from minik8s.control.apiserver.streams.forwarding import body_of, forwarded_request, passed_back
-from minik8s.control.apiserver.streams.gateway import SUBRESOURCES, Gateway
-from minik8s.control.apiserver.streams.kubelets import Kubelets
-from minik8s.control.apiserver.streams.subprotocols import upgrade_of
+from minik8s.control.apiserver.streams.forwarded_headers import (
+    forwarded_request,
+    forwarded_response_headers,
+    request_body_stream,
+)
+from minik8s.control.apiserver.streams.kubelet_lookup import KubeletTls
+from minik8s.control.apiserver.streams.kubelet_stream_proxy import SUBRESOURCES, KubeletStreamProxy
+from minik8s.control.apiserver.streams.subprotocols import upgrade_protocol
 from minik8s.control.apiserver.streams.upgrade_relay import relay_upgraded
 from minik8s.kit.data import ids
 from minik8s.kit.process import health
@@ -79,29 +83,29 @@ _EXCHANGE = web.RequestKey("exchange", RequestContext)
 _FLOW = web.RequestKey("flow", Flow)
 
 
-class RestComponents(msgspec.Struct, frozen=True):
+class RestDependencies(msgspec.Struct, frozen=True):
     """The components of the API server that the REST API uses."""
 
-    api: Api
+    api: KubernetesApi
     authenticator: Authenticator
     calls: RequestLifecycle
-    documents: Documents
+    documents: DiscoveryDocuments
     aggregator: Aggregator
-    kubelets: Kubelets
-    gateway: Gateway
-    proxies: Proxies
+    kubelets: KubeletTls
+    gateway: KubeletStreamProxy
+    proxies: ProxyBackends
     metrics: Metrics
     checks: Mapping[str, health.Check]
     registry: CollectorRegistry
-    facts: zpages.ServerFacts  # of this process
-    faults: FaultDirectory | None = None  # faults to inject into requests
+    facts: zpages.ServerProcessInfo  # of this process
+    faults: ActiveFaultsDirectory | None = None  # faults to inject into requests
 
 
-def application(parts: RestComponents, *, clock: Clock, rng: random.Random) -> web.Application:
+def make_application(parts: RestDependencies, *, clock: Clock, rng: random.Random) -> web.Application:
     """Returns the aiohttp application of the REST API."""
     face = _RestHandlers(parts, clock, rng)
-    app = web.Application(client_max_size=BODY_BYTES_MAX, middlewares=[face.frame])
-    app.on_response_prepare.append(_report_start)
+    app = web.Application(client_max_size=BODY_BYTES_MAX, middlewares=[face.response_middleware])
+    app.on_response_prepare.append(_record_response_start)
     app.router.add_route("*", "/{path:.*}", face.serve)
     return app
 
@@ -109,17 +113,17 @@ def application(parts: RestComponents, *, clock: Clock, rng: random.Random) -> w
 class _RestHandlers:
     """The request handlers of the REST API."""
 
-    def __init__(self, parts: RestComponents, clock: Clock, rng: random.Random) -> None:
+    def __init__(self, parts: RestDependencies, clock: Clock, rng: random.Random) -> None:
         self._parts = parts
         self._clock = clock
-        self._pages = NonResourcePaths(
+        self._pages = NonResourceHandler(
             parts.documents, parts.checks, parts.registry, parts.facts, fairness=parts.calls.fairness, clock=clock
         )
         self._rng = rng
         self._lines = WatchEventCache()
 
     @web.middleware
-    async def frame(
+    async def response_middleware(
         self, request: web.Request, handler: Callable[[web.Request], Awaitable[web.StreamResponse]]
     ) -> web.StreamResponse:
         """Converts errors to Status responses, and adds the headers that every response has."""
@@ -131,21 +135,23 @@ class _RestHandlers:
         try:
             response = await handler(http)
         except StatusError as error:
-            response = responses.failure(http, self._located(error, http.path))
+            response = responses.error_response(http, self._error_for_path(error, http.path))
         except web.HTTPRequestEntityTooLarge:
             message = f"Request entity too large: limit is {BODY_BYTES_MAX}"
-            response = responses.failure(http, StatusError("RequestEntityTooLarge", message))
+            response = responses.error_response(http, StatusError("RequestEntityTooLarge", message))
         except web.HTTPException as error:
-            response = responses.failure(http, StatusError("", error.reason, code=error.status))
-        except ConnectionCut as error:
-            _break_off(http, error)
+            response = responses.error_response(http, StatusError("", error.reason, code=error.status))
+        except DropConnection as error:
+            _abort_connection(http, error)
             response = web.Response()  # not sent: the connection is closed
         except Exception as error:  # a bug: the client gets a Status, and the log has the traceback
             log.error("request failed", method=http.method, path=http.path, exc_info=True)
-            response = responses.failure(http, errors.internal(f"{type(error).__name__}, see the apiserver's log"))
+            response = responses.error_response(
+                http, errors.internal(f"{type(error).__name__}, see the apiserver's log")
+            )
         finally:
             if deferred:
-                deferred.answered(is_read=http.content.is_eof())
+                deferred.on_response_sent(is_read=http.content.is_eof())
         http.pop(_EXCHANGE, None)  # The request has been logged and counted.
         if not response.prepared:
             self._add_headers(http, response)
@@ -153,23 +159,25 @@ class _RestHandlers:
 
     async def serve(self, http: web.Request) -> web.StreamResponse:
         """Handles a request for any path."""
-        origin, audit_id = _origin(http), http[_AUDIT_ID]
+        origin, audit_id = _request_origin(http), http[_AUDIT_ID]
         # As in Go, the first value of a repeated parameter counts.
         query = {name: http.query[name] for name in http.query} if http.query_string else {}
         request = routes.parse(http.method, http.path, query)
         try:
-            user = await self._user(http)
+            user = await self._authenticate(http)
         except StatusError as error:
-            self._parts.calls.refused(_intent(ANONYMOUS, http, request), origin, audit_id, error)
+            self._parts.calls.audit_failed_authentication(
+                _authorization_attributes(ANONYMOUS, http, request), origin, audit_id, error
+            )
             raise
-        intent = _intent(user, http, request)
-        remote = self._remote(http.path)
-        is_stream = remote is not None and upgrade_of(http.headers) != ""
+        intent = _authorization_attributes(user, http, request)
+        remote = self._find_extension_server(http.path)
+        is_stream = remote is not None and upgrade_protocol(http.headers) != ""
         calls = self._parts.calls
-        if flow := calls.flow_of(intent, request):
+        if flow := calls.flow_for_request(intent, request):
             http[_FLOW] = flow
         deferred = deferred_connection_of(http)
-        ticket = deferred.asked(user) if deferred else None
+        ticket = deferred.on_request_parsed(user) if deferred else None
         async with calls.serving(
             intent,
             request,
@@ -184,48 +192,52 @@ class _RestHandlers:
             response: web.StreamResponse
             if remote:
                 await self._parts.api.authorize(intent, exchange.annotations)
-                response = await self._pass_on(http, user, remote, exchange)
+                response = await self._proxy_to_extension_server(http, user, remote, exchange)
             elif request is None:
-                response = await self._document(http, intent, exchange)
+                response = await self._serve_non_resource(http, intent, exchange)
             else:
-                response = await self._resource(http, user, request, exchange)
+                response = await self._serve_resource(http, user, request, exchange)
             exchange.code = response.status
         return response
 
-    async def _document(self, http: web.Request, intent: Attributes, exchange: RequestContext) -> web.Response:
+    async def _serve_non_resource(
+        self, http: web.Request, intent: Attributes, exchange: RequestContext
+    ) -> web.Response:
         """Serves non-resource paths: discovery, OpenAPI, /version, health checks and metrics."""
         await self._parts.api.authorize(intent, exchange.annotations)
-        return self._pages.answer(http)
+        return self._pages.serve(http)
 
-    def _remote(self, path: str) -> RemoteApi | None:
+    def _find_extension_server(self, path: str) -> AggregatedApi | None:
         """Returns the extension API server that serves a path, or None.
 
         Groups that are served locally take precedence.
         """
         steps = path.removeprefix("/openapi/v3").split("/", 4)
-        if len(steps) < 4 or steps[1] != "apis" or self._parts.documents.serves(f"{steps[2]}/{steps[3]}"):
+        if len(steps) < 4 or steps[1] != "apis" or self._parts.documents.serves_group_version(f"{steps[2]}/{steps[3]}"):
             return None
-        return self._parts.aggregator.find(steps[2], steps[3])
+        return self._parts.aggregator.find_remote_api(steps[2], steps[3])
 
-    async def _pass_on(
-        self, http: web.Request, user: User, remote: RemoteApi, exchange: RequestContext
+    async def _proxy_to_extension_server(
+        self, http: web.Request, user: User, remote: AggregatedApi, exchange: RequestContext
     ) -> web.StreamResponse:
         """Proxies a request to an extension API server."""
         aggregator = self._parts.aggregator
         try:
-            if protocol := upgrade_of(http.headers):
-                switching = aggregator.switch(remote, user, protocol, target=http.rel_url, **forwarded_request(http))
+            if protocol := upgrade_protocol(http.headers):
+                switching = aggregator.forward_upgrade_request(
+                    remote, user, protocol, target=http.rel_url, **forwarded_request(http)
+                )
                 return await relay_upgraded(http, exchange, switching)
-            response = await aggregator.ask(
-                remote, user, target=http.rel_url, body=body_of(http), **forwarded_request(http)
+            response = await aggregator.forward_request(
+                remote, user, target=http.rel_url, body=request_body_stream(http), **forwarded_request(http)
             )
         except BackendUnavailable as error:
             if isinstance(error, BackendNotRunning) and http.path == remote.path:
-                return web.json_response(nothing_served(remote.group, remote.version))
+                return web.json_response(empty_resource_list(remote.group, remote.version))
             return web.Response(status=error.code, text=f"{error}\n", headers={"X-Content-Type-Options": "nosniff"})
-        return await self._relay(http, response, passed_back(response.headers.items()))
+        return await self._relay_response(http, response, forwarded_response_headers(response.headers.items()))
 
-    async def _relay(
+    async def _relay_response(
         self, http: web.Request, upstream: aiohttp.ClientResponse, headers: CIMultiDict[str]
     ) -> web.StreamResponse:
         """Streams the response of another server to the client."""
@@ -238,36 +250,36 @@ class _RestHandlers:
                     await response.write(chunk)
                 await response.write_eof()
             except (ConnectionError, aiohttp.ClientError) as error:
-                _break_off(http, error)
+                _abort_connection(http, error)
         return response
 
-    async def _user(self, http: web.Request) -> User:
+    async def _authenticate(self, http: web.Request) -> User:
         """Authenticates a request.
 
         Raises StatusError Unauthorized; Forbidden if the user may not impersonate another.
         """
-        return await self._parts.authenticator.authenticate(_credentials(http))
+        return await self._parts.authenticator.authenticate(_request_credentials(http))
 
-    async def _resource(
+    async def _serve_resource(
         self, http: web.Request, user: User, request: Request, exchange: RequestContext
     ) -> web.StreamResponse:
-        handler = self._handler(user)
+        handler = self._handler_for_user(user)
         if self._parts.faults:  # Faults may be limited to a user agent.
             request = replace(request, user_agent=http.headers.get("User-Agent", ""))
-        if isinstance(handler, FaultyHandler) and request.subresource in PASSED_ON:
-            await handler.begin(request)
+        if isinstance(handler, FaultInjectingHandler) and request.subresource in PASSED_ON:
+            await handler.inject_request_faults(request)
         if request.subresource == "log":
-            return await self._log(http, user, request, exchange)
+            return await self._serve_pod_log(http, user, request, exchange)
         if request.subresource == "proxy":
-            result = await proxy_subresources.answer(
+            result = await proxy_subresources.serve_proxy_request(
                 http, user, request, exchange, self._parts.api, self._parts.proxies
             )
-            return result if isinstance(result, web.Response) else await self._relay(http, *result)
+            return result if isinstance(result, web.Response) else await self._relay_response(http, *result)
         if request.subresource in SUBRESOURCES:
             return await self._parts.gateway.serve(http, user, request, exchange)
-        shape = self._shape(http, request)
+        shape = self._negotiate_format(http, request)
         if request.verb == "watch":
-            return await self._watch(http, user, request, shape, exchange)
+            return await self._serve_watch(http, user, request, shape, exchange)
         if request.verb in ("list", "deletecollection") and not shape.form:
             request = replace(request, has_bare_items=True)
         if http.can_read_body or request.verb in ("create", "update", "patch"):
@@ -279,21 +291,21 @@ class _RestHandlers:
                 body, content_type = protobuf.to_json(body), JSON
             agent = http.headers.get("User-Agent", "")
             request = replace(request, body=body, content_type=content_type, user_agent=agent)
-            exchange.received(request)
+            exchange.record_request(request)
         response = await handler.call(request)
-        exchange.answered(response.code, response.body)
-        resource = self._parts.api.find(request.group, request.version, request.resource)
-        body = content_negotiation.render(shape, resource, request, response.body, self._clock.now_s())
-        answer = await responses.document(http, body, response.code, shape)
+        exchange.record_response(response.code, response.body)
+        resource = self._parts.api.find_resource(request.group, request.version, request.resource)
+        body = content_negotiation.render_response(shape, resource, request, response.body, self._clock.now_s())
+        answer = await responses.document_response(http, body, response.code, shape)
         for warning in response.warnings:
-            responses.warn(answer, warning)
+            responses.add_warning_header(answer, warning)
         return answer
 
-    def _handler(self, user: User) -> Handler | FaultyHandler:
+    def _handler_for_user(self, user: User) -> UserRequestHandler | FaultInjectingHandler:
         handler = self._parts.api.as_user(user)
-        return FaultyHandler(handler, self._parts.faults, user) if self._parts.faults else handler
+        return FaultInjectingHandler(handler, self._parts.faults, user) if self._parts.faults else handler
 
-    def _shape(self, http: web.Request, request: Request) -> content_negotiation.ResponseFormat:
+    def _negotiate_format(self, http: web.Request, request: Request) -> content_negotiation.ResponseFormat:
         """Returns the response format that the client wants. Raises StatusError NotAcceptable.
 
         Unknown resources are reported later, by `handler`.
@@ -303,13 +315,13 @@ class _RestHandlers:
         if resource and not resource.custom:
             if http.method == "HEAD":
                 raise errors.method_not_allowed()
-            content_negotiation.check_produced(accept)
+            content_negotiation.check_acceptable(accept)
         has_table = resource is None or resource.is_stored or "list" in resource.verbs
         shape = content_negotiation.negotiate(accept, is_watch=request.verb == "watch", has_table=has_table)
-        content_negotiation.check_include(shape, request)
+        content_negotiation.check_include_object(shape, request)
         return shape
 
-    async def _watch(
+    async def _serve_watch(
         self,
         http: web.Request,
         user: User,
@@ -317,8 +329,8 @@ class _RestHandlers:
         shape: content_negotiation.ResponseFormat,
         exchange: RequestContext,
     ) -> web.StreamResponse:
-        handler = self._handler(user)
-        resource = await handler.resolve(request)
+        handler = self._handler_for_user(user)
+        resource = await handler.authorize_and_resolve(request)
         line = content_negotiation.event_renderer(shape, resource, request, self._clock.now_s, self._lines)
         try:
             watcher = await handler.watch(request)
@@ -329,38 +341,38 @@ class _RestHandlers:
             return web.Response(body=line(responses.error_event(error)), headers={"Content-Type": shape.content_type})
         sent = self._parts.metrics.watch_events.labels(request.group, request.version, request.resource)
         try:
-            chunks = _chunks(watcher, line, sent.inc)
-            if upgrade_of(http.headers) == "websocket":
-                return await watch_over_websocket.over_websocket(
-                    http, watch_over_websocket.lines(chunks), watch_over_websocket.EVENTS, exchange.ending
+            chunks = _watch_event_chunks(watcher, line, sent.inc)
+            if upgrade_protocol(http.headers) == "websocket":
+                return await watch_over_websocket.stream_over_websocket(
+                    http, watch_over_websocket.split_lines(chunks), watch_over_websocket.EVENTS, exchange.ending
                 )
-            return await self._stream(http, shape.content_type, chunks, warning=resource.deprecation)
+            return await self._stream_chunks(http, shape.content_type, chunks, warning=resource.deprecation_warning)
         finally:
             await watcher.close()
 
-    async def _log(
+    async def _serve_pod_log(
         self, http: web.Request, user: User, request: Request, exchange: RequestContext
     ) -> web.StreamResponse:
         api = self._parts.api
-        await api.as_user(user).resolve(request)
+        await api.as_user(user).authorize_and_resolve(request)
         check_log_options(request.name, request.query)
         async with open_log(self._parts.kubelets, api.as_user(SERVER), request) as chunks:
             if chunks is None:
                 return web.Response(status=204)
-            if upgrade_of(http.headers) == "websocket":
-                return await watch_over_websocket.over_websocket(
+            if upgrade_protocol(http.headers) == "websocket":
+                return await watch_over_websocket.stream_over_websocket(
                     http, chunks, watch_over_websocket.BYTES, exchange.ending
                 )
-            return await self._stream(http, "text/plain", chunks)
+            return await self._stream_chunks(http, "text/plain", chunks)
 
-    async def _stream(
+    async def _stream_chunks(
         self, http: web.Request, content_type: str, chunks: AsyncIterator[bytes], *, warning: str = ""
     ) -> web.StreamResponse:
         """Sends a stream of chunks, until it ends or the client disconnects."""
         response = web.StreamResponse(headers={"Content-Type": content_type})
         self._add_headers(http, response)
         if warning:
-            responses.warn(response, warning)
+            responses.add_warning_header(response, warning)
         response.enable_chunked_encoding()
         try:
             await response.prepare(http)
@@ -368,7 +380,7 @@ class _RestHandlers:
                 await response.write(chunk)
             await response.write_eof()
         except (ConnectionError, aiohttp.ClientError) as error:
-            _break_off(http, error)
+            _abort_connection(http, error)
         return response
 
     def _add_headers(self, http: web.Request, answer: web.StreamResponse) -> None:
@@ -380,59 +392,59 @@ class _RestHandlers:
         if self._parts.calls.is_draining:
             answer.force_close()  # The server stops: the client must connect to another one.
 
-    def _located(self, error: StatusError, path: str) -> StatusError:
+    def _error_for_path(self, error: StatusError, path: str) -> StatusError:
         """Returns the error for a path. As upstream, an unknown path outside the built-in groups is a plain 404."""
         if error.reason == "NotFound" and not error.name and (group_version := routes.group_version(path)):
-            if not routes.own_group(path):
+            if not routes.is_builtin_group_path(path):
                 return StatusError("", "404 page not found", code=404)
-            if not self._parts.documents.serves(group_version):
+            if not self._parts.documents.serves_group_version(group_version):
                 return errors.unknown_path()
         return error
 
 
-async def _report_start(http: web.Request, answer: web.StreamResponse) -> None:
+async def _record_response_start(http: web.Request, answer: web.StreamResponse) -> None:
     """Called by aiohttp before it sends the first byte of a response."""
     # As upstream, responses have no Server header, except for those of proxied backends.
     if answer.headers.get("Server") == SERVER_SOFTWARE:
         del answer.headers["Server"]
     if exchange := http.get(_EXCHANGE):
-        exchange.started(answer.status)
+        exchange.record_response_start(answer.status)
 
 
-def _break_off(http: web.Request, error: Exception) -> None:
+def _abort_connection(http: web.Request, error: Exception) -> None:
     """Closes the connection after a failure, so that an incomplete response does not look complete."""
     log.debug("response aborted", path=http.path, error=str(error))
     if http.transport:
         http.transport.close()
 
 
-def _intent(user: User, http: web.Request, request: Request | None) -> Attributes:
-    return of_request(user, request) if request else Attributes(user, http.method.lower(), path=http.path)
+def _authorization_attributes(user: User, http: web.Request, request: Request | None) -> Attributes:
+    return attributes_from_request(user, request) if request else Attributes(user, http.method.lower(), path=http.path)
 
 
-def _origin(http: web.Request) -> Origin:
+def _request_origin(http: web.Request) -> RequestOrigin:
     """Returns the source IPs of a request. As upstream, those in X-Forwarded-For come first."""
     forwarded = [each.strip() for each in http.headers.get("X-Forwarded-For", "").split(",") if each.strip()]
     addresses = dict.fromkeys([*forwarded, http.remote or ""])
-    return Origin(http.path_qs, tuple(filter(None, addresses)), http.headers.get("User-Agent", ""))
+    return RequestOrigin(http.path_qs, tuple(filter(None, addresses)), http.headers.get("User-Agent", ""))
 
 
-def _credentials(http: web.Request) -> RequestCredentials:
+def _request_credentials(http: web.Request) -> RequestCredentials:
     connection = http.get_extra_info("ssl_object")
     return RequestCredentials(
         (connection and connection.getpeercert(binary_form=True)) or b"",
-        [(name.lower(), _text(value)) for name, value in http.headers.items()],
+        [(name.lower(), _sanitize_header(value)) for name, value in http.headers.items()],
         http.path,
     )
 
 
-def _text(value: str) -> str:
+def _sanitize_header(value: str) -> str:
     """Decodes a header, without invalid UTF-8: it may become a user name in responses and logs."""
     return value if value.isascii() else value.encode(errors="surrogateescape").decode(errors="replace")
 
 
-async def _chunks(
-    watcher: Watcher | ConvertedWatcher | StaleWatcher | FaultyWatcher,
+async def _watch_event_chunks(
+    watcher: Watcher | VersionConvertingWatcher | StaleWatcher | FaultInjectingWatcher,
     line: Callable[[WatchEvent], bytes],
     sent: Callable[[float], None],
 ) -> AsyncIterator[bytes]:

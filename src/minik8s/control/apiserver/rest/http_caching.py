@@ -1,13 +1,13 @@
 """HTTP caching of discovery and OpenAPI documents: ETag, Last-Modified and 304 Not Modified.
 
-Called by `non_resource_paths` with documents of `documents`. As kube-apiserver: OpenAPI documents have a Last-Modified
-date, discovery documents an ETag.
+Called by `non_resource_paths` with documents of `discovery_documents`. As kube-apiserver: OpenAPI documents have a
+Last-Modified date, discovery documents an ETag.
 """
 
 from collections.abc import Mapping
 from email.utils import formatdate, parsedate_to_datetime
 
-from minik8s.control.apiserver.rest.documents import ServedDocument
+from minik8s.control.apiserver.rest.discovery_documents import ServedDocument
 from minik8s.kit.time.clock import Clock
 
 _YEAR_S = 365 * 24 * 3600
@@ -20,7 +20,7 @@ class DocumentChangeTimes:
         self._clock = clock
         self._since: dict[str, tuple[str, int]] = {}  # path → (tag, seconds); one entry per document
 
-    def headers(self, path: str, document: ServedDocument, *, is_known: bool = False) -> dict[str, str]:
+    def response_headers(self, path: str, document: ServedDocument, *, is_known: bool = False) -> dict[str, str]:
         """Returns the response headers for a document, except for Content-Type.
 
         `is_known`: those of 304 Not Modified.
@@ -31,13 +31,13 @@ class DocumentChangeTimes:
         if document.cache_control:
             headers["Cache-Control"] = document.cache_control
         if document.is_dated:
-            headers["Last-Modified"] = formatdate(self._modified_s(path, document), usegmt=True)
+            headers["Last-Modified"] = formatdate(self._last_modified_s(path, document), usegmt=True)
             headers |= {} if is_known else {"Accept-Ranges": "bytes"}
         if document.is_immutable:
             headers["Expires"] = formatdate(self._clock.now_s() + _YEAR_S, usegmt=True)
         return headers
 
-    def is_known(self, path: str, document: ServedDocument, request_headers: Mapping[str, str]) -> bool:
+    def is_cached_by_client(self, path: str, document: ServedDocument, request_headers: Mapping[str, str]) -> bool:
         """Whether the request headers show that the client has the current document."""
         if document.etag and document.shows_etag and request_headers.get("If-None-Match") == document.etag:
             return True
@@ -45,11 +45,11 @@ class DocumentChangeTimes:
         if not (document.is_dated and since) or "If-None-Match" in request_headers:
             return False
         try:
-            return self._modified_s(path, document) <= parsedate_to_datetime(since).timestamp()
+            return self._last_modified_s(path, document) <= parsedate_to_datetime(since).timestamp()
         except ValueError:
             return False
 
-    def _modified_s(self, path: str, document: ServedDocument) -> int:
+    def _last_modified_s(self, path: str, document: ServedDocument) -> int:
         tag, since_s = self._since.get(path, ("", 0))
         if tag != document.etag:
             # Each change gets a later second, because Last-Modified has no fractions.

@@ -12,9 +12,15 @@ from yarl import URL
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
-from minik8s.control.apiserver.bodies.causes import forbidden, invalid
-from minik8s.control.apiserver.handler import Handler
-from minik8s.control.apiserver.streams.kubelets import CONNECT_TIMEOUT_S, Kubelets, choose_container, kubelet_of, read
+from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid
+from minik8s.control.apiserver.handler import UserRequestHandler
+from minik8s.control.apiserver.streams.kubelet_lookup import (
+    CONNECT_TIMEOUT_S,
+    KubeletTls,
+    choose_container,
+    get_core_object,
+    pod_kubelet_address,
+)
 from minik8s.kit.net.http_client import open_session
 
 _PASSED_ON = ("follow", "previous", "sinceSeconds", "sinceTime", "timestamps", "tailLines", "limitBytes")
@@ -26,7 +32,7 @@ _NUMBERS = {  # option → (least value, error message)
 
 
 def check_log_options(name: str, query: Mapping[str, str]) -> None:
-    """Validates the query parameters of a log request for pod `name`. Raises StatusError BadRequest, Invalid."""
+    """Validates the query parameters of a log request for pod `name`. Raises StatusError InvalidCsr, Invalid."""
     causes = []
     for option, (least, why) in _NUMBERS.items():
         if option not in query:
@@ -44,16 +50,16 @@ def check_log_options(name: str, query: Mapping[str, str]) -> None:
 
 @contextlib.asynccontextmanager
 async def open_log(
-    kubelets: Kubelets, handler: Handler, request: Request
+    kubelets: KubeletTls, handler: UserRequestHandler, request: Request
 ) -> AsyncIterator[AsyncIterator[bytes] | None]:
     """Opens the log of a container, and yields its chunks. Raises StatusError.
 
     Yields None if the pod is not on a node yet, which is not an error. Objects are read through `handler`, with the
     permissions of the API server itself.
     """
-    pod = await read(handler, "pods", request.name, request.namespace)
+    pod = await get_core_object(handler, "pods", request.name, request.namespace)
     container = choose_container(pod, request.query.get("container", ""))
-    place = await kubelet_of(handler, pod)
+    place = await pod_kubelet_address(handler, pod)
     if place is None:
         yield None
         return
@@ -64,7 +70,7 @@ async def open_log(
     async with open_session(timeout=timeout, auto_decompress=False) as session:
         try:
             # No redirects: they could send the client certificate to another server (CVE-2020-8559).
-            async with session.get(url, ssl=kubelets.tls(), allow_redirects=False) as response:
+            async with session.get(url, ssl=kubelets.tls_context(), allow_redirects=False) as response:
                 if response.status != 200:
                     raise _kubelet_error(response.status, await response.text())
                 yield response.content.iter_any()

@@ -16,14 +16,14 @@ import msgspec
 from lightkube.models import authentication_v1, autoscaling_v1, core_v1, meta_v1, policy_v1
 from lightkube.models.version import Info
 
-from minik8s.api.patches.merge_strategies import rule_of
+from minik8s.api.patches.merge_strategies import field_merge_rule
 from minik8s.api.request import APPLY_PATCH, JSON, JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH
-from minik8s.control.apiserver.bodies.field_types import Field, FieldType, fields_of
-from minik8s.control.apiserver.fields.topology_builtin import is_atomic, marks_of
+from minik8s.control.apiserver.bodies.field_types import Field, FieldType, fields_of_model
+from minik8s.control.apiserver.fields.topology_builtin import is_atomic, openapi_extensions
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rest import custom_schemas
-from minik8s.control.apiserver.rest.discovery import group_path
-from minik8s.control.apiserver.rest.openapi_values import DEFAULTS, VALUES
+from minik8s.control.apiserver.rest.discovery import group_version_path
+from minik8s.control.apiserver.rest.openapi_enums import DEFAULTS, VALUES
 
 VERSION = "v1.36.0"
 _META = "io.k8s.apimachinery.pkg.apis.meta.v1"
@@ -103,7 +103,7 @@ _REFERENCE = "#/components/schemas/"
 _ITEM = re.compile(r"^\* \*\*(\w+)\*\* ``[^`]*`` - (.*?)(?=^\* \*\*\w+\*\* ``|\Z)", re.MULTILINE | re.DOTALL)
 
 
-class OpenApi:
+class OpenApiDocuments:
     """The encoded OpenAPI v3 documents of all served resources."""
 
     def __init__(self, resources: Sequence[Resource] = (), version: str = VERSION) -> None:
@@ -111,55 +111,58 @@ class OpenApi:
         self.version = version
         self._members: dict[str, list[Resource]] = {}
         self._built: dict[str, tuple[bytes, str]] = {}
-        self.describe(resources)
+        self.set_resources(resources)
 
-    def describe(self, resources: Sequence[Resource]) -> None:
+    def set_resources(self, resources: Sequence[Resource]) -> None:
         """Sets the served resources. Documents of groups that did not change are kept."""
         before = self._members
         self._members = {}
         for resource in resources:
-            self._members.setdefault(group_path(resource).lstrip("/"), []).append(resource)
+            self._members.setdefault(group_version_path(resource).lstrip("/"), []).append(resource)
         for path in list(self._built):
             members = self._members.get(path, [])
             if len(members) != len(before[path]) or any(map(operator.is_not, members, before[path])):
                 del self._built[path]
 
-    def paths(self) -> Document:
+    def index_document(self) -> Document:
         """Returns the index of all documents, for `/openapi/v3`.
 
         The first call builds every document, in about 60 ms.
         """
         return {
-            path: {"serverRelativeURL": f"/openapi/v3/{path}?hash={self._build(path)[1]}"} for path in self._members
+            path: {"serverRelativeURL": f"/openapi/v3/{path}?hash={self._build_document(path)[1]}"}
+            for path in self._members
         }
 
-    def document(self, path: str) -> tuple[bytes, str] | None:
+    def find_document(self, path: str) -> tuple[bytes, str] | None:
         """Returns (document, hash) for `api/v1`, `apis/apps/v1`, …, or None if that is not served."""
-        return self._build(path) if path in self._members else None
+        return self._build_document(path) if path in self._members else None
 
-    def _build(self, path: str) -> tuple[bytes, str]:
+    def _build_document(self, path: str) -> tuple[bytes, str]:
         if path not in self._built:
-            body = msgspec.json.encode(render(self._members[path], self.version))
+            body = msgspec.json.encode(render_group_version(self._members[path], self.version))
             self._built[path] = body, sha512(body).hexdigest().upper()
         return self._built[path]
 
 
-def render(members: Sequence[Resource], version: str = VERSION) -> Document:
+def render_group_version(members: Sequence[Resource], version: str = VERSION) -> Document:
     """Returns the document for the resources of one group and version."""
     paths: Document = {}
     components: dict[str, Document] = {}
     for resource in members:
-        paths |= _paths(resource)
-        _collect(FieldType("object", model=resource.model), components)
-        name = _name_of(resource)
+        paths |= _resource_paths(resource)
+        _collect_components(FieldType("object", model=resource.model), components)
+        name = _resource_component_name(resource)
         if resource.custom:
-            components.pop(_name(resource.model), None)
-            components[name] = custom_schemas.component(resource.custom.schema, _common(), resource.field_names)
+            components.pop(_model_component_name(resource.model), None)
+            components[name] = custom_schemas.custom_kind_schema(
+                resource.custom.schema, _common_field_schemas(), resource.field_names
+            )
         elif name not in components:  # The model is that of another version or kind.
-            components[name] = _component(resource.model)
+            components[name] = _model_schema(resource.model)
         components[name] = components[name] | {"x-kubernetes-group-version-kind": [_gvk(resource)]}
-        if _has_list(resource):
-            components[_list_name_of(resource)] = _list_component(resource)
+        if _has_list_kind(resource):
+            components[_list_name_of(resource)] = _list_schema(resource)
     _collect_other_kinds(members, components)
     return {
         "openapi": "3.0.0",
@@ -176,15 +179,15 @@ def _collect_other_kinds(members: Sequence[Resource], components: dict[str, Docu
     kinds += [("", model) for model in _OF_ALL_GROUPS]
     if any(not resource.group for resource in members):
         kinds += [("", model) for model in _OF_DISCOVERY]
-        _collect(FieldType("object", model=Info), components)
+        _collect_components(FieldType("object", model=Info), components)
     for group, model in kinds:
-        _collect(FieldType("object", model=model), components)
+        _collect_components(FieldType("object", model=model), components)
         gvk = {"group": group, "kind": model.__name__, "version": "v1"}
-        components[_name(model)] = _component(model) | {"x-kubernetes-group-version-kind": [gvk]}
+        components[_model_component_name(model)] = _model_schema(model) | {"x-kubernetes-group-version-kind": [gvk]}
     components[f"{_META}.Patch"] = _FREE_COMPONENTS[f"{_META}.Patch"]
 
 
-def _has_list(resource: Resource) -> bool:
+def _has_list_kind(resource: Resource) -> bool:
     return resource.is_stored or "list" in resource.verbs
 
 
@@ -193,51 +196,57 @@ def _list_kind(resource: Resource) -> str:
 
 
 def _list_name_of(resource: Resource) -> str:
-    return f"{_name_of(resource).rpartition('.')[0]}.{_list_kind(resource)}"
+    return f"{_resource_component_name(resource).rpartition('.')[0]}.{_list_kind(resource)}"
 
 
-def _list_component(resource: Resource) -> Document:
-    items = {"description": "The objects.", "type": "array", "items": {"$ref": _REFERENCE + _name_of(resource)}}
+def _list_schema(resource: Resource) -> Document:
+    items = {
+        "description": "The objects.",
+        "type": "array",
+        "items": {"$ref": _REFERENCE + _resource_component_name(resource)},
+    }
     return {
         "description": f"A list of objects of the kind {resource.kind}.",
         "type": "object",
         "required": ["items"],
-        "properties": _component(core_v1.PodList)["properties"] | {"items": items},
+        "properties": _model_schema(core_v1.PodList)["properties"] | {"items": items},
         "x-kubernetes-group-version-kind": [_gvk(resource) | {"kind": _list_kind(resource)}],
     }
 
 
-def _paths(resource: Resource) -> Document:
-    root = group_path(resource)
+def _resource_paths(resource: Resource) -> Document:
+    root = group_version_path(resource)
     scope = "/namespaces/{namespace}" if resource.namespaced else ""
     collection = f"{root}{scope}/{resource.plural}"
-    placed = {"parameters": [_parameter("namespace", "path")]} if resource.namespaced else {}
-    named = [*placed.get("parameters", ()), _parameter("name", "path")]
+    placed = {"parameters": [_build_parameter("namespace", "path")]} if resource.namespaced else {}
+    named = [*placed.get("parameters", ()), _build_parameter("name", "path")]
     if not resource.is_stored:
         if "create" in resource.verbs:
-            return {collection: {"post": _operation(resource, "post", accepts=(JSON,)), **placed}}
+            return {collection: {"post": _build_operation(resource, "post", accepts=(JSON,)), **placed}}
         return {
-            collection: {"get": _operation(resource, "list"), **placed},
-            f"{collection}/{{name}}": {"get": _operation(resource, "get"), "parameters": named},
+            collection: {"get": _build_operation(resource, "list"), **placed},
+            f"{collection}/{{name}}": {"get": _build_operation(resource, "get"), "parameters": named},
         }
     return {
         collection: {
-            "get": _operation(resource, "list"),
-            "post": _operation(resource, "post", accepts=(JSON,)),
+            "get": _build_operation(resource, "list"),
+            "post": _build_operation(resource, "post", accepts=(JSON,)),
             **placed,
         },
         f"{collection}/{{name}}": {
-            "get": _operation(resource, "get"),
-            "put": _operation(resource, "put", accepts=(JSON,)),
-            "patch": _operation(resource, "patch", accepts=_patch_types(resource)),
-            "delete": _operation(resource, "delete"),
+            "get": _build_operation(resource, "get"),
+            "put": _build_operation(resource, "put", accepts=(JSON,)),
+            "patch": _build_operation(resource, "patch", accepts=_patch_types(resource)),
+            "delete": _build_operation(resource, "delete"),
             "parameters": named,
         },
     }
 
 
-def _operation(resource: Resource, action: str, accepts: Sequence[str] = ()) -> Document:
-    schema = {"$ref": _REFERENCE + (_list_name_of(resource) if action == "list" else _name_of(resource))}
+def _build_operation(resource: Resource, action: str, accepts: Sequence[str] = ()) -> Document:
+    schema = {
+        "$ref": _REFERENCE + (_list_name_of(resource) if action == "list" else _resource_component_name(resource))
+    }
     operation: Document = {
         "tags": [resource.api_version.replace("/", "_")],
         "x-kubernetes-action": action,
@@ -246,14 +255,14 @@ def _operation(resource: Resource, action: str, accepts: Sequence[str] = ()) -> 
     }
     if accepts:
         operation["parameters"] = [
-            _parameter(name, "query") for name in ("dryRun", "fieldManager", "fieldValidation", "pretty")
+            _build_parameter(name, "query") for name in ("dryRun", "fieldManager", "fieldValidation", "pretty")
         ]
         body_schema = schema if action != "patch" else {"$ref": f"{_REFERENCE}{_META}.Patch"}
         operation["requestBody"] = {"required": True, "content": {kind: {"schema": body_schema} for kind in accepts}}
     return operation
 
 
-def _parameter(name: str, place: str) -> Document:
+def _build_parameter(name: str, place: str) -> Document:
     return {"name": name, "in": place, "required": place == "path", "schema": {"type": "string", "uniqueItems": True}}
 
 
@@ -261,20 +270,20 @@ def _gvk(resource: Resource) -> Document:
     return {"group": resource.group, "kind": resource.kind, "version": resource.version}
 
 
-def _name(model: type[msgspec.Struct]) -> str:
+def _model_component_name(model: type[msgspec.Struct]) -> str:
     """Returns the component name of a model, as upstream: `io.k8s.api.core.v1.Pod`."""
     group, _, version = model.__module__.rpartition(".")[2].partition("_")
-    return ".".join(filter(None, (_package(group), version, model.__name__)))
+    return ".".join(filter(None, (_group_package_name(group), version, model.__name__)))
 
 
-def _package(group: str) -> str:
+def _group_package_name(group: str) -> str:
     return _GROUP_PACKAGES.get(group) or f"io.k8s.api.{group}"
 
 
-def _name_of(resource: Resource) -> str:
+def _resource_component_name(resource: Resource) -> str:
     """Returns the component name of a resource. For custom kinds it begins with the group: `com.example.v1.Gadget`."""
     if not resource.custom:
-        return f"{_package(resource.group.partition('.')[0] or 'core')}.{resource.version}.{resource.kind}"
+        return f"{_group_package_name(resource.group.partition('.')[0] or 'core')}.{resource.version}.{resource.kind}"
     return f"{'.'.join(reversed(resource.group.split('.')))}.{resource.version}.{resource.kind}"
 
 
@@ -282,42 +291,42 @@ def _patch_types(resource: Resource) -> Sequence[str]:
     return [kind for kind in _PATCH_TYPES if kind != STRATEGIC_MERGE_PATCH or not resource.custom]
 
 
-def _collect(shape: FieldType, components: dict[str, Document]) -> None:
+def _collect_components(shape: FieldType, components: dict[str, Document]) -> None:
     """Adds the components that a type refers to, directly or indirectly."""
     if shape.item:
-        _collect(shape.item, components)
+        _collect_components(shape.item, components)
     elif shape.form in _NAMED:
         components[_PACKAGES[shape.form]] = _NAMED[shape.form]
-    elif shape.model and _name(shape.model) not in components:
-        components[_name(shape.model)] = _component(shape.model)
-        for field in fields_of(shape.model).values():
-            _collect(field.shape, components)
-            if free := _free_name(shape.model, field):
+    elif shape.model and _model_component_name(shape.model) not in components:
+        components[_model_component_name(shape.model)] = _model_schema(shape.model)
+        for field in fields_of_model(shape.model).values():
+            _collect_components(field.shape, components)
+            if free := _untyped_component_name(shape.model, field):
                 components[free] = _FREE_COMPONENTS[free]
 
 
-def _free_name(model: type[msgspec.Struct], field: Field) -> str:
+def _untyped_component_name(model: type[msgspec.Struct], field: Field) -> str:
     """Returns the component of a field whose values have no model, or ""."""
     is_any = (field.shape.item or field.shape).form == "any"
     return _FREE.get(f"{model.__name__}.{field.name}", _RAW if is_any else "")
 
 
-def _common() -> Document:
+def _common_field_schemas() -> Document:
     """Returns the schemas of the fields that every object has: apiVersion, kind and metadata."""
-    properties = _component(core_v1.Pod)["properties"]
+    properties = _model_schema(core_v1.Pod)["properties"]
     return {name: properties[name] for name in ("apiVersion", "kind", "metadata")}
 
 
 @cache
-def _component(model: type[msgspec.Struct]) -> Document:
-    text, descriptions = _described(model)
-    fields = fields_of(model).values()
+def _model_schema(model: type[msgspec.Struct]) -> Document:
+    text, descriptions = _model_descriptions(model)
+    fields = fields_of_model(model).values()
     # Docstrings add an underscore to field names that are Python keywords.
     words = {field.name: descriptions.get(field.name) or descriptions.get(f"{field.name}_", "") for field in fields}
     component: Document = {
         "description": text,
         "type": "object",
-        "properties": {field.name: _property(model, field, words[field.name]) for field in fields},
+        "properties": {field.name: _property_schema(model, field, words[field.name]) for field in fields},
     }
     if required := [field.name for field in fields if field.required]:
         component["required"] = required
@@ -326,26 +335,26 @@ def _component(model: type[msgspec.Struct]) -> Document:
     return component
 
 
-def _property(model: type[msgspec.Struct], field: Field, description: str) -> Document:
+def _property_schema(model: type[msgspec.Struct], field: Field, description: str) -> Document:
     place = f"{model.__name__}.{field.name}"
-    if free := _free_name(model, field):
+    if free := _untyped_component_name(model, field):
         schema: Document = {"$ref": _REFERENCE + free}
         if field.shape.form == "list":
             schema = {"type": "array", "items": schema}
         elif place == "JSONSchemaProps.dependencies":
             schema = {"type": "object", "additionalProperties": schema}
     else:
-        schema = _schema(field.shape)
+        schema = _shape_schema(field.shape)
     if "$ref" in schema:
         schema = {"allOf": [schema]}  # Keywords next to a `$ref` are ignored, so it is wrapped.
-    rule = rule_of(model, field.name)
+    rule = field_merge_rule(model, field.name)
     flags = (("merge", rule.merge), ("retainKeys", rule.retain_keys), ("replace", rule.replace)) if rule else ()
     strategies = [name for name, is_given in flags if is_given]
     if strategies:
         schema["x-kubernetes-patch-strategy"] = ",".join(strategies)
     if rule and rule.key:
         schema["x-kubernetes-patch-merge-key"] = rule.key
-    schema |= marks_of(model, field)
+    schema |= openapi_extensions(model, field)
     if values := VALUES.get(place):
         schema.get("items", schema)["enum"] = values
     if (default := DEFAULTS.get(place)) is not None:
@@ -353,24 +362,26 @@ def _property(model: type[msgspec.Struct], field: Field, description: str) -> Do
     return {"description": description, **schema}
 
 
-def _schema(shape: FieldType) -> Document:
+def _shape_schema(shape: FieldType) -> Document:
     if shape.form == "list" and shape.item:
-        return {"type": "array", "items": _schema(shape.item)}
+        return {"type": "array", "items": _shape_schema(shape.item)}
     if shape.form == "map" and shape.item:
-        return {"type": "object", "additionalProperties": _schema(shape.item)}
+        return {"type": "object", "additionalProperties": _shape_schema(shape.item)}
     if shape.model:
-        return {"$ref": _REFERENCE + _name(shape.model)}
+        return {"$ref": _REFERENCE + _model_component_name(shape.model)}
     if shape.form in _NAMED:
         return {"$ref": _REFERENCE + _PACKAGES[shape.form]}
     return dict(_PLAIN[shape.form])
 
 
 @cache
-def _described(model: type[msgspec.Struct]) -> tuple[str, dict[str, str]]:
+def _model_descriptions(model: type[msgspec.Struct]) -> tuple[str, dict[str, str]]:
     """Returns the descriptions of a model and of its fields, from the docstring that lightkube generates."""
     text, _, items = cleandoc(model.__doc__ or "").partition("**parameters**")
-    return _flowed(text), {name: _flowed(words) for name, words in _ITEM.findall(cleandoc(items))}
+    return _collapse_whitespace(text), {
+        name: _collapse_whitespace(words) for name, words in _ITEM.findall(cleandoc(items))
+    }
 
 
-def _flowed(text: str) -> str:
+def _collapse_whitespace(text: str) -> str:
     return " ".join(text.split())

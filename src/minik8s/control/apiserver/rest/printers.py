@@ -11,7 +11,7 @@ from minik8s.control.apiserver.resource import Column, Document, Resource
 API_VERSION = "meta.k8s.io/v1"
 
 
-def table(
+def build_table(
     resource: Resource,
     documents: Iterable[Document],
     *,
@@ -27,17 +27,17 @@ def table(
     """
     rows = []
     for document in documents:
-        row: Document = {"cells": list(resource.row(document, now_s))}
+        row: Document = {"cells": list(resource.table_row(document, now_s))}
         if conditions := resource.row_conditions(document):
             row["conditions"] = conditions
         if include_object == "Metadata":
-            row["object"] = partial(resource, document)
+            row["object"] = partial_object_metadata(resource, document)
         elif include_object == "Object":
             row["object"] = document
         else:
             row["object"] = None
         rows.append(row)
-    definitions = [_definition(column) for column in resource.columns] if columns else None
+    definitions = [_column_definition(column) for column in resource.columns] if columns else None
     return {
         "kind": "Table",
         "apiVersion": API_VERSION,
@@ -47,7 +47,7 @@ def table(
     }
 
 
-def partial(resource: Resource, document: Document, api_version: str = API_VERSION) -> Document:
+def partial_object_metadata(resource: Resource, document: Document, api_version: str = API_VERSION) -> Document:
     """Returns the PartialObjectMetadata of a document."""
     metadata = document["metadata"]
     if resource.field_annotations & metadata.get("annotations", {}).keys():
@@ -57,7 +57,7 @@ def partial(resource: Resource, document: Document, api_version: str = API_VERSI
     return {"kind": "PartialObjectMetadata", "apiVersion": api_version, "metadata": metadata}
 
 
-def partial_list(
+def partial_metadata_list(
     resource: Resource, documents: Iterable[Document], list_meta: Document, api_version: str = API_VERSION
 ) -> Document:
     """Returns the PartialObjectMetadataList of documents."""
@@ -65,11 +65,11 @@ def partial_list(
         "kind": "PartialObjectMetadataList",
         "apiVersion": api_version,
         "metadata": list_meta,
-        "items": [partial(resource, document, api_version) for document in documents],
+        "items": [partial_object_metadata(resource, document, api_version) for document in documents],
     }
 
 
-def _definition(column: Column) -> dict[str, Any]:
+def _column_definition(column: Column) -> dict[str, Any]:
     return {
         "name": column.name,
         "type": column.type,

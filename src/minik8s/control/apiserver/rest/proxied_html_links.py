@@ -28,7 +28,7 @@ class HtmlLinkRewriter(msgspec.Struct, frozen=True):
     backend: str  # the backend, as HOST:PORT
     host: str  # the Host header of the client
 
-    def through(self, link: str) -> str:
+    def rewrite_link(self, link: str) -> str:
         """Returns a link of the backend as the client must request it, through the proxy."""
         try:
             url = urlsplit(link)
@@ -43,9 +43,9 @@ class HtmlLinkRewriter(msgspec.Struct, frozen=True):
         path = posixpath.normpath(self.prefix + url.path)
         return url._replace(path=path + "/" if url.path.endswith("/") else path).geturl()
 
-    def page(self, text: str) -> str:
+    def rewrite_page(self, text: str) -> str:
         """Returns an HTML page with rewritten links."""
-        reader = _Reader(self.through)
+        reader = _LinkTagParser(self.rewrite_link)
         reader.feed(text)
         parts, at = [], 0
         for start, end, tag in reader.found:
@@ -54,7 +54,7 @@ class HtmlLinkRewriter(msgspec.Struct, frozen=True):
         return "".join([*parts, text[at:]])
 
 
-class _Reader(HTMLParser):
+class _LinkTagParser(HTMLParser):
     """Finds the tags in an HTML page that have links, with their position and new text."""
 
     def __init__(self, through: Callable[[str], str]) -> None:
@@ -73,13 +73,13 @@ class _Reader(HTMLParser):
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
         """Rewrites a tag if it may have links."""
-        self._note(tag, attrs, ">")
+        self._record_rewritten_tag(tag, attrs, ">")
 
     def handle_startendtag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
         """Same for a tag such as `<img/>`."""
-        self._note(tag, attrs, "/>")
+        self._record_rewritten_tag(tag, attrs, "/>")
 
-    def _note(self, tag: str, attrs: list[tuple[str, str | None]], end: str) -> None:
+    def _record_rewritten_tag(self, tag: str, attrs: list[tuple[str, str | None]], end: str) -> None:
         names = _ATTRIBUTES.get(tag, "").split()
         if any(name in names and value for name, value in attrs):
             attributes = [

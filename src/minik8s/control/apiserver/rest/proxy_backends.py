@@ -20,16 +20,21 @@ from yarl import URL
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
-from minik8s.control.apiserver.handler import Handler
+from minik8s.control.apiserver.handler import UserRequestHandler
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.clusterips import in_primary_family
-from minik8s.control.apiserver.streams.forwarding import UNSAID, passed_on
-from minik8s.control.apiserver.streams.kubelets import CONNECT_TIMEOUT_S, Kubelets, kubelet_address, read
-from minik8s.kit.crypto.tls import unchecked_context
+from minik8s.control.apiserver.streams.forwarded_headers import UNSAID, forwarded_request_headers
+from minik8s.control.apiserver.streams.kubelet_lookup import (
+    CONNECT_TIMEOUT_S,
+    KubeletTls,
+    get_core_object,
+    kubelet_address,
+)
+from minik8s.kit.crypto.tls import unverified_context
 from minik8s.kit.net import upgrade
 from minik8s.kit.net.bytestream import SocketStream
 from minik8s.kit.net.http_client import open_session, send_writes_once
-from minik8s.kit.rootless.ports import reached_at
+from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 
 _SERVICE_LABEL = "kubernetes.io/service-name"
 _SCHEMES = ("", "http", "https")
@@ -44,7 +49,7 @@ class ProxyTarget(msgspec.Struct, frozen=True):
 
 
 def parse_target(text: str, kind: str) -> ProxyTarget:
-    """Parses the name in a proxy URL. Raises StatusError BadRequest with upstream's message."""
+    """Parses the name in a proxy URL. Raises StatusError InvalidCsr with upstream's message."""
     parts = text.split(":")
     if len(parts) > 3:
         raise errors.bad_request(f'invalid {kind} request "{text}"')
@@ -61,19 +66,19 @@ class Backend(msgspec.Struct, frozen=True):
     tls: ssl.SSLContext | None
 
 
-class Proxies:
+class ProxyBackends:
     """Finds the backends of proxied requests, and sends requests to them.
 
     Opens no connection before the first request.
     """
 
-    def __init__(self, kubelets: Kubelets, *, allows_loopback: bool, rng: random.Random) -> None:
+    def __init__(self, kubelets: KubeletTls, *, allows_loopback: bool, rng: random.Random) -> None:
         self._kubelets = kubelets
         self._allows_loopback = allows_loopback
         self._rng = rng
         self._session: aiohttp.ClientSession | None = None
 
-    async def find(self, handler: Handler, request: Request, path: str, query: str) -> Backend:
+    async def find_backend(self, handler: UserRequestHandler, request: Request, path: str, query: str) -> Backend:
         """Returns the backend of a request. Raises StatusError.
 
         `query` is the unmodified query string. `handler` has the permissions of the API server itself.
@@ -81,19 +86,19 @@ class Proxies:
         if any(step in (".", "..") for step in path.split("/")):
             raise errors.bad_request("the path of the request is not clean")
         target = parse_target(request.name, request.resource.removesuffix("s"))
-        scheme, context = target.scheme, unchecked_context() if target.scheme == "https" else None
+        scheme, context = target.scheme, unverified_context() if target.scheme == "https" else None
         match request.resource:
             case "pods":
-                host, port = await self._pod(handler, request.namespace, target)
+                host, port = await self._pod_address(handler, request.namespace, target)
             case "services":
-                host, port = await self._service(handler, request.namespace, target)
+                host, port = await self._service_address(handler, request.namespace, target)
             case _:
-                host, port = await self._kubelet(handler, target)
-                scheme, context = "https", self._kubelets.tls()
-        url = URL.build(scheme=scheme, host=host, port=reached_at(host, port), path=path)
+                host, port = await self._kubelet_address(handler, target)
+                scheme, context = "https", self._kubelets.tls_context()
+        url = URL.build(scheme=scheme, host=host, port=reachable_port(host, port), path=path)
         return Backend(URL(f"{url}?{query}", encoded=True) if query else url, context)
 
-    async def ask(
+    async def send_request(
         self,
         backend: Backend,
         *,
@@ -109,10 +114,10 @@ class Proxies:
         """
         timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_S)
         try:
-            return await self._open().request(
+            return await self._client_session().request(
                 method,
                 backend.url,
-                headers=CIMultiDict([*passed_on(headers, client).items(), *extra_headers.items()]),
+                headers=CIMultiDict([*forwarded_request_headers(headers, client).items(), *extra_headers.items()]),
                 data=body,
                 skip_auto_headers=UNSAID,
                 ssl=backend.tls or False,
@@ -120,9 +125,9 @@ class Proxies:
                 timeout=timeout,
             )
         except (aiohttp.ClientError, OSError) as error:
-            raise _unreachable(error) from error
+            raise _unreachable_error(error) from error
 
-    async def switch(
+    async def send_upgrade_request(
         self, backend: Backend, protocol: str, *, method: str, headers: Iterable[tuple[str, str]], client: str
     ) -> SocketStream:
         """Sends a request that upgrades the connection, and returns its byte stream.
@@ -130,34 +135,36 @@ class Proxies:
         Raises StatusError; UpgradeRefused if the backend does not switch protocols.
         """
         try:
-            return await upgrade.ask(
+            return await upgrade.request_upgrade(
                 backend.url.host or "",
                 backend.url.port or 0,
                 backend.url.raw_path_qs,
                 protocol=protocol,
                 tls=backend.tls,
                 method=method,
-                headers=passed_on(headers, client).items(),
+                headers=forwarded_request_headers(headers, client).items(),
             )
         except OSError as error:
-            raise _unreachable(error) from error
+            raise _unreachable_error(error) from error
 
     async def close(self) -> None:
         """Closes all connections."""
         if self._session:
             await self._session.close()
 
-    async def _pod(self, handler: Handler, namespace: str, target: ProxyTarget) -> tuple[str, int]:
-        pod = await read(handler, "pods", target.name, namespace)
-        address = self._allowed(pod.get("status", {}).get("podIP", ""))
+    async def _pod_address(self, handler: UserRequestHandler, namespace: str, target: ProxyTarget) -> tuple[str, int]:
+        pod = await get_core_object(handler, "pods", target.name, namespace)
+        address = self._require_allowed_address(pod.get("status", {}).get("podIP", ""))
         if target.port:
-            return address, _number(target.port)
+            return address, _parse_port(target.port)
         ports = [port["containerPort"] for each in pod["spec"]["containers"] for port in each.get("ports", ())]
         return address, ports[0] if ports else (443 if target.scheme == "https" else 80)
 
-    async def _service(self, handler: Handler, namespace: str, target: ProxyTarget) -> tuple[str, int]:
-        service = await read(handler, "services", target.name, namespace)
-        port_name = _service_port(service, target)
+    async def _service_address(
+        self, handler: UserRequestHandler, namespace: str, target: ProxyTarget
+    ) -> tuple[str, int]:
+        service = await get_core_object(handler, "services", target.name, namespace)
+        port_name = _service_port_name(service, target)
         query = {"labelSelector": f"{_SERVICE_LABEL}={target.name}", "resourceVersion": "0"}
         listed = await handler.call(Request("list", "discovery.k8s.io", "v1", "endpointslices", namespace, query=query))
         addresses = [
@@ -172,15 +179,15 @@ class Proxies:
         if not addresses:
             raise errors.service_unavailable(f'no endpoints available for service "{target.name}"', retry_after_s=0)
         address, number = self._rng.choice(in_primary_family(addresses, service))
-        return self._allowed(address), number
+        return self._require_allowed_address(address), number
 
-    async def _kubelet(self, handler: Handler, target: ProxyTarget) -> tuple[str, int]:
-        address, port = kubelet_address(await read(handler, "nodes", target.name))
-        if target.port and _number(target.port) != port:
+    async def _kubelet_address(self, handler: UserRequestHandler, target: ProxyTarget) -> tuple[str, int]:
+        address, port = kubelet_address(await get_core_object(handler, "nodes", target.name))
+        if target.port and _parse_port(target.port) != port:
             raise errors.bad_request("only the port of the kubelet can be reached on a node")
         return address, port
 
-    def _allowed(self, address: str) -> str:
+    def _require_allowed_address(self, address: str) -> str:
         """Checks an address.
 
         As upstream since CVE-2020-8555, an object's status must not lead to the API server's own machine.
@@ -195,7 +202,7 @@ class Proxies:
             raise errors.bad_request("address not allowed")
         return address
 
-    def _open(self) -> aiohttp.ClientSession:
+    def _client_session(self) -> aiohttp.ClientSession:
         if self._session is None:
             # No limits: each proxied request belongs to a client connection, and may last as long as that.
             self._session = open_session(
@@ -204,7 +211,7 @@ class Proxies:
         return self._session
 
 
-def _service_port(service: Document, target: ProxyTarget) -> str:
+def _service_port_name(service: Document, target: ProxyTarget) -> str:
     """Returns the name of the requested port. Raises StatusError ServiceUnavailable."""
     ports = service.get("spec", {}).get("ports", ())
     if not target.port and len(ports) == 1:
@@ -219,11 +226,11 @@ def _service_port(service: Document, target: ProxyTarget) -> str:
     return ""
 
 
-def _number(text: str) -> int:
+def _parse_port(text: str) -> int:
     if not (text.isascii() and text.isdigit() and 0 < int(text) < 65536):
         raise errors.bad_request(f'invalid port "{text}"')
     return int(text)
 
 
-def _unreachable(error: Exception) -> StatusError:
+def _unreachable_error(error: Exception) -> StatusError:
     return StatusError("ServiceUnavailable", f"error trying to reach service: {str(error) or type(error).__name__}")

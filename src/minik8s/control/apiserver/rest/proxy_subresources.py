@@ -13,13 +13,17 @@ from multidict import CIMultiDict
 
 from minik8s.api import errors
 from minik8s.api.request import Request
-from minik8s.control.apiserver.handler import Api
+from minik8s.control.apiserver.handler import KubernetesApi
 from minik8s.control.apiserver.request.users import SERVER, User
 from minik8s.control.apiserver.request_lifecycle import RequestContext
 from minik8s.control.apiserver.rest.proxied_html_links import HtmlLinkRewriter
-from minik8s.control.apiserver.rest.proxy_backends import Proxies
-from minik8s.control.apiserver.streams.forwarding import body_of, forwarded_request, passed_back
-from minik8s.control.apiserver.streams.subprotocols import upgrade_of
+from minik8s.control.apiserver.rest.proxy_backends import ProxyBackends
+from minik8s.control.apiserver.streams.forwarded_headers import (
+    forwarded_request,
+    forwarded_response_headers,
+    request_body_stream,
+)
+from minik8s.control.apiserver.streams.subprotocols import upgrade_protocol
 from minik8s.control.apiserver.streams.upgrade_relay import relay_upgraded
 
 _KINDS = {"pods": "Pod", "services": "Service", "nodes": "Node"}
@@ -27,12 +31,17 @@ _CORS = "access-control-allow-"  # CORS headers of the backend do not apply to t
 _CODINGS: dict[str, tuple[Callable[[bytes], bytes], Callable[[bytes], bytes]]] = {
     "": (bytes, bytes),
     "gzip": (gzip.decompress, gzip.compress),
-    "deflate": (lambda body: zlib.decompress(body, -zlib.MAX_WBITS), lambda body: _deflated(body)),
+    "deflate": (lambda body: zlib.decompress(body, -zlib.MAX_WBITS), lambda body: _deflate(body)),
 }
 
 
-async def answer(
-    http: web.Request, user: User, request: Request, exchange: RequestContext, api: Api, proxies: Proxies
+async def serve_proxy_request(
+    http: web.Request,
+    user: User,
+    request: Request,
+    exchange: RequestContext,
+    api: KubernetesApi,
+    proxies: ProxyBackends,
 ) -> web.Response | tuple[aiohttp.ClientResponse, CIMultiDict[str]]:
     """Returns the response, or that of the backend and its headers if the body is still to be streamed.
 
@@ -43,27 +52,32 @@ async def answer(
     if not http.path.startswith(prefix):
         raise errors.unknown_path()
     path = http.path.removeprefix(prefix)
-    protocol = upgrade_of(http.headers)
+    protocol = upgrade_protocol(http.headers)
     options = {"kind": f"{_KINDS[request.resource]}ProxyOptions", "apiVersion": "v1", "path": path}
-    await api.as_user(user).connect(request, options, is_stream=protocol != "")
+    await api.as_user(user).admit_connect(request, options, is_stream=protocol != "")
     if not path and not protocol and http.method in ("GET", "HEAD"):
         query = f"?{http.rel_url.raw_query_string}" if http.query_string else ""
         # As upstream: redirect to a path with a slash, so that relative links work.
         return web.Response(status=301, headers={"Location": f"{prefix}/{query}"})
-    backend = await proxies.find(api.as_user(SERVER), request, path or "/", http.rel_url.raw_query_string)
+    backend = await proxies.find_backend(api.as_user(SERVER), request, path or "/", http.rel_url.raw_query_string)
     if protocol:
-        return await relay_upgraded(http, exchange, proxies.switch(backend, protocol, **forwarded_request(http)))
-    response = await proxies.ask(
-        backend, body=body_of(http), extra_headers=_forwarded_headers(http, prefix, path), **forwarded_request(http)
+        return await relay_upgraded(
+            http, exchange, proxies.send_upgrade_request(backend, protocol, **forwarded_request(http))
+        )
+    response = await proxies.send_request(
+        backend,
+        body=request_body_stream(http),
+        extra_headers=_forwarded_headers(http, prefix, path),
+        **forwarded_request(http),
     )
     links = HtmlLinkRewriter(prefix, backend.url.authority, http.host)
-    headers = passed_back(
+    headers = forwarded_response_headers(
         (name, value) for name, value in response.headers.items() if not name.lower().startswith(_CORS)
     )
     if "Location" in headers:
-        headers["Location"] = links.through(headers["Location"])
+        headers["Location"] = links.rewrite_link(headers["Location"])
     elif response.content_type == "text/html" and (coding := _CODINGS.get(headers.get("Content-Encoding", "").lower())):
-        return await _page(response, headers, links, *coding)
+        return await _rewritten_html_response(response, headers, links, *coding)
     return response, headers
 
 
@@ -72,7 +86,7 @@ def _forwarded_headers(http: web.Request, prefix: str, path: str) -> dict[str, s
     return {"Host": http.host, "X-Forwarded-Uri": prefix + path}
 
 
-async def _page(
+async def _rewritten_html_response(
     upstream: aiohttp.ClientResponse,
     headers: CIMultiDict[str],
     links: HtmlLinkRewriter,
@@ -86,10 +100,10 @@ async def _page(
         except (aiohttp.ClientError, OSError, EOFError, zlib.error) as error:
             raise errors.service_unavailable(f"error trying to reach service: {error}", retry_after_s=0) from error
     return web.Response(
-        status=upstream.status, headers=headers, body=pack(links.page(text).encode(errors="surrogateescape"))
+        status=upstream.status, headers=headers, body=pack(links.rewrite_page(text).encode(errors="surrogateescape"))
     )
 
 
-def _deflated(body: bytes) -> bytes:
+def _deflate(body: bytes) -> bytes:
     packer = zlib.compressobj(wbits=-zlib.MAX_WBITS)
     return packer.compress(body) + packer.flush()

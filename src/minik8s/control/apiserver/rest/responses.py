@@ -23,7 +23,7 @@ _BROWSERS = ("curl/", "Wget/", "Mozilla/")
 _encode = msgspec.json.Encoder().encode
 
 
-async def document(
+async def document_response(
     http: web.Request, body: bytes, code: int, shape: content_negotiation.ResponseFormat
 ) -> web.Response:
     """Returns a response in the requested format."""
@@ -31,7 +31,7 @@ async def document(
     if shape.is_yaml:
         body = content_negotiation.to_yaml(body)
     elif wants_pretty(http):
-        body = pretty(body)
+        body = indent_json(body)
     else:
         ending = b"\n"
     headers = {"Content-Type": shape.content_type}
@@ -41,47 +41,47 @@ async def document(
         headers |= {"Content-Encoding": "gzip", "Vary": "Accept-Encoding"}
         # zlib releases the interpreter lock, so other requests run meanwhile.
         if is_large:
-            content = _compressed(_parts(body, ending))
+            content = _compress_chunks(_body_chunks(body, ending))
         else:
             content = await asyncio.to_thread(gzip.compress, body + ending, 1)
     elif is_large:
         headers["Content-Length"] = str(len(body) + len(ending))
-        content = _parts(body, ending)
+        content = _body_chunks(body, ending)
     else:
         content = body + ending
     return web.Response(body=content, status=code, headers=headers)
 
 
-async def _parts(body: bytes, ending: bytes) -> AsyncIterator[bytes]:
+async def _body_chunks(body: bytes, ending: bytes) -> AsyncIterator[bytes]:
     """Yields a body as fast as the client reads it. Clients that list at the same time then share one copy."""
     for start in range(0, len(body), _PART_BYTES):
         yield body[start : start + _PART_BYTES]
     yield ending
 
 
-async def _compressed(parts: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+async def _compress_chunks(parts: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
     compressor = zlib.compressobj(1, wbits=16 + zlib.MAX_WBITS)  # with the header and trailer of gzip
     async for part in parts:
         yield await asyncio.to_thread(compressor.compress, part)
     yield compressor.flush()
 
 
-def failure(http: web.Request, error: StatusError) -> web.Response:
+def error_response(http: web.Request, error: StatusError) -> web.Response:
     """Returns the response for an error: a Status as JSON or YAML, or plain text for paths outside the API."""
     if error.code == 404 and error.message == "404 page not found":
         return web.Response(status=404, text="404 page not found\n")
-    shape = content_negotiation.negotiate_failure(http.headers.get("Accept", ""))
+    shape = content_negotiation.negotiate_error_format(http.headers.get("Accept", ""))
     body = _encode(error.status())
     if shape.is_yaml:
         body = content_negotiation.to_yaml(body)
     else:
-        body = pretty(body) if wants_pretty(http) else body + b"\n"
+        body = indent_json(body) if wants_pretty(http) else body + b"\n"
     headers = {"Content-Type": shape.content_type}
     if error.retry_after_s:
         headers["Retry-After"] = str(error.retry_after_s)
     response = web.Response(body=body, status=error.code, headers=headers)
     for warning in error.warnings:
-        warn(response, warning)
+        add_warning_header(response, warning)
     return response
 
 
@@ -90,14 +90,14 @@ def error_event(error: StatusError) -> WatchEvent:
     return WatchEvent("ERROR", _encode(error.status()), 0)
 
 
-def warn(answer: web.StreamResponse, text: str) -> None:
+def add_warning_header(answer: web.StreamResponse, text: str) -> None:
     """Adds a Warning header: a quoted-string of RFC 7230, without characters that a header cannot have."""
     escaped = text.replace("\\", "\\\\").replace('"', '\\"')
     printable = "".join(char if char.isprintable() else " " for char in escaped)
     answer.headers.add("Warning", f'299 - "{printable}"')
 
 
-def pretty(body: bytes) -> bytes:
+def indent_json(body: bytes) -> bytes:
     """Returns indented JSON. As upstream, only compact JSON ends with a line break."""
     return msgspec.json.format(body.rstrip(b"\n"), indent=2)
 

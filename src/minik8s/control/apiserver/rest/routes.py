@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from minik8s.api import errors
 from minik8s.api.request import JSON, Request
 from minik8s.control.apiserver.reads.list_options import is_true
-from minik8s.control.apiserver.resources import is_own
+from minik8s.control.apiserver.resources import is_builtin_group
 
 _VERBS = {"GET": "get", "HEAD": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
 # Subresources of namespaces: /namespaces/NS/status is not a resource in the namespace.
@@ -22,7 +22,7 @@ def parse(method: str, path: str, query: Mapping[str, str]) -> Request | None:
 
     Raises StatusError MethodNotAllowed for unsupported methods.
     """
-    place = _place(path)
+    place = _split_api_path(path)
     if place is None:
         return None
     group, version, steps = place
@@ -42,7 +42,7 @@ def parse(method: str, path: str, query: Mapping[str, str]) -> Request | None:
     if method not in _VERBS and not (method == "OPTIONS" and subresource == "proxy"):
         raise errors.method_not_allowed()
     # As upstream: for a single object, the `watch` parameter is ignored; only /watch/ works.
-    verb = _verb(method, name, is_watch=is_watch and (is_old or not name) and not subresource)
+    verb = _request_verb(method, name, is_watch=is_watch and (is_old or not name) and not subresource)
     return Request(verb, group, version, resource, namespace, name, subresource, query, b"", JSON)
 
 
@@ -54,20 +54,20 @@ def group_version(path: str) -> str | None:
     return "/".join(steps[1:3]) if steps[0] == "apis" and len(steps) > 2 else None
 
 
-def own_group(path: str) -> bool:
+def is_builtin_group_path(path: str) -> bool:
     """Whether a path is in a built-in API group, for which a 404 response is a Status document."""
     steps = path.strip("/").split("/")
-    return len(steps) > 1 and (steps[0] == "api" or (steps[0] == "apis" and is_own(steps[1])))
+    return len(steps) > 1 and (steps[0] == "api" or (steps[0] == "apis" and is_builtin_group(steps[1])))
 
 
-def _verb(method: str, name: str, *, is_watch: bool) -> str:
+def _request_verb(method: str, name: str, *, is_watch: bool) -> str:
     verb = _VERBS.get(method, "")  # As upstream: OPTIONS has no verb, so only users with all permissions may use it.
     if verb == "get":
         return "watch" if is_watch else ("get" if name else "list")
     return "deletecollection" if verb == "delete" and not name else verb
 
 
-def _place(path: str) -> tuple[str, str, list[str]] | None:
+def _split_api_path(path: str) -> tuple[str, str, list[str]] | None:
     """Returns the group, the version and the remaining path segments (at least one), or None."""
     steps = [step for step in path.split("/") if step]
     if len(steps) > 2 and steps[0] == "api":

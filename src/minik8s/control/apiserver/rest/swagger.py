@@ -1,7 +1,7 @@
 """Converts the OpenAPI v3 documents to one OpenAPI v2 document (/openapi/v2), for older tools.
 
-Called by `documents`. `swagger_protobuf` encodes it for Go clients. As in kube-apiserver, what version 2 cannot express
-is omitted: alternative schemas, defaults and nullable values.
+Called by `discovery_documents`. `swagger_protobuf` encodes it for Go clients. As in kube-apiserver, what version 2
+cannot express is omitted: alternative schemas, defaults and nullable values.
 """
 
 from collections.abc import Iterable
@@ -16,17 +16,17 @@ _KIND = "x-kubernetes-group-version-kind"
 _METHODS = ("get", "put", "post", "delete", "patch")
 
 
-def swagger(documents: Iterable[Document], version: str) -> Document:
+def to_openapi_v2(documents: Iterable[Document], version: str) -> Document:
     """Returns the OpenAPI v2 document for these OpenAPI v3 documents."""
     paths: Document = {}
     definitions: Document = {}
     for document in documents:
         for path, item in document["paths"].items():
-            paths[path] = _path(item)
+            paths[path] = _convert_path_item(item)
         for name, schema in document["components"]["schemas"].items():
             # Several documents may define the same component; only one has its group, version and kind.
             if name not in definitions or _KIND in schema:
-                definitions[name] = _schema(schema)
+                definitions[name] = _convert_schema(schema)
     return {
         "swagger": "2.0",
         "info": {"title": "Kubernetes", "version": version},
@@ -35,21 +35,21 @@ def swagger(documents: Iterable[Document], version: str) -> Document:
     }
 
 
-def _path(item: Document) -> Document:
-    path_item = {method: _operation(item[method]) for method in _METHODS if method in item}
-    return path_item | {"parameters": [_parameter(each) for each in item.get("parameters", ())]}
+def _convert_path_item(item: Document) -> Document:
+    path_item = {method: _convert_operation(item[method]) for method in _METHODS if method in item}
+    return path_item | {"parameters": [_convert_parameter(each) for each in item.get("parameters", ())]}
 
 
-def _operation(operation: Document) -> Document:
-    parameters = [_parameter(each) for each in operation.get("parameters", ())]
+def _convert_operation(operation: Document) -> Document:
+    parameters = [_convert_parameter(each) for each in operation.get("parameters", ())]
     body = operation.get("requestBody")
     consumes = ["*/*"]
     if body:
         consumes = list(body["content"])
-        schema = _schema(body["content"][consumes[0]]["schema"])
+        schema = _convert_schema(body["content"][consumes[0]]["schema"])
         parameters.append({"name": "body", "in": "body", "required": True, "schema": schema})
     responses = {
-        code: {"description": response["description"], "schema": _schema(response["content"][JSON]["schema"])}
+        code: {"description": response["description"], "schema": _convert_schema(response["content"][JSON]["schema"])}
         for code, response in operation["responses"].items()
     }
     extensions = {name: value for name, value in operation.items() if name.startswith("x-")}
@@ -64,16 +64,16 @@ def _operation(operation: Document) -> Document:
     }
 
 
-def _parameter(parameter: Document) -> Document:
+def _convert_parameter(parameter: Document) -> Document:
     fields = {name: value for name, value in parameter.items() if name != "schema"}
     return fields | parameter["schema"]
 
 
-def _schema(schema: Any) -> Any:
+def _convert_schema(schema: Any) -> Any:
     """Converts a schema and all schemas in it."""
     if not isinstance(schema, dict):
         return schema
-    if reference := schema.get("$ref") or _only_reference(schema.get("allOf")):
+    if reference := schema.get("$ref") or _sole_all_of_reference(schema.get("allOf")):
         rest = {name: value for name, value in schema.items() if name not in ("$ref", "allOf", "default")}
         return {"$ref": reference.replace(_REFERENCE, _HERE), **rest}
     converted = {name: value for name, value in schema.items() if name not in _INEXPRESSIBLE}
@@ -89,13 +89,13 @@ def _schema(schema: Any) -> Any:
         nullable = {name for name, value in schema.get("properties", {}).items() if value.get("nullable")}
         converted["required"] = [name for name in converted["required"] if name not in nullable]
     if "properties" in converted:
-        converted["properties"] = {name: _schema(value) for name, value in converted["properties"].items()}
+        converted["properties"] = {name: _convert_schema(value) for name, value in converted["properties"].items()}
     for name in ("items", "additionalProperties"):
         if name in converted:
-            converted[name] = _schema(converted[name])
+            converted[name] = _convert_schema(converted[name])
     return converted
 
 
-def _only_reference(schemas: Any) -> str:
+def _sole_all_of_reference(schemas: Any) -> str:
     """Returns the reference in an `allOf` that only serves to add a description to it, or ""."""
     return schemas[0].get("$ref", "") if isinstance(schemas, list) and len(schemas) == 1 else ""

@@ -7,7 +7,7 @@ Limits: 64 events and 4 MB; the oldest go first.
 from collections.abc import Callable, Hashable
 
 from minik8s.api.request import WatchEvent
-from minik8s.kit.data.bounded_cache import SizedCache
+from minik8s.kit.data.bounded_cache import SizeLimitedCache
 
 _LINES_MAX = 64
 _BYTES_MAX = 4 * 1024 * 1024
@@ -18,7 +18,7 @@ class WatchEventCache:
 
     def __init__(self) -> None:
         # The key is the id() of the event. The event is kept in the value, so that no other object gets the same id.
-        self._lines: SizedCache[tuple[int, Hashable], tuple[WatchEvent, bytes]] = SizedCache(
+        self._lines: SizeLimitedCache[tuple[int, Hashable], tuple[WatchEvent, bytes]] = SizeLimitedCache(
             _BYTES_MAX, lambda _, entry: max(len(entry[1]), _BYTES_MAX // _LINES_MAX)
         )
 

@@ -12,8 +12,8 @@ import msgspec
 from aiohttp import web
 
 from minik8s.control.apiserver.streams import subprotocols
-from minik8s.control.apiserver.streams.relay import until_either
-from minik8s.control.apiserver.streams.websocket import ClientSocket
+from minik8s.control.apiserver.streams.relay import run_until_first_ends
+from minik8s.control.apiserver.streams.websocket import WebSocketStream
 
 
 class MessageFormat(msgspec.Struct, frozen=True):
@@ -28,13 +28,13 @@ EVENTS = MessageFormat((subprotocols.Subprotocol("", 1),), is_text=True)
 BYTES = MessageFormat((subprotocols.Subprotocol("", 1), subprotocols.Subprotocol("binary.k8s.io", 1), _BASE64))
 
 
-async def over_websocket(
+async def stream_over_websocket(
     http: web.Request, messages: AsyncIterator[bytes], form: MessageFormat, ending: asyncio.Event
 ) -> web.StreamResponse:
     """Sends messages until there are no more, the client disconnects or the server stops. Raises StatusError."""
-    offers = subprotocols.offered(http.headers) if form is BYTES else []
-    spoken = subprotocols.choose(offers, form.protocols)
-    client = ClientSocket(http, spoken.name, is_text=form.is_text or spoken.is_text)
+    offers = subprotocols.offered_subprotocols(http.headers) if form is BYTES else []
+    spoken = subprotocols.choose_subprotocol(offers, form.protocols)
+    client = WebSocketStream(http, spoken.name, is_text=form.is_text or spoken.is_text)
 
     async def send() -> None:
         async for message in messages:
@@ -46,7 +46,7 @@ async def over_websocket(
 
     await client.open()
     try:
-        await until_either(until_either(send(), listen()), ending.wait())
+        await run_until_first_ends(run_until_first_ends(send(), listen()), ending.wait())
     except* ConnectionError:
         pass  # The client has disconnected.
     finally:
@@ -54,7 +54,7 @@ async def over_websocket(
     return client.answer
 
 
-async def lines(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+async def split_lines(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
     """Splits chunks of complete lines into lines."""
     async for chunk in chunks:
         for line in chunk.splitlines(keepends=True):

@@ -25,7 +25,7 @@ _WARNING = (
 )
 
 
-class ServerFacts(msgspec.Struct, frozen=True):
+class ServerProcessInfo(msgspec.Struct, frozen=True):
     """The start time, version, paths and flags of a server process, which /statusz and /flagz show."""
 
     started_s: float
@@ -35,12 +35,12 @@ class ServerFacts(msgspec.Struct, frozen=True):
     flags: Mapping[str, str] = msgspec.field(default_factory=dict)
 
     @property
-    def minor(self) -> str:
+    def minor_version(self) -> str:
         """The minor version: `1.36`."""
         return self.version.rpartition(".")[0]
 
 
-class Page(msgspec.Struct, frozen=True):
+class ZPageResponse(msgspec.Struct, frozen=True):
     """The response for /statusz or /flagz."""
 
     body: bytes
@@ -48,24 +48,24 @@ class Page(msgspec.Struct, frozen=True):
     warning: str = ""
 
 
-def render(path: str, accept: str, facts: ServerFacts, now_s: float) -> Page:
+def render(path: str, accept: str, facts: ServerProcessInfo, now_s: float) -> ZPageResponse:
     """Returns the page at one of PATHS. Raises StatusError NotAcceptable."""
-    for kind, parameters in content_negotiation.clauses(accept):
+    for kind, parameters in content_negotiation.parse_accept_header(accept):
         if kind in ("", "text/plain", "text/*", "*/*") and "as" not in parameters:
-            return Page(_text(path, facts, now_s).encode(), "text/plain; charset=utf-8")
+            return ZPageResponse(_page_as_text(path, facts, now_s).encode(), "text/plain; charset=utf-8")
         is_asked = parameters.get("as") == _KINDS[path] and parameters.get("g") == _GROUP
         if kind in (JSON, content_negotiation.YAML) and is_asked and (version := parameters.get("v", "")) in _VERSIONS:
-            body = msgspec.json.encode(_document(path, facts, now_s, version))
+            body = msgspec.json.encode(_page_as_document(path, facts, now_s, version))
             name = path.removeprefix("/")
             old = f"This version of the {name} endpoint is deprecated. Please use a newer version."
             warning = old if version == _VERSIONS[0] else ""
             shown = content_negotiation.to_yaml(body) if kind == content_negotiation.YAML else body + b"\n"
-            return Page(shown, f"{kind};g={_GROUP};v={version};as={_KINDS[path]}", warning)
+            return ZPageResponse(shown, f"{kind};g={_GROUP};v={version};as={_KINDS[path]}", warning)
     types = "application/json, application/yaml, text/plain"
     raise StatusError("NotAcceptable", f"only the following media types are accepted: {types}")
 
 
-def _document(path: str, facts: ServerFacts, now_s: float, version: str) -> Document:
+def _page_as_document(path: str, facts: ServerProcessInfo, now_s: float, version: str) -> Document:
     document: Document = {
         "kind": _KINDS[path],
         "apiVersion": f"{_GROUP}/{version}",
@@ -78,12 +78,12 @@ def _document(path: str, facts: ServerFacts, now_s: float, version: str) -> Docu
         "uptimeSeconds": max(0, int(now_s - facts.started_s)),
         "goVersion": facts.runtime,
         "binaryVersion": facts.version,
-        "emulationVersion": facts.minor,
+        "emulationVersion": facts.minor_version,
         "paths": list(facts.paths),
     }
 
 
-def _text(path: str, facts: ServerFacts, now_s: float) -> str:
+def _page_as_text(path: str, facts: ServerProcessInfo, now_s: float) -> str:
     head = f"\n{_COMPONENT} {path.removeprefix('/')}\n{_WARNING}\n"
     if path == "/flagz":
         return head + "".join(f"{name}: {value}\n" for name, value in sorted(facts.flags.items()))
@@ -95,7 +95,7 @@ def _text(path: str, facts: ServerFacts, now_s: float) -> str:
         "Up": f"{hours} hr {minutes:02} min {seconds:02} sec",
         "Go version": facts.runtime,
         "Binary version": facts.version,
-        "Emulation version": facts.minor,
+        "Emulation version": facts.minor_version,
         "Paths": " ".join(facts.paths),
     }
     return f"{head}\n" + "".join(f"{name}: {value}\n" for name, value in values.items())

@@ -1,8 +1,15 @@
 """Validation of a pod's node affinity, pod affinity and topology spread; merges matchLabelKeys into selectors."""
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_faults, dns_subdomain_faults, label_key_faults, label_value_faults
-from minik8s.control.apiserver.bodies.causes import duplicate, each_invalid, forbidden, invalid, one_of, required
+from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors, label_value_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    forbidden,
+    invalid,
+    invalid_for_each_error,
+    required,
+    validate_one_of,
+)
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 
@@ -43,12 +50,12 @@ def _validate_pod_term(term: Document, path: str) -> list[Cause]:
         if name in term:
             causes += validate_label_selector(term[name], f"{path}.{name}")
     for name in term.get("namespaces", ()):
-        causes += each_invalid(f"{path}.namespace", name, dns_label_faults(name))
+        causes += invalid_for_each_error(f"{path}.namespace", name, dns_label_errors(name))
     causes += _validate_label_keys(term, path)
     key, here = term.get("topologyKey", ""), f"{path}.topologyKey"
     if not key:
         causes.append(required(here, "can not be empty"))
-    return causes + each_invalid(here, key, label_key_faults(key))
+    return causes + invalid_for_each_error(here, key, label_key_errors(key))
 
 
 def validate_node_selector(selector: Document, path: str) -> list[Cause]:
@@ -71,7 +78,7 @@ def _validate_term(term: Document, path: str, *, is_required: bool) -> list[Caus
         causes += _validate_requirement(requirement, here)
         if is_required:  # As upstream, values are not checked in preferred terms.
             for place, value in enumerate(requirement.get("values", ())):
-                causes += each_invalid(f"{here}.values[{place}]", value, label_value_faults(value))
+                causes += invalid_for_each_error(f"{here}.values[{place}]", value, label_value_errors(value))
     for index, requirement in enumerate(term.get("matchFields", ())):
         causes += _validate_field_requirement(requirement, f"{path}.matchFields[{index}]")
     return causes
@@ -92,7 +99,7 @@ def _validate_requirement(requirement: Document, path: str) -> list[Cause]:
                 causes.append(required(here, "must be specified single value when `operator` is 'Lt' or 'Gt'"))
         case _:
             causes.append(invalid(f"{path}.operator", operator, "not a valid selector operator"))
-    return causes + each_invalid(f"{path}.key", key, label_key_faults(key))
+    return causes + invalid_for_each_error(f"{path}.key", key, label_key_errors(key))
 
 
 def _validate_field_requirement(requirement: Document, path: str) -> list[Cause]:
@@ -105,11 +112,11 @@ def _validate_field_requirement(requirement: Document, path: str) -> list[Cause]
     if key != "metadata.name":
         return [*causes, invalid(f"{path}.key", key, "not a valid field selector key")]
     for index, value in enumerate(requirement.get("values", ())):
-        causes += each_invalid(f"{path}.values[{index}]", value, dns_subdomain_faults(value))
+        causes += invalid_for_each_error(f"{path}.values[{index}]", value, dns_subdomain_errors(value))
     return causes
 
 
-def validate_spread(constraints: list[Document], path: str) -> list[Cause]:
+def validate_topology_spread(constraints: list[Document], path: str) -> list[Cause]:
     """Returns errors for topologySpreadConstraints."""
     causes = []
     kinds = [(each.get("topologyKey", ""), each.get("whenUnsatisfiable", "")) for each in constraints]
@@ -120,21 +127,21 @@ def validate_spread(constraints: list[Document], path: str) -> list[Cause]:
             causes.append(invalid(f"{here}.maxSkew", skew, _POSITIVE))
         if not key:
             causes.append(required(f"{here}.topologyKey", "can not be empty"))
-        causes += one_of(f"{here}.whenUnsatisfiable", action, ("DoNotSchedule", "ScheduleAnyway"))
+        causes += validate_one_of(f"{here}.whenUnsatisfiable", action, ("DoNotSchedule", "ScheduleAnyway"))
         if last[kinds[index]] != index:
             causes.append(duplicate(f"{here}.{{topologyKey, whenUnsatisfiable}}", f"{{{key}, {action}}}"))
         if "minDomains" in constraint:
-            causes += _validate_domains(constraint["minDomains"], action, f"{here}.minDomains")
+            causes += _validate_min_domains(constraint["minDomains"], action, f"{here}.minDomains")
         for name in ("nodeAffinityPolicy", "nodeTaintsPolicy"):
             if name in constraint:
-                causes += one_of(f"{here}.{name}", constraint[name], ("Honor", "Ignore"))
+                causes += validate_one_of(f"{here}.{name}", constraint[name], ("Honor", "Ignore"))
         causes += _validate_label_keys(constraint, here)
         if "labelSelector" in constraint:
             causes += validate_label_selector(constraint["labelSelector"], f"{here}.labelSelector")
     return causes
 
 
-def _validate_domains(count: int, action: str, path: str) -> list[Cause]:
+def _validate_min_domains(count: int, action: str, path: str) -> list[Cause]:
     causes = [] if count > 0 else [invalid(path, count, _POSITIVE)]
     if action != "DoNotSchedule":
         why = f"can only use minDomains if whenUnsatisfiable=DoNotSchedule, not {action}"
@@ -157,7 +164,7 @@ def _validate_label_keys(term: Document, path: str) -> list[Cause]:
             causes.append(forbidden(f"{path}.{name}", "must not be specified when labelSelector is not set"))
         elif keys:
             for index, key in enumerate(keys):
-                causes += each_invalid(f"{path}.{name}[{index}]", key, label_key_faults(key))
+                causes += invalid_for_each_error(f"{path}.{name}[{index}]", key, label_key_errors(key))
     last, mismatches = {key: index for index, key in enumerate(same)}, set(mismatch_keys)
     seen = set((selector or {}).get("matchLabels", ()))
     for expression in (selector or {}).get("matchExpressions", ()):

@@ -7,9 +7,15 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_faults, group_of, path_segment_name
+from minik8s.api.syntax.names import dns_label_errors, parse_api_group, path_segment_name
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.causes import each_invalid, forbidden, invalid, not_supported, required
+from minik8s.control.apiserver.bodies.validation_causes import (
+    forbidden,
+    invalid,
+    invalid_for_each_error,
+    not_supported,
+    required,
+)
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.resourcenames import validate_container_name
 
@@ -59,14 +65,14 @@ def validate_reference(target: Document, path: str, *, needs_group: bool, is_old
         elif error := path_segment_name(text):
             causes.append(invalid(f"{path}.{field}", text, error))
     version = target.get("apiVersion", "")
-    if not is_old and (error := _version_fault(version, needs_group)):
+    if not is_old and (error := _api_version_error(version, needs_group)):
         causes.append(invalid(f"{path}.apiVersion", version, error))
     return causes
 
 
-def _version_fault(version: str, needs_group: bool) -> str:
+def _api_version_error(version: str, needs_group: bool) -> str:
     try:
-        return "apiVersion must specify API group" if not group_of(version) and needs_group else ""
+        return "apiVersion must specify API group" if not parse_api_group(version) and needs_group else ""
     except ValueError as error:
         return str(error)
 
@@ -74,21 +80,21 @@ def _version_fault(version: str, needs_group: bool) -> str:
 def has_wrong_version(metrics: Sequence[Document]) -> bool:
     """Whether a metric refers to an object with an invalid apiVersion."""
     objects = (each["object"] for each in metrics if "object" in each and each.get("type") == "Object")
-    return any(_version_fault(each.get("describedObject", {}).get("apiVersion", ""), False) for each in objects)
+    return any(_api_version_error(each.get("describedObject", {}).get("apiVersion", ""), False) for each in objects)
 
 
-def _object(source: Document, path: str, is_old: bool) -> list[Cause]:
+def _validate_object_metric(source: Document, path: str, is_old: bool) -> list[Cause]:
     described = source.get("describedObject", {})
     causes = validate_reference(described, f"{path}.describedObject", needs_group=False, is_old=is_old)
-    causes += _identifier(source, path) + _target(source, path)
+    causes += _validate_metric_identifier(source, path) + _validate_metric_target(source, path)
     if not {"value", "averageValue"} & source.get("target", {}).keys():
         causes.append(required(f"{path}.target.averageValue", "must set either a target value or averageValue"))
     return causes
 
 
-def _external(source: Document, path: str, is_old: bool) -> list[Cause]:
+def _validate_external_metric(source: Document, path: str, is_old: bool) -> list[Cause]:
     causes, present = (
-        _identifier(source, path) + _target(source, path),
+        _validate_metric_identifier(source, path) + _validate_metric_target(source, path),
         {"value", "averageValue"} & _target_fields(source),
     )
     if not present:
@@ -100,37 +106,37 @@ def _external(source: Document, path: str, is_old: bool) -> list[Cause]:
     return causes
 
 
-def _pods(source: Document, path: str, is_old: bool) -> list[Cause]:
-    causes = _identifier(source, path) + _target(source, path)
+def _validate_pods_metric(source: Document, path: str, is_old: bool) -> list[Cause]:
+    causes = _validate_metric_identifier(source, path) + _validate_metric_target(source, path)
     if "averageValue" not in _target_fields(source):
         causes.append(required(f"{path}.target.averageValue", "must specify a positive target averageValue"))
     return causes
 
 
-def _resource(source: Document, path: str, is_old: bool) -> list[Cause]:
+def _validate_resource_metric(source: Document, path: str, is_old: bool) -> list[Cause]:
     causes = [] if source.get("name") else [required(f"{path}.name", "must specify a resource name")]
-    return causes + _target(source, path) + _usage(source, path)
+    return causes + _validate_metric_target(source, path) + _validate_resource_target(source, path)
 
 
-def _container_resource(source: Document, path: str, is_old: bool) -> list[Cause]:
+def _validate_container_metric(source: Document, path: str, is_old: bool) -> list[Cause]:
     causes = []
     if name := source.get("name"):
         causes += validate_container_name(name, f"{path}.name")
     else:
         causes.append(required(f"{path}.name", "must specify a resource name"))
     if container := source.get("container"):
-        causes += each_invalid(f"{path}.container", container, dns_label_faults(container))
+        causes += invalid_for_each_error(f"{path}.container", container, dns_label_errors(container))
     else:
         causes.append(required(f"{path}.container", "must specify a container"))
-    return causes + _target(source, path) + _usage(source, path)
+    return causes + _validate_metric_target(source, path) + _validate_resource_target(source, path)
 
 
 _VALIDATE: dict[str, Callable[[Document, str, bool], list[Cause]]] = {
-    "object": _object,
-    "external": _external,
-    "pods": _pods,
-    "resource": _resource,
-    "containerResource": _container_resource,
+    "object": _validate_object_metric,
+    "external": _validate_external_metric,
+    "pods": _validate_pods_metric,
+    "resource": _validate_resource_metric,
+    "containerResource": _validate_container_metric,
 }
 
 
@@ -138,7 +144,7 @@ def _target_fields(source: Document) -> set[str]:
     return set(source.get("target", {}))
 
 
-def _identifier(source: Document, path: str) -> list[Cause]:
+def _validate_metric_identifier(source: Document, path: str) -> list[Cause]:
     name = source.get("metric", {}).get("name", "")
     if not name:
         return [required(f"{path}.metric.name", "must specify a metric name")]
@@ -146,7 +152,7 @@ def _identifier(source: Document, path: str) -> list[Cause]:
     return [invalid(f"{path}.metric.name", name, error)] if error else []
 
 
-def _usage(source: Document, path: str) -> list[Cause]:
+def _validate_resource_target(source: Document, path: str) -> list[Cause]:
     """Returns errors for the target of a resource metric, which is a utilization or an average value."""
     present = {"averageUtilization", "averageValue"} & _target_fields(source)
     if not present:
@@ -157,7 +163,7 @@ def _usage(source: Document, path: str) -> list[Cause]:
     return []
 
 
-def _target(source: Document, path: str) -> list[Cause]:
+def _validate_metric_target(source: Document, path: str) -> list[Cause]:
     target, path = source.get("target", {}), f"{path}.target"
     kind = target.get("type", "")
     causes = [] if kind else [required(f"{path}.type", "must specify a metric target type")]
@@ -174,12 +180,14 @@ def _target(source: Document, path: str) -> list[Cause]:
 
 def targets_cell(metrics: Sequence[Document], current: Sequence[Document]) -> str:
     """Returns the table cell with current and target values: `cpu: 12%/80%, 1/5`."""
-    shown = [_shown(metric, current[index] if index < len(current) else {}) for index, metric in enumerate(metrics)]
+    shown = [
+        _format_metric(metric, current[index] if index < len(current) else {}) for index, metric in enumerate(metrics)
+    ]
     more = f" + {len(shown) - _METRICS_SHOWN} more..." if len(shown) > _METRICS_SHOWN else ""
     return (", ".join(shown[:_METRICS_SHOWN]) + more) or "<none>"
 
 
-def _shown(metric: Document, status: Document) -> str:
+def _format_metric(metric: Document, status: Document) -> str:
     kind = SOURCES.get(metric.get("type", ""))
     if kind is None:
         return "<unknown type>"
@@ -189,7 +197,7 @@ def _shown(metric: Document, status: Document) -> str:
         mark = " (avg)" if kind in ("external", "object") else ""
         text = f"{now.get('averageValue', _UNKNOWN)}/{target['averageValue']}{mark}"
     elif kind in ("resource", "containerResource"):
-        text = f"{_percent(now, _UNKNOWN)}/{_percent(target, '<auto>')}"
+        text = f"{_format_utilization(now, _UNKNOWN)}/{_format_utilization(target, '<auto>')}"
     else:
         text = f"{now.get('value', _UNKNOWN)}/{target.get('value', _UNKNOWN)}"
     return f"{source.get('name', '')}: {text}" if kind in ("resource", "containerResource") else text
@@ -198,5 +206,5 @@ def _shown(metric: Document, status: Document) -> str:
 _UNKNOWN = "<unknown>"
 
 
-def _percent(values: dict[str, Any], otherwise: str) -> str:
+def _format_utilization(values: dict[str, Any], otherwise: str) -> str:
     return f"{values['averageUtilization']}%" if "averageUtilization" in values else otherwise

@@ -1,12 +1,17 @@
 """The spec of a PersistentVolumeClaim, or of a template for one: defaults and validation."""
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_subdomain_faults
+from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.causes import each_invalid, invalid, one_of, required
+from minik8s.control.apiserver.bodies.validation_causes import (
+    invalid,
+    invalid_for_each_error,
+    required,
+    validate_one_of,
+)
 from minik8s.control.apiserver.resource import Document
+from minik8s.control.apiserver.rules.access_modes import VOLUME_MODES, validate_access_modes
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
-from minik8s.control.apiserver.rules.volumemodes import VOLUME_MODES, validate_access_modes
 
 _PARTS = ("apiGroup", "kind", "name")
 
@@ -29,25 +34,25 @@ def validate_claim_spec(spec: Document, path: str) -> list[Cause]:
         causes.append(required(f"{path}.resources[storage]"))
     elif parse(amount) <= 0:
         causes.append(invalid(f"{path}.resources[storage]", amount, "must be greater than zero"))
-    causes += _validate_class(spec, path, "storageClassName")
-    causes += one_of(f"{path}.volumeMode", spec["volumeMode"], VOLUME_MODES)
+    causes += _validate_class_name(spec, path, "storageClassName")
+    causes += validate_one_of(f"{path}.volumeMode", spec["volumeMode"], VOLUME_MODES)
     present = [name for name in ("dataSource", "dataSourceRef") if name in spec]
     for name in present:
-        causes += _validate_source(spec[name], f"{path}.{name}")
+        causes += _validate_data_source(spec[name], f"{path}.{name}")
     if len(present) == 2 and any(spec["dataSource"].get(part) != spec["dataSourceRef"].get(part) for part in _PARTS):
         causes.append(invalid(path, {}, "must match dataSourceRef"))
-    return causes + _validate_class(spec, path, "volumeAttributesClassName")
+    return causes + _validate_class_name(spec, path, "volumeAttributesClassName")
 
 
-def _validate_class(spec: Document, path: str, field: str) -> list[Cause]:
+def _validate_class_name(spec: Document, path: str, field: str) -> list[Cause]:
     name = spec.get(field)
-    return each_invalid(f"{path}.{field}", name, dns_subdomain_faults(name)) if name else []
+    return invalid_for_each_error(f"{path}.{field}", name, dns_subdomain_errors(name)) if name else []
 
 
-def _validate_source(source: Document, path: str) -> list[Cause]:
+def _validate_data_source(source: Document, path: str) -> list[Cause]:
     causes = [required(f"{path}.{part}") for part in ("name", "kind") if not source.get(part)]
     if group := source.get("apiGroup"):
-        return causes + each_invalid(f"{path}.apiGroup", group, dns_subdomain_faults(group))
+        return causes + invalid_for_each_error(f"{path}.apiGroup", group, dns_subdomain_errors(group))
     if source.get("kind") != "PersistentVolumeClaim":
         why = "must be 'PersistentVolumeClaim' when referencing the default apiGroup"
         causes.append(invalid(path, source.get("kind", ""), why))

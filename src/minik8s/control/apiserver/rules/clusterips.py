@@ -1,16 +1,22 @@
 """The cluster IPs and IP families of a Service: defaults, validation, and changes.
 
 `clusterIP` and `clusterIPs` must agree, and so must `ipFamilies` and `ipFamilyPolicy`. As upstream, missing fields are
-derived from the others, and contradictions are rejected. Called by `servicespec` and by `admission/allocation`, which
-knows the IP families of the cluster.
+derived from the others, and contradictions are rejected. Called by `servicespec` and by `admission/service_allocation`,
+which knows the IP families of the cluster.
 """
 
 from collections.abc import Sequence
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import duplicate, each_invalid, invalid, one_of, required
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    invalid,
+    invalid_for_each_error,
+    required,
+    validate_one_of,
+)
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.addresses import address_faults
+from minik8s.control.apiserver.rules.ip_addresses import address_errors
 
 HEADLESS = "None"
 FAMILIES = ("IPv4", "IPv6")
@@ -20,7 +26,7 @@ _ADDRESSES, _FAMILIES, _POLICY = "spec.clusterIPs", "spec.ipFamilies", "spec.ipF
 _FIXED = "may not change once set"
 
 
-def family_of(address: str) -> str:
+def ip_family(address: str) -> str:
     """Returns the IP family of a valid address."""
     return FAMILIES[":" in address]
 
@@ -44,16 +50,16 @@ def in_primary_family(endpoints: list[tuple[str, int]], service: Document) -> li
     As upstream, the API server connects to a dual-stack Service in that family.
     """
     primary = next(iter(service.get("spec", {}).get("ipFamilies", ())), FAMILIES[0])
-    return [endpoint for endpoint in endpoints if family_of(endpoint[0]) == primary] or endpoints
+    return [endpoint for endpoint in endpoints if ip_family(endpoint[0]) == primary] or endpoints
 
 
-def settle_families(service: Document, old: Document | None, configured: Sequence[str]) -> list[Cause]:
+def default_ip_families(service: Document, old: Document | None, configured: Sequence[str]) -> list[Cause]:
     """Fills in ipFamilyPolicy and ipFamilies. Returns errors in the given values.
 
     `configured` are the IP families of the cluster's Services, with the default one first.
     """
     spec, before = service["spec"], (old or {}).get("spec", {})
-    if spec["type"] == "ExternalName" or _stays_preferred(spec, before):
+    if spec["type"] == "ExternalName" or _keeps_prefer_dual_stack(spec, before):
         return []
     is_free = spec.get("clusterIP") == HEADLESS and not spec.get("selector")  # its endpoints are user-defined
     usual = "RequireDualStack" if is_free else "SingleStack"
@@ -80,7 +86,7 @@ def settle_families(service: Document, old: Document | None, configured: Sequenc
     return []
 
 
-def _stays_preferred(spec: Document, before: Document) -> bool:
+def _keeps_prefer_dual_stack(spec: Document, before: Document) -> bool:
     """Whether this update leaves the IP families of a Service with PreferDualStack unchanged."""
     return (
         spec.get("ipFamilyPolicy") == "PreferDualStack"
@@ -133,7 +139,7 @@ def _infer_families(spec: Document, configured: Sequence[str]) -> list[Cause]:
             break
         if index < len(families):
             continue
-        if (family := family_of(address)) in configured:
+        if (family := ip_family(address)) in configured:
             families = [*families, family]
         else:
             causes.append(
@@ -159,12 +165,12 @@ def validate_cluster_ips(service: Document) -> list[Cause]:
         causes.append(invalid(_ADDRESSES, addresses, "must be empty when `clusterIP` is not specified"))
     seen = set()
     for index, family in enumerate(families):
-        causes += one_of(f"{_FAMILIES}[{index}]", family, FAMILIES)
+        causes += validate_one_of(f"{_FAMILIES}[{index}]", family, FAMILIES)
         if family in seen:
             causes.append(duplicate(f"{_FAMILIES}[{index}]", family))
         seen.add(family)
     if policy := spec.get("ipFamilyPolicy"):
-        causes += one_of(_POLICY, policy, POLICIES)
+        causes += validate_one_of(_POLICY, policy, POLICIES)
     return causes + _validate_addresses(addresses, families)
 
 
@@ -174,14 +180,14 @@ def _validate_addresses(addresses: list[str], families: list[str]) -> list[Cause
         wrong.append(invalid(_ADDRESSES, addresses, "'None' must be the first and only value"))
     for index, address in enumerate(addresses):
         if index or address != HEADLESS:
-            wrong += each_invalid(f"{_ADDRESSES}[{index}]", address, address_faults(address))
+            wrong += invalid_for_each_error(f"{_ADDRESSES}[{index}]", address, address_errors(address))
     causes = [invalid(_ADDRESSES, addresses, "may only hold up to 2 values")] if len(addresses) > 2 else []
     if wrong or addresses == [HEADLESS]:
         return wrong + causes
-    if len(addresses) > 1 and len({family_of(address) for address in addresses}) < 2:
+    if len(addresses) > 1 and len({ip_family(address) for address in addresses}) < 2:
         causes.append(invalid(_ADDRESSES, addresses, "may specify no more than one IP for each IP family"))
     for index, (address, family) in enumerate(zip(addresses, families, strict=False)):
-        if family in FAMILIES and family_of(address) != family:
+        if family in FAMILIES and ip_family(address) != family:
             why = f"expected an {family} value as indicated by `ipFamilies[{index}]`"
             causes.append(invalid(f"{_ADDRESSES}[{index}]", address, why))
     return causes
@@ -192,15 +198,17 @@ def validate_cluster_ips_update(new: Document, old: Document) -> list[Cause]:
     spec, before = new["spec"], old.get("spec", {})
     if "ExternalName" in (spec["type"], before.get("type")) or (is_headless(new) and is_headless(old)):
         return []
-    causes = _validate_change(_ADDRESSES, "clusterIP", spec.get("clusterIPs", []), before.get("clusterIPs", []), spec)
+    causes = _validate_list_update(
+        _ADDRESSES, "clusterIP", spec.get("clusterIPs", []), before.get("clusterIPs", []), spec
+    )
     if is_headless(new) == is_headless(old):
-        causes += _validate_change(
+        causes += _validate_list_update(
             _FAMILIES, "ipFamily", spec.get("ipFamilies", []), before.get("ipFamilies", []), spec
         )
     return causes
 
 
-def _validate_change(path: str, name: str, values: list[str], had: list[str], spec: Document) -> list[Cause]:
+def _validate_list_update(path: str, name: str, values: list[str], had: list[str], spec: Document) -> list[Cause]:
     if len(values) == len(had):
         changed = [index for index in range(len(had)) if values[index] != had[index]]
         # As upstream, the message about an IP family always names the first one.

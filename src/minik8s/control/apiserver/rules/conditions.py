@@ -4,8 +4,15 @@ import re
 from collections.abc import Sequence
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import label_key_faults
-from minik8s.control.apiserver.bodies.causes import duplicate, each_invalid, invalid, one_of, required, too_long
+from minik8s.api.syntax.names import label_key_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    invalid,
+    invalid_for_each_error,
+    required,
+    too_long,
+    validate_one_of,
+)
 from minik8s.control.apiserver.resource import Document
 
 STATUSES = ("False", "True", "Unknown")
@@ -27,8 +34,8 @@ def validate_conditions(conditions: Sequence[Document], path: str) -> list[Cause
         if kind in seen:
             causes.append(duplicate(f"{here}.type", kind))
         seen.add(kind)
-        causes += each_invalid(f"{here}.type", kind, label_key_faults(kind))
-        causes += one_of(f"{here}.status", condition.get("status", ""), STATUSES)
+        causes += invalid_for_each_error(f"{here}.type", kind, label_key_errors(kind))
+        causes += validate_one_of(f"{here}.status", condition.get("status", ""), STATUSES)
         if condition.get("observedGeneration", 0) < 0:
             why = "must be greater than or equal to zero"
             causes.append(invalid(f"{here}.observedGeneration", condition["observedGeneration"], why))
@@ -44,7 +51,7 @@ def validate_conditions(conditions: Sequence[Document], path: str) -> list[Cause
     return causes
 
 
-def validate_types(conditions: Sequence[Document], path: str) -> list[Cause]:
+def validate_condition_types(conditions: Sequence[Document], path: str) -> list[Cause]:
     """Returns errors for conditions that need only a unique type."""
     causes = []
     seen = set()

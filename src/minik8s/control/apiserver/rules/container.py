@@ -6,14 +6,21 @@ Resources, ports, mounts, environment, probes and security contexts have modules
 from collections.abc import Sequence
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_faults
-from minik8s.control.apiserver.bodies.causes import duplicate, each_invalid, forbidden, invalid, one_of, required
+from minik8s.api.syntax.names import dns_label_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    forbidden,
+    invalid,
+    invalid_for_each_error,
+    required,
+    validate_one_of,
+)
 from minik8s.control.apiserver.resource import Document
+from minik8s.control.apiserver.rules.container_env import default_env, validate_env, validate_env_from
 from minik8s.control.apiserver.rules.containerport import PROTOCOLS as PROTOCOLS
 from minik8s.control.apiserver.rules.containerport import validate_host_ports, validate_ports
-from minik8s.control.apiserver.rules.environment import default_env, validate_env, validate_env_from
-from minik8s.control.apiserver.rules.image import default_pull_policy
-from minik8s.control.apiserver.rules.podcontext import PodContext, is_sidecar
+from minik8s.control.apiserver.rules.image_pull_policy import default_pull_policy
+from minik8s.control.apiserver.rules.podcontext import ContainerValidationContext, is_sidecar
 from minik8s.control.apiserver.rules.probe import (
     HOOKS,
     PROBES,
@@ -22,11 +29,11 @@ from minik8s.control.apiserver.rules.probe import (
     validate_lifecycle,
     validate_probe,
 )
-from minik8s.control.apiserver.rules.requirements import validate_resources
+from minik8s.control.apiserver.rules.resource_requirements import validate_resources
 from minik8s.control.apiserver.rules.restartpolicy import (
+    validate_container_restart,
     validate_no_restart_by_resize,
     validate_resize_policy,
-    validate_restart,
 )
 from minik8s.control.apiserver.rules.securitycontext import validate_container_security
 from minik8s.control.apiserver.rules.volumemount import validate_devices, validate_mounts
@@ -56,7 +63,7 @@ def default_container(container: Document) -> None:
             del container["lifecycle"]
 
 
-def validate_containers(containers: Sequence[Document], path: str, context: PodContext) -> list[Cause]:
+def validate_containers(containers: Sequence[Document], path: str, context: ContainerValidationContext) -> list[Cause]:
     """Returns errors for the regular containers of a pod."""
     if not containers:
         return [required(path)]
@@ -68,26 +75,28 @@ def validate_containers(containers: Sequence[Document], path: str, context: PodC
         if name in names:
             causes.append(duplicate(f"{here}.name", name))
         names.add(name)
-        causes += _validate_running(container, here, context)
-        causes += validate_restart(container, here)
+        causes += _validate_probes_and_hooks(container, here, context)
+        causes += validate_container_restart(container, here)
     return causes + validate_host_ports(containers, path)
 
 
 def validate_init_containers(
-    containers: Sequence[Document], path: str, context: PodContext, *, names: set[str]
+    containers: Sequence[Document], path: str, context: ContainerValidationContext, *, names: set[str]
 ) -> list[Cause]:
     """Returns errors for init containers. `names` has the names of other containers; theirs are added."""
     causes = []
     for index, container in enumerate(containers):
         here, name = f"{path}[{index}]", container.get("name", "")
-        causes += validate_container(container, here, context) + validate_restart(container, here, is_init=True)
+        causes += validate_container(container, here, context) + validate_container_restart(
+            container, here, is_init=True
+        )
         if name in names:
             causes.append(duplicate(f"{here}.name", name))
         elif name:
             names.add(name)
         causes += validate_host_ports([container], path)
         if is_sidecar(container):
-            causes += _validate_running(container, here, context)
+            causes += _validate_probes_and_hooks(container, here, context)
         else:
             causes += [
                 forbidden(f"{here}.{name}", _NOT_FOR_INIT) for name in ("lifecycle", *PROBES) if name in container
@@ -96,20 +105,22 @@ def validate_init_containers(
     return causes
 
 
-def validate_container(container: Document, path: str, context: PodContext) -> list[Cause]:
+def validate_container(container: Document, path: str, context: ContainerValidationContext) -> list[Cause]:
     """Returns errors for fields that all types of containers have."""
     name = container.get("name", "")
-    causes = each_invalid(f"{path}.name", name, dns_label_faults(name)) if name else [required(f"{path}.name")]
+    causes = (
+        invalid_for_each_error(f"{path}.name", name, dns_label_errors(name)) if name else [required(f"{path}.name")]
+    )
     if not container.get("image"):
         causes.append(required(f"{path}.image"))
     policy = container.get("terminationMessagePolicy", "")
-    causes += one_of(f"{path}.terminationMessagePolicy", policy, _MESSAGE_POLICIES)
+    causes += validate_one_of(f"{path}.terminationMessagePolicy", policy, _MESSAGE_POLICIES)
     causes += validate_ports(container.get("ports", ()), f"{path}.ports")
     causes += validate_env(container.get("env", ()), f"{path}.env")
     causes += validate_env_from(container.get("envFrom", ()), f"{path}.envFrom")
     causes += validate_mounts(container, f"{path}.volumeMounts", context)
     causes += validate_devices(container, f"{path}.volumeDevices", context)
-    causes += one_of(f"{path}.imagePullPolicy", container.get("imagePullPolicy", ""), PULL_POLICIES)
+    causes += validate_one_of(f"{path}.imagePullPolicy", container.get("imagePullPolicy", ""), PULL_POLICIES)
     causes += validate_resources(container.get("resources", {}), f"{path}.resources", context.claims)
     if "resizePolicy" in container:
         causes += validate_resize_policy(
@@ -122,7 +133,7 @@ def validate_container(container: Document, path: str, context: PodContext) -> l
     return causes
 
 
-def _validate_running(container: Document, path: str, context: PodContext) -> list[Cause]:
+def _validate_probes_and_hooks(container: Document, path: str, context: ContainerValidationContext) -> list[Cause]:
     """Returns errors for fields that only regular containers and sidecars have, such as probes."""
     causes = []
     if "lifecycle" in container:

@@ -3,8 +3,15 @@
 from collections.abc import Sequence
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import port_name_faults
-from minik8s.control.apiserver.bodies.causes import duplicate, each_invalid, invalid, one_of, port_number, required
+from minik8s.api.syntax.names import port_name_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    invalid,
+    invalid_for_each_error,
+    required,
+    validate_one_of,
+    validate_port_number,
+)
 from minik8s.control.apiserver.resource import Document
 
 PROTOCOLS = ("SCTP", "TCP", "UDP")
@@ -17,16 +24,18 @@ def validate_ports(ports: Sequence[Document], path: str) -> list[Cause]:
     for index, port in enumerate(ports):
         here = f"{path}[{index}]"
         if name := port.get("name", ""):
-            if errors := port_name_faults(name):
-                causes += each_invalid(f"{here}.name", name, errors)
+            if errors := port_name_errors(name):
+                causes += invalid_for_each_error(f"{here}.name", name, errors)
             elif name in names:
                 causes.append(duplicate(f"{here}.name", name))
             names.add(name)
         number = port.get("containerPort", 0)
-        causes += port_number(f"{here}.containerPort", number) if number else [required(f"{here}.containerPort")]
+        causes += (
+            validate_port_number(f"{here}.containerPort", number) if number else [required(f"{here}.containerPort")]
+        )
         if port.get("hostPort"):
-            causes += port_number(f"{here}.hostPort", port["hostPort"])
-        causes += one_of(f"{here}.protocol", port.get("protocol", ""), PROTOCOLS)
+            causes += validate_port_number(f"{here}.hostPort", port["hostPort"])
+        causes += validate_one_of(f"{here}.protocol", port.get("protocol", ""), PROTOCOLS)
     return causes
 
 

@@ -3,16 +3,22 @@
 import json
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_subdomain_faults, label_key_faults, label_value_faults
-from minik8s.control.apiserver.bodies.causes import each_invalid, invalid, one_of, required, too_long
+from minik8s.api.syntax.names import dns_subdomain_errors, label_key_errors, label_value_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    invalid,
+    invalid_for_each_error,
+    required,
+    too_long,
+    validate_one_of,
+)
 from minik8s.control.apiserver.cel.errors import CelError
 from minik8s.control.apiserver.cel.types import BOOL, DYN
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.devicenames import (
-    validate_driver,
-    validate_each,
+    validate_dns_label_name,
+    validate_driver_name,
     validate_fully_qualified,
-    validate_label,
+    validate_unique_items,
 )
 
 ITEMS_MAX = 32
@@ -23,7 +29,7 @@ _PARAMETERS_BYTES_MAX = 10 * 1024
 _OPERATORS = ("Equal", "Exists")
 
 
-def default_devices(spec: Document) -> None:
+def default_device_requests(spec: Document) -> None:
     """Fills in the defaults: one device for each request without a count."""
     for request in spec.setdefault("devices", {"requests": None}).get("requests") or ():
         for device_request in [
@@ -37,13 +43,13 @@ def default_devices(spec: Document) -> None:
                 toleration.setdefault("operator", "Equal")
 
 
-def validate_devices(spec: Document, path: str) -> list[Cause]:
+def validate_device_requests(spec: Document, path: str) -> list[Cause]:
     """Returns errors for the requests of a claim."""
     devices, here = spec["devices"], f"{path}.devices"
     names = request_names(spec)
 
     def validate_constraint(constraint: Document, path: str) -> list[Cause]:
-        causes = validate_references(constraint.get("requests", []), names, f"{path}.requests")
+        causes = validate_request_references(constraint.get("requests", []), names, f"{path}.requests")
         for field in ("matchAttribute", "distinctAttribute"):  # as upstream, only the first one is checked
             if field in constraint:
                 return causes + validate_fully_qualified(constraint[field], f"{path}.{field}")
@@ -51,33 +57,39 @@ def validate_devices(spec: Document, path: str) -> list[Cause]:
         return [*causes, required(path, why)]
 
     def validate_config(config: Document, path: str) -> list[Cause]:
-        causes = validate_references(config.get("requests", []), names, f"{path}.requests")
+        causes = validate_request_references(config.get("requests", []), names, f"{path}.requests")
         return causes + validate_configuration(config, path)
 
     requests = devices.get("requests") or []
     return [
-        *validate_each(requests, ITEMS_MAX, _validate_request, f"{here}.requests", _name),
-        *validate_each(devices.get("constraints", []), ITEMS_MAX, validate_constraint, f"{here}.constraints"),
-        *validate_each(devices.get("config", []), ITEMS_MAX, validate_config, f"{here}.config"),
+        *validate_unique_items(requests, ITEMS_MAX, _validate_request, f"{here}.requests", _request_name),
+        *validate_unique_items(devices.get("constraints", []), ITEMS_MAX, validate_constraint, f"{here}.constraints"),
+        *validate_unique_items(devices.get("config", []), ITEMS_MAX, validate_config, f"{here}.config"),
     ]
 
 
 def request_names(spec: Document) -> set[str]:
     """Returns the names of requests: `gpu`, and `gpu/large` for the alternatives of a request."""
     requests = spec.get("devices", {}).get("requests") or []
-    inner = {f"{_name(request)}/{_name(each)}" for request in requests for each in request.get("firstAvailable", ())}
-    return inner | {_name(request) for request in requests}
+    inner = {
+        f"{_request_name(request)}/{_request_name(each)}"
+        for request in requests
+        for each in request.get("firstAvailable", ())
+    }
+    return inner | {_request_name(request) for request in requests}
 
 
-def validate_references(named: list[str], names: set[str], path: str) -> list[Cause]:
+def validate_request_references(named: list[str], names: set[str], path: str) -> list[Cause]:
     """Returns errors for a list of requests, which must exist in the claim."""
-    return validate_each(named, ITEMS_MAX, lambda name, here: validate_reference(name, names, here), path, str)
+    return validate_unique_items(
+        named, ITEMS_MAX, lambda name, here: validate_request_reference(name, names, here), path, str
+    )
 
 
-def validate_reference(name: str, names: set[str], path: str) -> list[Cause]:
+def validate_request_reference(name: str, names: set[str], path: str) -> list[Cause]:
     """Returns errors for the name of a request, or of one of its alternatives."""
     parts = name.split("/")
-    causes = [cause for part in parts for cause in validate_label(part, path)] if len(parts) <= 2 else []
+    causes = [cause for part in parts for cause in validate_dns_label_name(part, path)] if len(parts) <= 2 else []
     if name not in names:
         why = "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'"
         causes.append(invalid(path, name, why))
@@ -89,7 +101,7 @@ def validate_configuration(config: Document, path: str) -> list[Cause]:
     if "opaque" not in config:
         return [required(f"{path}.opaque")]
     opaque, here = config["opaque"], f"{path}.opaque.parameters"
-    causes = validate_driver(opaque.get("driver", ""), f"{path}.opaque.driver")
+    causes = validate_driver_name(opaque.get("driver", ""), f"{path}.opaque.driver")
     parameters = opaque.get("parameters")
     if parameters is None:
         return [*causes, required(here)]
@@ -104,10 +116,10 @@ def validate_configuration(config: Document, path: str) -> list[Cause]:
 
 def validate_selectors(selectors: list[Document], path: str) -> list[Cause]:
     """Returns errors for the CEL selectors of devices."""
-    return validate_each(selectors, ITEMS_MAX, _validate_selector, path)
+    return validate_unique_items(selectors, ITEMS_MAX, _validate_selector, path)
 
 
-def _name(named: Document) -> str:
+def _request_name(named: Document) -> str:
     return named.get("name", "")
 
 
@@ -129,29 +141,31 @@ def _validate_selector(selector: Document, path: str) -> list[Cause]:
 
 
 def _validate_request(request: Document, path: str) -> list[Cause]:
-    causes = validate_label(_name(request), f"{path}.name")
+    causes = validate_dns_label_name(_request_name(request), f"{path}.name")
     alternatives = request.get("firstAvailable")
     if "exactly" in request and alternatives:
         why = "exactly one of `exactly` or `firstAvailable` is required, but multiple fields are set"
         return [*causes, invalid(path, None, why)]
     if "exactly" in request:
-        return causes + _validate_asked(request["exactly"], f"{path}.exactly")
+        return causes + _validate_request_fields(request["exactly"], f"{path}.exactly")
     if alternatives:
         here = f"{path}.firstAvailable"
-        return causes + validate_each(alternatives, _ALTERNATIVES_MAX, _validate_alternative, here, _name)
+        return causes + validate_unique_items(
+            alternatives, _ALTERNATIVES_MAX, _validate_subrequest, here, _request_name
+        )
     return [*causes, required(path, "exactly one of `exactly` or `firstAvailable` is required")]
 
 
-def _validate_alternative(request: Document, path: str) -> list[Cause]:
-    return validate_label(_name(request), f"{path}.name") + _validate_asked(request, path)
+def _validate_subrequest(request: Document, path: str) -> list[Cause]:
+    return validate_dns_label_name(_request_name(request), f"{path}.name") + _validate_request_fields(request, path)
 
 
-def _validate_asked(request: Document, path: str) -> list[Cause]:
+def _validate_request_fields(request: Document, path: str) -> list[Cause]:
     name, here = request.get("deviceClassName", ""), f"{path}.deviceClassName"
-    causes = each_invalid(here, name, dns_subdomain_faults(name)) if name else [required(here)]
+    causes = invalid_for_each_error(here, name, dns_subdomain_errors(name)) if name else [required(here)]
     causes += validate_selectors(request.get("selectors", []), f"{path}.selectors")
     mode, count = request["allocationMode"], request.get("count", 0)
-    causes += one_of(f"{path}.allocationMode", mode, ("All", "ExactCount"))
+    causes += validate_one_of(f"{path}.allocationMode", mode, ("All", "ExactCount"))
     if mode == "All" and count:
         causes.append(invalid(f"{path}.count", count, "must not be specified when allocationMode is 'All'"))
     if mode == "ExactCount" and count <= 0:
@@ -163,11 +177,13 @@ def _validate_asked(request: Document, path: str) -> list[Cause]:
 
 def _validate_toleration(toleration: Document, path: str) -> list[Cause]:
     key, operator, value, effect = (toleration.get(name, "") for name in ("key", "operator", "value", "effect"))
-    causes = each_invalid(f"{path}.key", key, label_key_faults(key)) if key else []
+    causes = invalid_for_each_error(f"{path}.key", key, label_key_errors(key)) if key else []
     if operator == "Equal":
-        causes += each_invalid(f"{path}.value", value, label_value_faults(value))
+        causes += invalid_for_each_error(f"{path}.value", value, label_value_errors(value))
     elif operator == "Exists" and value:
         causes.append(invalid(f"{path}.value", value, "must be empty for operator `Exists`"))
     else:
-        causes += one_of(f"{path}.operator", operator, _OPERATORS) if operator else [required(f"{path}.operator")]
-    return causes + (one_of(f"{path}.effect", effect, EFFECTS) if effect else [])
+        causes += (
+            validate_one_of(f"{path}.operator", operator, _OPERATORS) if operator else [required(f"{path}.operator")]
+        )
+    return causes + (validate_one_of(f"{path}.effect", effect, EFFECTS) if effect else [])

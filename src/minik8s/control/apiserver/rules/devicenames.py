@@ -4,17 +4,17 @@ from collections.abc import Callable, Sequence
 from typing import TypeVar
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_faults, dns_subdomain_faults, identifier_faults, label_key_faults
-from minik8s.control.apiserver.bodies.causes import (
+from minik8s.api.syntax.names import c_identifier_errors, dns_label_errors, dns_subdomain_errors, label_key_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
-    each_invalid,
+    duplicate_indices,
     invalid,
-    repeated,
+    invalid_for_each_error,
     required,
     too_long,
     too_many,
 )
-from minik8s.control.apiserver.rules.drivername import driver_name_faults
+from minik8s.control.apiserver.rules.drivername import driver_name_errors
 
 _Item = TypeVar("_Item")
 _POOL_BYTES_MAX = 253
@@ -22,7 +22,7 @@ _IDENTIFIER_BYTES_MAX = 32
 _CONDITIONS_MAX = 4
 
 
-def validate_each(
+def validate_unique_items(
     items: Sequence[_Item],
     count_max: int,
     validate: Callable[[_Item, str], list[Cause]],
@@ -34,35 +34,35 @@ def validate_each(
         return [too_many(path, len(items), count_max)]
     causes = [cause for index, item in enumerate(items) for cause in validate(item, f"{path}[{index}]")]
     names = [key(item) for item in items] if key else []
-    return causes + [duplicate(f"{path}[{index}]", names[index]) for index in sorted(repeated(names))]
+    return causes + [duplicate(f"{path}[{index}]", names[index]) for index in sorted(duplicate_indices(names))]
 
 
-def validate_label(name: str, path: str) -> list[Cause]:
+def validate_dns_label_name(name: str, path: str) -> list[Cause]:
     """Returns errors for the name of a device, a device request or a counter set."""
-    return each_invalid(path, name, dns_label_faults(name))
+    return invalid_for_each_error(path, name, dns_label_errors(name))
 
 
 def validate_given_label(name: str, path: str) -> list[Cause]:
     """Does the same, but a missing name is reported as required."""
-    return validate_label(name, path) if name else [required(path)]
+    return validate_dns_label_name(name, path) if name else [required(path)]
 
 
-def validate_driver(name: str, path: str) -> list[Cause]:
+def validate_driver_name(name: str, path: str) -> list[Cause]:
     """Returns errors for the name of a driver."""
-    return driver_name_faults(name, path) if name else [required(path)]
+    return driver_name_errors(name, path) if name else [required(path)]
 
 
-def validate_pool(name: str, path: str) -> list[Cause]:
+def validate_pool_name(name: str, path: str) -> list[Cause]:
     """Returns errors for the name of a pool: DNS subdomains, separated by slashes."""
     if not name:
         return [required(path)]
     causes = [too_long(path, _POOL_BYTES_MAX)] if len(name) > _POOL_BYTES_MAX else []
     return causes + [
-        cause for part in name.split("/") for cause in each_invalid(path, part, dns_subdomain_faults(part))
+        cause for part in name.split("/") for cause in invalid_for_each_error(path, part, dns_subdomain_errors(part))
     ]
 
 
-def validate_qualified(name: str, path: str) -> list[Cause]:
+def validate_qualified_name(name: str, path: str) -> list[Cause]:
     """Returns errors for the name of an attribute: a C identifier, optionally with a domain before it."""
     parts = name.split("/")
     if len(parts) > 2:  # as upstream, no further checks
@@ -70,32 +70,34 @@ def validate_qualified(name: str, path: str) -> list[Cause]:
     *domain, identifier = parts
     causes = []
     if domain:
-        causes += validate_driver(domain[0], path) if domain[0] else [invalid(path, "", "the domain must not be empty")]
+        causes += (
+            validate_driver_name(domain[0], path) if domain[0] else [invalid(path, "", "the domain must not be empty")]
+        )
         if not identifier:
             return [*causes, invalid(path, "", "the name must not be empty")]
     if len(identifier) > _IDENTIFIER_BYTES_MAX:
         causes.append(too_long(path, _IDENTIFIER_BYTES_MAX))
-    return causes + each_invalid(path, identifier, identifier_faults(identifier))
+    return causes + invalid_for_each_error(path, identifier, c_identifier_errors(identifier))
 
 
 def validate_fully_qualified(name: str, path: str) -> list[Cause]:
     """Does the same, but the domain is required."""
-    causes = validate_qualified(name, path)
+    causes = validate_qualified_name(name, path)
     if "/" not in name:
         why = "a fully qualified name must be a domain and a name separated by a slash"
         causes.append(invalid(path, name, why))
     return causes
 
 
-def validate_binding(conditions: list[str], failures: list[str], path: str) -> list[Cause]:
+def validate_binding_conditions(conditions: list[str], failures: list[str], path: str) -> list[Cause]:
     """Returns errors for the bindingConditions and bindingFailureConditions of a device."""
 
     def validate(condition: str, here: str) -> list[Cause]:
-        return each_invalid(here, condition, label_key_faults(condition))
+        return invalid_for_each_error(here, condition, label_key_errors(condition))
 
     here, failures_path = f"{path}.bindingConditions", f"{path}.bindingFailureConditions"
-    causes = validate_each(conditions, _CONDITIONS_MAX, validate, here, str)
-    causes += validate_each(failures, _CONDITIONS_MAX, validate, failures_path, str)
+    causes = validate_unique_items(conditions, _CONDITIONS_MAX, validate, here, str)
+    causes += validate_unique_items(failures, _CONDITIONS_MAX, validate, failures_path, str)
     condition_set = set(conditions)
     for index, condition in enumerate(failures):
         if condition in condition_set:

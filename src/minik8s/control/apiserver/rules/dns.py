@@ -1,10 +1,16 @@
 """Validation of a pod's DNS configuration, host aliases and hostname override."""
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_subdomain_faults, search_domain_faults
-from minik8s.control.apiserver.bodies.causes import each_invalid, forbidden, invalid, required, too_long
+from minik8s.api.syntax.names import dns_subdomain_errors, search_domain_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    forbidden,
+    invalid,
+    invalid_for_each_error,
+    required,
+    too_long,
+)
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.addresses import address_faults
+from minik8s.control.apiserver.rules.ip_addresses import address_errors
 
 # The limits of Linux's resolver.
 _NAMESERVERS_MAX = 3
@@ -28,7 +34,7 @@ def validate_dns(spec: Document, path: str) -> list[Cause]:
         why = f"must not have more than {_NAMESERVERS_MAX} nameservers"
         causes.append(invalid(f"{path}.nameservers", servers, why))
     for index, server in enumerate(servers):
-        causes += each_invalid(f"{path}.nameservers[{index}]", server, address_faults(server))
+        causes += invalid_for_each_error(f"{path}.nameservers[{index}]", server, address_errors(server))
     if len(searches) > _SEARCHES_MAX:
         causes.append(invalid(f"{path}.searches", searches, f"must not have more than {_SEARCHES_MAX} search paths"))
     if len(" ".join(searches)) > _SEARCH_CHARS_MAX:
@@ -37,7 +43,7 @@ def validate_dns(spec: Document, path: str) -> list[Cause]:
     for index, search in enumerate(searches):
         if search != ".":
             domain = search.removesuffix(".")
-            causes += each_invalid(f"{path}.searches[{index}]", domain, search_domain_faults(domain))
+            causes += invalid_for_each_error(f"{path}.searches[{index}]", domain, search_domain_errors(domain))
     for index, option in enumerate(config.get("options", ())):
         if not option.get("name"):
             causes.append(required(f"{path}.options[{index}]", "must not be empty"))
@@ -49,9 +55,9 @@ def validate_host_aliases(aliases: list[Document], path: str) -> list[Cause]:
     causes = []
     for index, alias in enumerate(aliases):
         address = alias.get("ip", "")
-        causes += each_invalid(f"{path}[{index}].ip", address, address_faults(address))
+        causes += invalid_for_each_error(f"{path}[{index}].ip", address, address_errors(address))
         for place, name in enumerate(alias.get("hostnames", ())):
-            causes += each_invalid(f"{path}[{index}].hostnames[{place}]", name, dns_subdomain_faults(name))
+            causes += invalid_for_each_error(f"{path}[{index}].hostnames[{place}]", name, dns_subdomain_errors(name))
     return causes
 
 
@@ -68,4 +74,4 @@ def validate_hostname_override(spec: Document, path: str) -> list[Cause]:
     ]
     if len(name.encode()) > _HOSTNAME_BYTES_MAX:
         causes.append(too_long(here, _HOSTNAME_BYTES_MAX))
-    return causes + each_invalid(here, name, dns_subdomain_faults(name))
+    return causes + invalid_for_each_error(here, name, dns_subdomain_errors(name))

@@ -2,14 +2,14 @@
 
 from ipaddress import IPv4Address, IPv6Address
 
-from minik8s.control.apiserver.rules.addresses import address_of
+from minik8s.control.apiserver.rules.ip_addresses import parse_address
 
 LOOPBACK_WRONG = "may not be in the loopback range (127.0.0.0/8, ::1/128)"
 
 
-def special_ip_faults(text: str) -> list[str]:
+def special_ip_errors(text: str) -> list[str]:
     """Returns what is wrong with a valid address, except for loopback, which `admission/loopback_endpoints` checks."""
-    address = _meant(text)
+    address = _parse_unmapped_address(text)
     if address.is_unspecified:
         return [f"may not be unspecified ({text})"]
     if address.is_link_local:
@@ -19,22 +19,22 @@ def special_ip_faults(text: str) -> list[str]:
     return []
 
 
-def endpoint_ip_faults(text: str) -> list[str]:
+def endpoint_ip_errors(text: str) -> list[str]:
     """Returns what is wrong with a valid address, including loopback, which is not reachable from other machines."""
-    return special_ip_faults(text) or ([LOOPBACK_WRONG] if is_loopback(text) else [])
+    return special_ip_errors(text) or ([LOOPBACK_WRONG] if is_loopback(text) else [])
 
 
 def is_loopback(text: str) -> bool:
     """Whether a text is a loopback address."""
     try:
-        return _meant(text).is_loopback
+        return _parse_unmapped_address(text).is_loopback
     except ValueError:
         return False
 
 
-def _meant(text: str) -> IPv4Address | IPv6Address:
+def _parse_unmapped_address(text: str) -> IPv4Address | IPv6Address:
     """Parses an address; `::ffff:127.0.0.1` becomes 127.0.0.1, as in Go. Raises ValueError."""
-    address = address_of(text)
+    address = parse_address(text)
     if address is None:
         raise ValueError(f"no address: {text!r}")
     return getattr(address, "ipv4_mapped", None) or address

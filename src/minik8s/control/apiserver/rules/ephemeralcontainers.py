@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import duplicate, forbidden, not_found
+from minik8s.control.apiserver.bodies.validation_causes import duplicate, forbidden, not_found
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.container import default_container, validate_container, validate_image
-from minik8s.control.apiserver.rules.podcontext import MIRROR, PodContext
-from minik8s.kit.data.tree import copied
+from minik8s.control.apiserver.rules.podcontext import MIRROR, ContainerValidationContext
+from minik8s.kit.data.json_tree import deep_copy
 
 _PATH = "spec.ephemeralContainers"
 _NOT_ALLOWED = "cannot be set for an Ephemeral Container"
@@ -27,8 +27,8 @@ _FIELDS = (
 
 def write_ephemeral_containers(old: Document, update: Document) -> Document:
     """Returns the old pod with the given ephemeral containers."""
-    new = copied(old)
-    containers = [copied(each) for each in update.get("spec", {}).get("ephemeralContainers", ())]
+    new = deep_copy(old)
+    containers = [deep_copy(each) for each in update.get("spec", {}).get("ephemeralContainers", ())]
     for container in containers:
         default_container(container)
     new.setdefault("spec", {}).pop("ephemeralContainers", None)
@@ -41,7 +41,7 @@ def write_ephemeral_containers(old: Document, update: Document) -> Document:
 
 
 def validate_ephemeral_containers(
-    containers: Sequence[Document], path: str, context: PodContext, *, names: set[str]
+    containers: Sequence[Document], path: str, context: ContainerValidationContext, *, names: set[str]
 ) -> list[Cause]:
     """Returns errors for ephemeral containers. `names` has the names of the other containers."""
     causes = []
@@ -55,7 +55,7 @@ def validate_ephemeral_containers(
         target = container.get("targetContainerName")
         if target and target not in names:
             causes.append(not_found(f"{here}.targetContainerName", target))
-        causes += [forbidden(f"{here}.{field}", _NOT_ALLOWED) for field in _FIELDS if _is_set(container, field)]
+        causes += [forbidden(f"{here}.{field}", _NOT_ALLOWED) for field in _FIELDS if _is_field_set(container, field)]
         for place, mount in enumerate(container.get("volumeMounts", ())):
             for field in ("subPath", "subPathExpr"):
                 if mount.get(field):
@@ -63,7 +63,7 @@ def validate_ephemeral_containers(
     return causes
 
 
-def _is_set(container: Document, field: str) -> bool:
+def _is_field_set(container: Document, field: str) -> bool:
     """Whether a field is set. An empty object counts, except for `resources`, which every container has."""
     return bool(container.get(field)) or (field in container and field not in ("ports", "resources"))
 

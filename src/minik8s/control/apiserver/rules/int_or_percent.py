@@ -3,7 +3,7 @@
 import re
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import invalid, not_negative
+from minik8s.control.apiserver.bodies.validation_causes import invalid, validate_non_negative
 
 _PERCENT_WRONG = (
     "a valid percent string must be a numeric string followed by an ending '%' "
@@ -11,10 +11,10 @@ _PERCENT_WRONG = (
 )
 
 
-def validate_share(share: int | str, path: str, *, limit: int | None = None) -> list[Cause]:
+def validate_int_or_percent(share: int | str, path: str, *, limit: int | None = None) -> list[Cause]:
     """Returns errors for a number or percentage. `limit` is the highest percentage."""
     if isinstance(share, int):
-        return not_negative(path, share)
+        return validate_non_negative(path, share)
     if not re.fullmatch("[0-9]+%", share, re.ASCII):
         return [invalid(path, share, _PERCENT_WRONG)]
     digits = share[:-1].lstrip("0")

@@ -1,17 +1,17 @@
 """Validation of a Job's podFailurePolicy and successPolicy."""
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import label_key_faults
-from minik8s.control.apiserver.bodies.causes import (
+from minik8s.api.syntax.names import label_key_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
-    each_invalid,
-    inconsistent,
+    inconsistent_field,
     invalid,
-    not_negative,
-    one_of,
+    invalid_for_each_error,
     required,
     too_long,
     too_many,
+    validate_non_negative,
+    validate_one_of,
 )
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.conditions import STATUSES
@@ -37,33 +37,33 @@ def validate_failure_policy(spec: Document, path: str) -> list[Cause]:
 
 def _validate_failure_rule(rule: Document, path: str, spec: Document, containers: set[str]) -> list[Cause]:
     action, codes, patterns = rule.get("action", ""), rule.get("onExitCodes"), rule.get("onPodConditions", [])
-    causes = _validate_choice(action, f"{path}.action", _ACTIONS)
+    causes = _validate_required_enum(action, f"{path}.action", _ACTIONS)
     if action == "FailIndex" and "backoffLimitPerIndex" not in spec:
         causes.append(invalid(f"{path}.action", action, "requires the backoffLimitPerIndex to be set"))
     if codes is not None:
-        causes += _validate_codes(codes, f"{path}.onExitCodes", containers)
+        causes += _validate_exit_codes(codes, f"{path}.onExitCodes", containers)
     if len(patterns) > _PATTERNS_MAX:
         causes.append(too_many(f"{path}.onPodConditions", len(patterns), _PATTERNS_MAX))
     for index, pattern in enumerate(patterns):
         here, kind = f"{path}.onPodConditions[{index}]", pattern.get("type", "")
-        causes += each_invalid(f"{here}.type", kind, label_key_faults(kind))
-        causes += _validate_choice(pattern.get("status", ""), f"{here}.status", STATUSES)
+        causes += invalid_for_each_error(f"{here}.type", kind, label_key_errors(kind))
+        causes += _validate_required_enum(pattern.get("status", ""), f"{here}.status", STATUSES)
     if codes is not None and patterns:
-        causes.append(inconsistent(path, "specifying both OnExitCodes and OnPodConditions is not supported"))
+        causes.append(inconsistent_field(path, "specifying both OnExitCodes and OnPodConditions is not supported"))
     if codes is None and not patterns:
-        causes.append(inconsistent(path, "specifying one of OnExitCodes and OnPodConditions is required"))
+        causes.append(inconsistent_field(path, "specifying one of OnExitCodes and OnPodConditions is required"))
     return causes
 
 
-def _validate_choice(value: str, path: str, choices: tuple[str, ...]) -> list[Cause]:
+def _validate_required_enum(value: str, path: str, choices: tuple[str, ...]) -> list[Cause]:
     """Returns errors for a required field with a fixed set of values."""
     listed = " ".join(f'"{each}"' for each in choices)
-    return one_of(path, value, choices) if value else [required(path, f"valid values: [{listed}]")]
+    return validate_one_of(path, value, choices) if value else [required(path, f"valid values: [{listed}]")]
 
 
-def _validate_codes(codes: Document, path: str, containers: set[str]) -> list[Cause]:
+def _validate_exit_codes(codes: Document, path: str, containers: set[str]) -> list[Cause]:
     operator, values = codes.get("operator", ""), codes.get("values", [])
-    causes = _validate_choice(operator, f"{path}.operator", _OPERATORS)
+    causes = _validate_required_enum(operator, f"{path}.operator", _OPERATORS)
     if (name := codes.get("containerName")) is not None and name not in containers:
         why = "must be one of the container or initContainer names in the pod template"
         causes.append(invalid(f"{path}.containerName", name, why))
@@ -113,7 +113,7 @@ def _validate_success_rule(rule: Document, path: str, completions: int) -> list[
             causes.append(invalid(f"{path}.succeededIndexes", indexes, f"error parsing succeededIndexes: {error}"))
     if count is not None:
         here, why = f"{path}.succeededCount", "must be less than or equal to"
-        causes += not_negative(here, count)
+        causes += validate_non_negative(here, count)
         if count > completions:
             causes.append(invalid(here, count, f"{why} {completions} (the number of specified completions)"))
         if indexes is not None and count > total:

@@ -1,16 +1,16 @@
 """The spec of a Job, or of a CronJob's jobTemplate: defaults and validation."""
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import (
+from minik8s.control.apiserver.bodies.validation_causes import (
     invalid,
-    not_negative,
     not_supported,
-    one_of,
     required,
     too_long,
+    validate_non_negative,
+    validate_one_of,
 )
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.domainpath import validate_domain_path
+from minik8s.control.apiserver.rules.domain_prefixed_path import validate_domain_path
 from minik8s.control.apiserver.rules.jobpolicies import validate_failure_policy, validate_success_policy
 from minik8s.control.apiserver.rules.podtemplate import validate_template
 
@@ -32,7 +32,7 @@ _ENDING = ("OnFailure", "Never")
 
 def validate_job_spec(spec: Document, path: str) -> list[Cause]:
     """Returns errors for the spec, except for the selector, whose rules differ between Jobs and CronJobs."""
-    causes = [cause for name in _COUNTS for cause in not_negative(f"{path}.{name}", spec.get(name, 0))]
+    causes = [cause for name in _COUNTS for cause in validate_non_negative(f"{path}.{name}", spec.get(name, 0))]
     if "maxFailedIndexes" in spec and "backoffLimitPerIndex" not in spec:
         causes.append(required(f"{path}.backoffLimitPerIndex", "when maxFailedIndexes is specified"))
     if (manager := spec.get("managedBy")) is not None:
@@ -40,9 +40,9 @@ def validate_job_spec(spec: Document, path: str) -> list[Cause]:
         causes += validate_domain_path(manager, here) if manager else [required(here)]
         causes += [too_long(here, _MANAGER_BYTES_MAX)] if len(manager) > _MANAGER_BYTES_MAX else []
     mode = spec.get("completionMode", "NonIndexed")
-    causes += one_of(f"{path}.completionMode", mode, ("NonIndexed", "Indexed"))
+    causes += validate_one_of(f"{path}.completionMode", mode, ("NonIndexed", "Indexed"))
     if mode == "Indexed":
-        causes += _validate_indexed(spec, path)
+        causes += _validate_indexed_job(spec, path)
     elif mode == "NonIndexed":
         names = [name for name in ("backoffLimitPerIndex", "maxFailedIndexes") if name in spec]
         causes += [invalid(f"{path}.{name}", spec[name], "requires indexed completion mode") for name in names]
@@ -52,12 +52,12 @@ def validate_job_spec(spec: Document, path: str) -> list[Cause]:
         causes += validate_success_policy(spec, f"{path}.successPolicy")
     if "podReplacementPolicy" in spec:
         policies = ("Failed",) if "podFailurePolicy" in spec else ("Failed", "TerminatingOrFailed")
-        causes += one_of(f"{path}.podReplacementPolicy", spec["podReplacementPolicy"], policies)
+        causes += validate_one_of(f"{path}.podReplacementPolicy", spec["podReplacementPolicy"], policies)
     causes += validate_template(spec.get("template", {}), f"{path}.template")
-    return causes + _validate_ending(spec, f"{path}.template.spec.restartPolicy")
+    return causes + _validate_restart_policy(spec, f"{path}.template.spec.restartPolicy")
 
 
-def _validate_indexed(spec: Document, path: str) -> list[Cause]:
+def _validate_indexed_job(spec: Document, path: str) -> list[Cause]:
     """Returns errors for an Indexed Job with too many indexes."""
     completions, failed = spec.get("completions"), spec.get("maxFailedIndexes")
     parallelism = spec.get("parallelism", 0)
@@ -83,7 +83,7 @@ def _validate_indexed(spec: Document, path: str) -> list[Cause]:
     return causes
 
 
-def _validate_ending(spec: Document, path: str) -> list[Cause]:
+def _validate_restart_policy(spec: Document, path: str) -> list[Cause]:
     """Returns errors for a restartPolicy with which the Job would never end."""
     policy = spec.get("template", {}).get("spec", {}).get("restartPolicy", "")
     if policy in ("", "Always"):  # Always is the default.

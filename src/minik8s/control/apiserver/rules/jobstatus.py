@@ -5,9 +5,9 @@ spec never blocks the next update by the controller.
 """
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import duplicate, inconsistent, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import duplicate, inconsistent_field, invalid, required
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.jobindexes import count_indexes, shared_index
+from minik8s.control.apiserver.rules.jobindexes import count_indexes, first_common_index
 from minik8s.control.apiserver.rules.replicastatus import validate_counts
 
 _COUNTS = ("active", "succeeded", "failed", "ready", "terminating")
@@ -20,23 +20,23 @@ def validate_job_status(new: Document, old: Document) -> list[Cause]:
     spec, status, before = new["spec"], new.get("status", {}), old.get("status", {})
     names = status.keys() | before.keys()
     changed = {name for name in names if status.get(name) != before.get(name)}
-    true, was = _true(status), _true(before)
-    causes = validate_counts(status, _COUNTS) + _validate_uncounted(status)
-    causes += _validate_end(spec, status, changed, true, was)
+    true, was = _true_condition_types(status), _true_condition_types(before)
+    causes = validate_counts(status, _COUNTS) + _validate_uncounted_pods(status)
+    causes += _validate_finished_status(spec, status, changed, true, was)
     if "completedIndexes" in changed or "failedIndexes" in changed:
         causes += _validate_indexes(spec, status, changed)
     ready = status.get("ready", 0)
     if ("ready" in changed or "active" in changed) and ready > status.get("active", 0):
         causes.append(invalid("status.ready", ready, "cannot set more ready pods than active"))
-    causes += _validate_success(spec, true)
+    causes += _validate_success_criteria(spec, true)
     return causes + _validate_transition(spec, status, before, true, was)
 
 
-def _true(status: Document) -> set[str]:
+def _true_condition_types(status: Document) -> set[str]:
     return {each["type"] for each in status.get("conditions", ()) if each.get("status") == "True"}
 
 
-def _validate_uncounted(status: Document) -> list[Cause]:
+def _validate_uncounted_pods(status: Document) -> list[Cause]:
     causes = []
     seen = set()
     for part in ("succeeded", "failed"):
@@ -50,7 +50,9 @@ def _validate_uncounted(status: Document) -> list[Cause]:
     return causes
 
 
-def _validate_end(spec: Document, status: Document, changed: set[str], true: set[str], was: set[str]) -> list[Cause]:
+def _validate_finished_status(
+    spec: Document, status: Document, changed: set[str], true: set[str], was: set[str]
+) -> list[Cause]:
     """Returns errors for a finished Job whose status is incomplete."""
     flipped = true ^ was
     is_complete, is_failed = "Complete" in true, "Failed" in true
@@ -58,9 +60,11 @@ def _validate_end(spec: Document, status: Document, changed: set[str], true: set
     start, completion = status.get("startTime"), status.get("completionTime")
     causes = []
     if is_complete and is_failed and flipped & _ENDS:
-        causes.append(inconsistent("status.conditions", "cannot set Complete=True and Failed=true conditions"))
+        causes.append(inconsistent_field("status.conditions", "cannot set Complete=True and Failed=true conditions"))
     if is_complete and "FailureTarget" in true and flipped & {"Complete", "FailureTarget"}:
-        causes.append(inconsistent("status.conditions", "cannot set Complete=True and FailureTarget=true conditions"))
+        causes.append(
+            inconsistent_field("status.conditions", "cannot set Complete=True and FailureTarget=true conditions")
+        )
     if "Complete" in flipped or "completionTime" in changed:
         if completion and not is_complete:
             why = "cannot set completionTime when there is no Complete=True condition"
@@ -71,10 +75,10 @@ def _validate_end(spec: Document, status: Document, changed: set[str], true: set
         causes.append(invalid("status.completionTime", completion, "must be equal to or after `startTime`"))
     if is_failed and "FailureTarget" not in true and ("Failed" in flipped or "failedIndexes" in changed):
         why = "cannot set Failed=True condition without the FailureTarget=true condition"
-        causes.append(inconsistent("status.conditions", why))
+        causes.append(inconsistent_field("status.conditions", why))
     if is_complete and "SuccessCriteriaMet" not in true and flipped & {"Complete", "SuccessCriteriaMet"}:
         why = "cannot set Complete=True condition without the SuccessCriteriaMet=true condition"
-        causes.append(inconsistent("status.conditions", why))
+        causes.append(inconsistent_field("status.conditions", why))
     if not is_finished:
         return causes
     if status.get("active", 0) > 0 and (is_end_news or "active" in changed):
@@ -109,23 +113,23 @@ def _validate_indexes(spec: Document, status: Document, changed: set[str]) -> li
         why = "cannot set non-null failedIndexes when backoffLimitPerIndex is null"
         causes.append(invalid("status.failedIndexes", failed, why))
     if done and failed and completions is not None:
-        shared = shared_index(done, failed, completions)
+        shared = first_common_index(done, failed, completions)
         if shared is not None:
             why = f"failedIndexes and completedIndexes overlap at index: {shared}"
             causes.append(invalid("status.failedIndexes", failed, why))
     return causes
 
 
-def _validate_success(spec: Document, true: set[str]) -> list[Cause]:
+def _validate_success_criteria(spec: Document, true: set[str]) -> list[Cause]:
     if "SuccessCriteriaMet" in true:
         return [
-            inconsistent("status.conditions", f"cannot set SuccessCriteriaMet=True and {other}=true conditions")
+            inconsistent_field("status.conditions", f"cannot set SuccessCriteriaMet=True and {other}=true conditions")
             for other in ("Failed", "FailureTarget")
             if other in true
         ]
     if "successPolicy" in spec and "Complete" in true:
         why = "cannot set Complete=True for Job with SuccessPolicy unless SuccessCriteriaMet=True"
-        return [inconsistent("status.conditions", why)]
+        return [inconsistent_field("status.conditions", why)]
     return []
 
 
@@ -134,7 +138,7 @@ def _validate_transition(
 ) -> list[Cause]:
     """Returns errors for changes of fields that are final."""
     causes = [
-        inconsistent("status.conditions", f"cannot disable the terminal {name}=True condition")
+        inconsistent_field("status.conditions", f"cannot disable the terminal {name}=True condition")
         for name in ("Failed", "Complete", "FailureTarget")
         if name in was - true
     ]
@@ -153,8 +157,8 @@ def _validate_transition(
         why = "field is immutable for unsuspended job once set"
         causes.append(invalid("status.startTime", status.get("startTime"), why))
     if "SuccessCriteriaMet" in was - true:
-        causes.append(inconsistent("status.conditions", "cannot disable the SuccessCriteriaMet=True condition"))
+        causes.append(inconsistent_field("status.conditions", "cannot disable the SuccessCriteriaMet=True condition"))
     if "Complete" in was and "SuccessCriteriaMet" in true - was:
         why = "cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions"
-        causes.append(inconsistent("status.conditions", why))
+        causes.append(inconsistent_field("status.conditions", why))
     return causes

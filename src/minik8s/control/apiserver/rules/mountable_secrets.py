@@ -12,28 +12,28 @@ _TRUE = frozenset(("1", "t", "T", "true", "TRUE", "True"))  # as Go's strconv.Pa
 _LISTS = {"initContainers": "init container", "containers": "container", "ephemeralContainers": "ephemeral container"}
 
 
-def refusal(spec: Document, account: Document, *, only_ephemeral: bool = False) -> str:
+def unmountable_secret_error(spec: Document, account: Document, *, only_ephemeral: bool = False) -> str:
     """Returns why a pod may not use one of its Secrets; "" if it may use all, or if the account does not limit them.
 
     With `only_ephemeral`, only the ephemeral containers are checked: the others were admitted earlier.
     """
     if (account["metadata"].get("annotations") or {}).get(ANNOTATION) not in _TRUE:
         return ""
-    name, allowed = account["metadata"]["name"], _names(account.get("secrets"))
+    name, allowed = account["metadata"]["name"], _reference_names(account.get("secrets"))
     unlisted = f"is not allowed because service account {name} does not reference that"
-    for user, secret in _uses(spec, only_ephemeral=only_ephemeral):
+    for user, secret in _secret_references(spec, only_ephemeral=only_ephemeral):
         if secret not in allowed:
             return f'{user} secret.secretName="{secret}" {unlisted} secret'
     if only_ephemeral:
         return ""
-    pulling = _names(account.get("imagePullSecrets"))
+    pulling = _reference_names(account.get("imagePullSecrets"))
     for index, reference in enumerate(spec.get("imagePullSecrets") or ()):
         if (secret := reference.get("name", "")) not in pulling:
             return f'imagePullSecrets[{index}].name="{secret}" {unlisted} imagePullSecret'
     return ""
 
 
-def _uses(spec: Document, *, only_ephemeral: bool) -> Iterator[tuple[str, str]]:
+def _secret_references(spec: Document, *, only_ephemeral: bool) -> Iterator[tuple[str, str]]:
     """Yields what uses a Secret, in the words of the error, and the Secret's name."""
     if not only_ephemeral:
         for volume in spec.get("volumes") or ():
@@ -50,5 +50,5 @@ def _uses(spec: Document, *, only_ephemeral: bool) -> Iterator[tuple[str, str]]:
                     yield f"{about} envFrom referencing", source["secretRef"].get("name", "")
 
 
-def _names(references: list[Document] | None) -> set[str]:
+def _reference_names(references: list[Document] | None) -> set[str]:
     return {reference.get("name", "") for reference in references or ()}

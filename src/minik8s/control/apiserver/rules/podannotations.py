@@ -5,10 +5,10 @@ import re
 from collections.abc import Mapping, Sequence
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import forbidden, invalid
+from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.paths import validate_descending
 from minik8s.control.apiserver.rules.podcontext import MIRROR, each_container
+from minik8s.control.apiserver.rules.relative_paths import validate_descending_path
 from minik8s.control.apiserver.rules.securitycontext import validate_apparmor
 from minik8s.control.apiserver.rules.toleration import validate_tolerations
 
@@ -28,14 +28,14 @@ _RUNTIME_DEFAULT = "runtime/default"
 _TYPES = {"unconfined": "Unconfined", _RUNTIME_DEFAULT: "RuntimeDefault", "docker/default": "RuntimeDefault"}
 
 
-def drop_obsolete(metadata: Document) -> None:
+def drop_obsolete_annotations(metadata: Document) -> None:
     """Removes the annotations in which very old clients repeat the init containers."""
     annotations = metadata.get("annotations")
     if annotations and not _OBSOLETE.isdisjoint(annotations):
         metadata["annotations"] = {key: value for key, value in annotations.items() if key not in _OBSOLETE}
 
 
-def name_profiles(annotations: Mapping[str, str]) -> bool:
+def has_profile_annotations(annotations: Mapping[str, str]) -> bool:
     """Whether any annotation sets an AppArmor or seccomp profile, which is rare."""
     return any(key.startswith(_OF_PROFILES) for key in annotations)
 
@@ -77,7 +77,7 @@ def _validate_seccomp(value: str, path: str) -> list[Cause]:
     if value in _TYPES:
         return []
     if value.startswith(_LOCALHOST):
-        return validate_descending(value.removeprefix(_LOCALHOST), path)
+        return validate_descending_path(value.removeprefix(_LOCALHOST), path)
     return [invalid(path, value, "must be a valid seccomp profile")]
 
 
@@ -107,15 +107,15 @@ def validate_annotation_changes(new: Document, old: Document) -> list[Cause]:
     return causes + validate_pod_annotations(after, new["spec"], "metadata.annotations")
 
 
-def validate_profiles(annotations: Mapping[str, str], spec: Document, path: str) -> list[Cause]:
+def validate_profiles_agree(annotations: Mapping[str, str], spec: Document, path: str) -> list[Cause]:
     """Returns errors for profiles that differ between annotation and field."""
-    if not name_profiles(annotations):
+    if not has_profile_annotations(annotations):
         return []
     context = spec.get("securityContext", {})
     causes = []
     if SECCOMP_OF_POD in annotations and "seccompProfile" in context:
         here = f"{path}.securityContext.seccompProfile"
-        causes += _validate_same(annotations[SECCOMP_OF_POD], context["seccompProfile"], here, "seccomp")
+        causes += _validate_profile_matches(annotations[SECCOMP_OF_POD], context["seccompProfile"], here, "seccomp")
     containers = list(each_container(spec, path))
     for prefix, field, what in ((SECCOMP, "seccompProfile", "seccomp"), (APPARMOR, "appArmorProfile", "apparmor")):
         if what == "apparmor" and spec.get("os", {}).get("name") == "windows":
@@ -126,11 +126,11 @@ def validate_profiles(annotations: Mapping[str, str], spec: Document, path: str)
             if what == "apparmor":
                 profile = profile or context.get(field)
             if value is not None and profile is not None:
-                causes += _validate_same(value, profile, f"{place}.securityContext.{field}", what)
+                causes += _validate_profile_matches(value, profile, f"{place}.securityContext.{field}", what)
     return causes
 
 
-def _validate_same(value: str, profile: Document, path: str, what: str) -> list[Cause]:
+def _validate_profile_matches(value: str, profile: Document, path: str, what: str) -> list[Cause]:
     kind = profile.get("type", "")
     if kind == "Localhost" and value.startswith(_LOCALHOST):
         if value.removeprefix(_LOCALHOST) == profile.get("localhostProfile"):
@@ -142,7 +142,7 @@ def _validate_same(value: str, profile: Document, path: str, what: str) -> list[
     return [] if is_same else [forbidden(f"{path}.type", f"{what} type in annotation and field must match")]
 
 
-def apply_apparmor(pod: Document) -> Sequence[str]:
+def copy_apparmor_to_fields(pod: Document) -> Sequence[str]:
     """Copies AppArmor profiles from annotations of a new pod to its fields. Returns warnings."""
     annotations, spec = pod["metadata"].get("annotations"), pod["spec"]
     if not annotations or not any(key.startswith(APPARMOR) for key in annotations):
@@ -154,7 +154,7 @@ def apply_apparmor(pod: Document) -> Sequence[str]:
         key = APPARMOR + container.get("name", "")
         if key not in annotations or "appArmorProfile" in container.get("securityContext", {}):
             continue
-        profile = profile_of(annotations[key])
+        profile = parse_apparmor_annotation(annotations[key])
         if profile is not None and profile == spec.get("securityContext", {}).get("appArmorProfile"):
             continue
         if profile is not None:
@@ -163,7 +163,7 @@ def apply_apparmor(pod: Document) -> Sequence[str]:
     return warnings
 
 
-def profile_of(value: str) -> Document | None:
+def parse_apparmor_annotation(value: str) -> Document | None:
     """Returns the AppArmor profile for the value of an annotation, or None if it is invalid."""
     if value in ("unconfined", _RUNTIME_DEFAULT):
         return {"type": _TYPES[value]}

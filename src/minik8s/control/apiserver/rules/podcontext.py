@@ -10,7 +10,7 @@ MIRROR = "kubernetes.io/config.mirror"  # the annotation of mirror pods, which r
 _PARTS = ("initContainers", "containers", "ephemeralContainers")
 
 
-class PodContext(msgspec.Struct, frozen=True):
+class ContainerValidationContext(msgspec.Struct, frozen=True):
     """Values of a pod spec that its containers are validated against, such as volumes, claims and restartPolicy."""
 
     volumes: Mapping[str, Document]

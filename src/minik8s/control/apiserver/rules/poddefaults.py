@@ -1,8 +1,8 @@
 """Defaults that apply to pods, but not to pod templates."""
 
-from minik8s.api.compute_resources.resource_lists import container_amounts
+from minik8s.api.compute_resources.resource_lists import sum_container_resources
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.podannotations import drop_obsolete
+from minik8s.control.apiserver.rules.podannotations import drop_obsolete_annotations
 from minik8s.control.apiserver.rules.podspec import default_pod_spec
 from minik8s.control.apiserver.rules.resourcenames import COMPUTE, HUGE_PAGES
 
@@ -11,7 +11,7 @@ def default_pod(pod: Document) -> None:
     """Fills in the defaults of a pod, as kube-apiserver."""
     spec = pod.setdefault("spec", {})
     default_pod_spec(spec)
-    drop_obsolete(pod["metadata"])
+    drop_obsolete_annotations(pod["metadata"])
     spec.setdefault("enableServiceLinks", True)
     if spec["terminationGracePeriodSeconds"] < 0:
         spec["terminationGracePeriodSeconds"] = 1  # As upstream: for pods, not for templates.
@@ -23,20 +23,20 @@ def default_pod(pod: Document) -> None:
             for port in container.get("ports", ()):
                 port["hostPort"] = port.get("hostPort") or port.get("containerPort", 0)
     if resources := spec.get("resources"):
-        _default_whole(resources, spec)
+        _default_pod_level_requests(resources, spec)
 
 
-def _default_whole(resources: Document, spec: Document) -> None:
+def _default_pod_level_requests(resources: Document, spec: Document) -> None:
     """Sets the default pod-level requests: the sum of the containers' requests, or else the pod-level limits."""
     requests, limits = (dict(resources.get(part, {})) for part in ("requests", "limits"))
     if not requests and not limits:
         return
-    for name, amount in container_amounts(spec, "limits").items():
+    for name, amount in sum_container_resources(spec, "limits").items():
         if name.startswith(HUGE_PAGES) and name not in requests:
             limits.setdefault(name, amount)
     if not limits:
         return
-    for name, amount in container_amounts(spec, "requests").items():
+    for name, amount in sum_container_resources(spec, "requests").items():
         if name in COMPUTE:
             requests.setdefault(name, amount)
     for name, amount in limits.items():

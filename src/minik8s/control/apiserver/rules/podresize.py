@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import forbidden, invalid
+from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.podcontext import MIRROR, is_sidecar
 from minik8s.control.apiserver.rules.poddefaults import default_pod
 from minik8s.control.apiserver.rules.qos import qos_class
 from minik8s.control.apiserver.rules.resourcenames import COMPUTE
-from minik8s.kit.data.tree import copied
+from minik8s.kit.data.json_tree import deep_copy
 
 _PARTS = ("containers", "initContainers")
 _AMOUNTS = ("limits", "requests")
@@ -21,11 +21,11 @@ def write_resize(old: Document, update: Document) -> Document:
 
     Renamed, added or removed containers are kept, so that validation reports them.
     """
-    new = copied(old)
+    new = deep_copy(old)
     for name in ("uid", "resourceVersion"):  # They make the write conditional.
         if name in update["metadata"]:
             new["metadata"][name] = update["metadata"][name]
-    update = copied(update)
+    update = deep_copy(update)
     default_pod(update)  # Requests default to limits, as for a new pod.
     spec, new_spec = new.setdefault("spec", {}), update["spec"]
     for part in _PARTS:
@@ -34,12 +34,12 @@ def write_resize(old: Document, update: Document) -> Document:
             spec[part] = new_containers
             continue
         for container, source in zip(containers, new_containers, strict=True):
-            _take(container, source, "resources", "resizePolicy")
-    _take(spec, new_spec, "resources")
+            _copy_fields(container, source, "resources", "resizePolicy")
+    _copy_fields(spec, new_spec, "resources")
     return new
 
 
-def _take(owner: Document, source: Document, *fields: str) -> None:
+def _copy_fields(owner: Document, source: Document, *fields: str) -> None:
     for field in fields:
         owner.pop(field, None)
         if field in source:
@@ -59,17 +59,17 @@ def validate_resize(new: Document, old: Document) -> list[Cause]:
     running = [each for each in status.get("containerStatuses", ()) if "running" in each.get("state", {})]
     if running and "resources" not in running[0]:
         causes.append(forbidden("spec", "Pod running on node without support for resize"))
-    causes += _whole_faults(new["spec"].get("resources"), old["spec"].get("resources"))
-    if renamed := list(_order_faults(new["spec"], old["spec"])):
+    causes += _pod_level_errors(new["spec"].get("resources"), old["spec"].get("resources"))
+    if renamed := list(_container_order_errors(new["spec"], old["spec"])):
         return causes + renamed
     for part in reversed(_PARTS):
         pairs = zip(new["spec"].get(part, ()), old["spec"].get(part, ()), strict=True)
         for index, (container, was) in enumerate(pairs):
-            causes += _container_faults(container, was, f"spec.{part}[{index}]", is_init=part == "initContainers")
+            causes += _container_errors(container, was, f"spec.{part}[{index}]", is_init=part == "initContainers")
     return causes
 
 
-def _whole_faults(after: Document | None, before: Document | None) -> Iterator[Cause]:
+def _pod_level_errors(after: Document | None, before: Document | None) -> Iterator[Cause]:
     """Returns errors for changes of pod-level resources."""
     if after is None and before is None:
         return
@@ -80,11 +80,11 @@ def _whole_faults(after: Document | None, before: Document | None) -> Iterator[C
     for part in reversed(_AMOUNTS):
         if before is not None and before.get(part, {}).keys() - after.get(part, {}).keys():
             yield forbidden(f"{path}.{part}", f"pod-level resource {part} cannot be removed")
-    if _fixed(after) != _fixed(before or {}):
+    if _non_resizable_resources(after) != _non_resizable_resources(before or {}):
         yield forbidden("spec", f"{_ONLY} at pod-level")
 
 
-def _order_faults(new: Document, old: Document) -> Iterator[Cause]:
+def _container_order_errors(new: Document, old: Document) -> Iterator[Cause]:
     for part in _PARTS:
         after, before = ([each.get("name") for each in spec.get(part, ())] for spec in (new, old))
         if len(after) != len(before):
@@ -96,13 +96,13 @@ def _order_faults(new: Document, old: Document) -> Iterator[Cause]:
                 yield forbidden(f"spec.{part}[{index}].name", why)
 
 
-def _container_faults(new: Document, old: Document, path: str, *, is_init: bool) -> Iterator[Cause]:
+def _container_errors(new: Document, old: Document, path: str, *, is_init: bool) -> Iterator[Cause]:
     after, before = new.get("resources", {}), old.get("resources", {})
     for part in reversed(_AMOUNTS):
         if before.get(part, {}).keys() - after.get(part, {}).keys():
             yield forbidden(f"{path}.resources.{part}", f"resource {part} cannot be removed")
     rest, old_rest = ({key: value for key, value in each.items() if key != "resources"} for each in (new, old))
-    is_changed = _fixed(after) != _fixed(before) or rest != old_rest
+    is_changed = _non_resizable_resources(after) != _non_resizable_resources(before) or rest != old_rest
     if is_changed and is_init:
         yield forbidden(path, "only cpu and memory resources for init or sidecar containers are mutable")
     elif is_changed:
@@ -114,7 +114,7 @@ def _container_faults(new: Document, old: Document, path: str, *, is_init: bool)
                 yield forbidden(path, why)
 
 
-def _fixed(resources: Document) -> Document:
+def _non_resizable_resources(resources: Document) -> Document:
     """Returns the resources that a resize cannot change."""
     amounts = {
         part: {name: amount for name, amount in resources.get(part, {}).items() if name not in COMPUTE}

@@ -5,34 +5,34 @@ Containers, volumes and scheduling constraints have modules of their own.
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from minik8s.api.compute_resources.resource_lists import container_amounts
+from minik8s.api.compute_resources.resource_lists import sum_container_resources
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_faults, dns_subdomain_faults, label_key_faults
+from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.causes import (
+from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
-    each_invalid,
+    duplicate_indices,
     forbidden,
     invalid,
-    one_of,
-    repeated,
+    invalid_for_each_error,
     required,
+    validate_one_of,
 )
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.affinity import validate_affinity, validate_spread
+from minik8s.control.apiserver.rules.affinity import validate_affinity, validate_topology_spread
 from minik8s.control.apiserver.rules.container import (
     default_container,
     validate_containers,
     validate_image,
     validate_init_containers,
 )
+from minik8s.control.apiserver.rules.container_env import validate_env_file_volumes
 from minik8s.control.apiserver.rules.containerport import validate_network_of_host
 from minik8s.control.apiserver.rules.dns import validate_dns, validate_host_aliases, validate_hostname_override
-from minik8s.control.apiserver.rules.environment import validate_files
 from minik8s.control.apiserver.rules.ephemeralcontainers import validate_ephemeral_containers
 from minik8s.control.apiserver.rules.objectmeta import validate_labels
-from minik8s.control.apiserver.rules.podcontext import PodContext
-from minik8s.control.apiserver.rules.requirements import validate_resources, validate_whole
+from minik8s.control.apiserver.rules.podcontext import ContainerValidationContext
+from minik8s.control.apiserver.rules.resource_requirements import validate_pod_level_resources, validate_resources
 from minik8s.control.apiserver.rules.resourcenames import HUGE_PAGES
 from minik8s.control.apiserver.rules.securitycontext import validate_own_users, validate_pod_security
 from minik8s.control.apiserver.rules.toleration import EFFECTS as EFFECTS
@@ -77,7 +77,7 @@ def validate_pod_spec(spec: Document, path: str, *, is_pod: bool = False) -> lis
     template_key = is_pod, tuple(container.get("image") for container in spec.get("containers", ()))
     if _sound.get(spec, template_key):
         return []
-    causes = _faults(spec, path, is_pod=is_pod)
+    causes = _pod_spec_errors(spec, path, is_pod=is_pod)
     if not causes:
         _sound.put(spec, template_key, True)
     return causes
@@ -86,10 +86,10 @@ def validate_pod_spec(spec: Document, path: str, *, is_pod: bool = False) -> lis
 _sound: DocumentResultCache[bool] = DocumentResultCache()
 
 
-def _faults(spec: Document, path: str, *, is_pod: bool) -> list[Cause]:
+def _pod_spec_errors(spec: Document, path: str, *, is_pod: bool) -> list[Cause]:
     volumes, causes = validate_volumes(spec.get("volumes", ()), f"{path}.volumes", is_pod=is_pod)
     claims = spec.get("resourceClaims", ())
-    context = PodContext(
+    context = ContainerValidationContext(
         volumes=volumes,
         claims=frozenset(each["name"] for each in claims if each.get("name")),
         grace_s=spec["terminationGracePeriodSeconds"],
@@ -97,13 +97,13 @@ def _faults(spec: Document, path: str, *, is_pod: bool) -> list[Cause]:
         has_own_users=not spec.get("hostUsers", True),
     )
     causes += validate_pod_claims(claims, f"{path}.resourceClaims")
-    causes += _container_faults(spec, path, context)
+    causes += _container_errors(spec, path, context)
     if "resources" in spec:
         causes += _validate_whole_resources(spec, f"{path}.resources", context.claims)
     if spec.get("hostNetwork"):
         causes += validate_network_of_host(spec.get("containers", ()), f"{path}.containers", is_pod=is_pod)
-    causes += one_of(f"{path}.restartPolicy", spec.get("restartPolicy"), RESTART_POLICIES)
-    causes += one_of(f"{path}.dnsPolicy", spec.get("dnsPolicy"), DNS_POLICIES)
+    causes += validate_one_of(f"{path}.restartPolicy", spec.get("restartPolicy"), RESTART_POLICIES)
+    causes += validate_one_of(f"{path}.dnsPolicy", spec.get("dnsPolicy"), DNS_POLICIES)
     causes += validate_labels(spec.get("nodeSelector", {}), f"{path}.nodeSelector")
     causes += validate_pod_security(spec, path)
     if "affinity" in spec:
@@ -112,16 +112,16 @@ def _faults(spec: Document, path: str, *, is_pod: bool) -> list[Cause]:
         causes += validate_dns(spec, f"{path}.dnsConfig")
     causes += _validate_gates(spec, path)
     if "topologySpreadConstraints" in spec:
-        causes += validate_spread(spec["topologySpreadConstraints"], f"{path}.topologySpreadConstraints")
+        causes += validate_topology_spread(spec["topologySpreadConstraints"], f"{path}.topologySpreadConstraints")
     causes += validate_host_processes(spec, path)
     causes += validate_own_users(spec, path)
     causes += validate_hostname_override(spec, path)
-    causes += _validate_rest(spec, path)
-    causes += validate_files(spec, path)
-    return causes + (list(_faults_of_images(spec, path)) if is_pod else [])
+    causes += _validate_remaining_fields(spec, path)
+    causes += validate_env_file_volumes(spec, path)
+    return causes + (list(_image_errors(spec, path)) if is_pod else [])
 
 
-def _container_faults(spec: Document, path: str, context: PodContext) -> list[Cause]:
+def _container_errors(spec: Document, path: str, context: ContainerValidationContext) -> list[Cause]:
     containers = spec.get("containers", ())
     names = {container.get("name", "") for container in containers}
     causes = validate_containers(containers, f"{path}.containers", context)
@@ -131,7 +131,7 @@ def _container_faults(spec: Document, path: str, context: PodContext) -> list[Ca
     return causes + validate_ephemeral_containers(ephemeral, f"{path}.ephemeralContainers", context, names=names)
 
 
-def _faults_of_images(spec: Document, path: str) -> Iterator[Cause]:
+def _image_errors(spec: Document, path: str) -> Iterator[Cause]:
     for part in ("containers", "initContainers"):
         for index, container in enumerate(spec.get(part, ())):
             yield from validate_image(container, f"{path}.{part}[{index}]")
@@ -141,10 +141,10 @@ def _validate_whole_resources(spec: Document, path: str, claims: frozenset[str])
     """Returns errors for pod-level resources, which the containers share."""
     if spec.get("os", {}).get("name") == "windows":
         return [forbidden(path, "may not be set for a windows pod")]
-    causes = validate_whole(spec["resources"], path, claims)
+    causes = validate_pod_level_resources(spec["resources"], path, claims)
     requests, limits = (spec["resources"].get(part, {}) for part in ("requests", "limits"))
     for part, amounts in (("requests", requests), ("limits", limits)):
-        for name, total in container_amounts(spec, part).items():
+        for name, total in sum_container_resources(spec, part).items():
             if name not in amounts or (part == "limits" and not name.startswith(HUGE_PAGES)):
                 continue
             if parse(total) > parse(amounts[name]):
@@ -163,32 +163,34 @@ def _validate_gates(spec: Document, path: str) -> list[Cause]:
     causes = []
     for index, gate in enumerate(spec.get("readinessGates", ())):
         name = gate.get("conditionType", "")
-        causes += each_invalid(f"{path}.readinessGates[{index}].conditionType", name, label_key_faults(name))
+        causes += invalid_for_each_error(f"{path}.readinessGates[{index}].conditionType", name, label_key_errors(name))
     gates = [gate.get("name", "") for gate in spec.get("schedulingGates", ())]
-    again = repeated(gates)
+    again = duplicate_indices(gates)
     for index, name in enumerate(gates):
-        causes += each_invalid(f"{path}.schedulingGates[{index}]", name, label_key_faults(name))
+        causes += invalid_for_each_error(f"{path}.schedulingGates[{index}]", name, label_key_errors(name))
         if index in again:
             causes.append(duplicate(f"{path}.schedulingGates[{index}]", name))
     return causes
 
 
-def _validate_rest(spec: Document, path: str) -> list[Cause]:
+def _validate_remaining_fields(spec: Document, path: str) -> list[Cause]:
     """Returns errors for the remaining fields, mostly names."""
-    causes = _validate_names(spec, path, {"serviceAccountName": dns_subdomain_faults, "nodeName": dns_subdomain_faults})
+    causes = _validate_names(spec, path, {"serviceAccountName": dns_subdomain_errors, "nodeName": dns_subdomain_errors})
     deadline = spec.get("activeDeadlineSeconds", 1)
     if not 1 <= deadline <= _INT32_MAX:
         why = f"must be between 1 and {_INT32_MAX}, inclusive"
         causes.append(invalid(f"{path}.activeDeadlineSeconds", deadline, why))
-    causes += _validate_names(spec, path, {"hostname": dns_label_faults, "subdomain": dns_label_faults})
+    causes += _validate_names(spec, path, {"hostname": dns_label_errors, "subdomain": dns_label_errors})
     causes += validate_tolerations(spec.get("tolerations", ()), f"{path}.tolerations")
     if "hostAliases" in spec:
         causes += validate_host_aliases(spec["hostAliases"], f"{path}.hostAliases")
-    causes += _validate_names(spec, path, {"priorityClassName": dns_subdomain_faults})
+    causes += _validate_names(spec, path, {"priorityClassName": dns_subdomain_errors})
     if (name := spec.get("runtimeClassName")) is not None:
-        causes += each_invalid(f"{path}.runtimeClassName", name, dns_subdomain_faults(name))
+        causes += invalid_for_each_error(f"{path}.runtimeClassName", name, dns_subdomain_errors(name))
     if "preemptionPolicy" in spec:
-        causes += one_of(f"{path}.preemptionPolicy", spec["preemptionPolicy"], ("PreemptLowerPriority", "Never"))
+        causes += validate_one_of(
+            f"{path}.preemptionPolicy", spec["preemptionPolicy"], ("PreemptLowerPriority", "Never")
+        )
     if "overhead" in spec:
         causes += validate_resources({"limits": spec["overhead"]}, f"{path}.overhead")
     return causes + (validate_os(spec, path) if "os" in spec else [])
@@ -199,7 +201,7 @@ def _validate_names(spec: Document, path: str, rules: Mapping[str, Callable[[str
         cause
         for field, errors_of in rules.items()
         if (value := spec.get(field))
-        for cause in each_invalid(f"{path}.{field}", value, errors_of(value))
+        for cause in invalid_for_each_error(f"{path}.{field}", value, errors_of(value))
     ]
 
 
@@ -214,7 +216,7 @@ def validate_pod_claims(claims: Sequence[Document], path: str) -> list[Cause]:
         elif name in names:
             causes.append(duplicate(f"{here}.name", name))
         else:
-            causes += each_invalid(f"{here}.name", name, dns_label_faults(name))
+            causes += invalid_for_each_error(f"{here}.name", name, dns_label_errors(name))
             names.add(name)
         present = [source for source in _CLAIM_SOURCES if source in claim]
         if len(present) > 1:
@@ -224,5 +226,5 @@ def validate_pod_claims(claims: Sequence[Document], path: str) -> list[Cause]:
             why = "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`"
             causes.append(invalid(here, claim, why))
         for source in present:
-            causes += each_invalid(f"{here}.{source}", claim[source], dns_subdomain_faults(claim[source]))
+            causes += invalid_for_each_error(f"{here}.{source}", claim[source], dns_subdomain_errors(claim[source]))
     return causes

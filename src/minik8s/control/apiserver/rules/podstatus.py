@@ -4,22 +4,22 @@ from collections.abc import Iterator, Sequence
 from ipaddress import ip_address
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_faults, dns_subdomain_faults, label_key_faults
-from minik8s.control.apiserver.bodies.causes import (
+from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
-    each_invalid,
     forbidden,
-    immutable,
     invalid,
-    one_of,
+    invalid_for_each_error,
     required,
     too_long,
+    validate_immutable,
+    validate_one_of,
 )
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.addresses import address_faults, address_warnings
+from minik8s.control.apiserver.rules.ip_addresses import address_errors, address_warnings
 from minik8s.control.apiserver.rules.podannotations import validate_annotation_changes
 from minik8s.control.apiserver.rules.restartpolicy import all_may_restart, may_restart
-from minik8s.control.apiserver.rules.securitycontext import validate_ids
+from minik8s.control.apiserver.rules.securitycontext import validate_user_and_group_ids
 
 # Field of container statuses → field of the containers in the spec.
 _STATUSES = {
@@ -42,7 +42,7 @@ def complete_status(new: Document, old: Document) -> None:
         status["qosClass"] = before["qosClass"]
     if not status.get("observedGeneration") and before.get("observedGeneration"):
         status["observedGeneration"] = before["observedGeneration"]
-    _keep_generations(status.get("conditions", ()), before.get("conditions", ()))
+    _keep_observed_generations(status.get("conditions", ()), before.get("conditions", ()))
     status.pop("nodeAllocatableResourceClaimStatuses", None)  # of a disabled feature
     for name in _STATUSES:
         for item in status.get(name, ()):
@@ -59,7 +59,7 @@ def complete_status(new: Document, old: Document) -> None:
         status["podIP"] = addresses[0].get("ip", "")
 
 
-def _keep_generations(conditions: Sequence[Document], before: Sequence[Document]) -> None:
+def _keep_observed_generations(conditions: Sequence[Document], before: Sequence[Document]) -> None:
     """Keeps the observedGeneration of conditions that do not set it."""
     first = {each.get("type"): each for each in reversed(before)}
     for condition in conditions:
@@ -76,28 +76,30 @@ def validate_pod_status(new: Document, old: Document) -> list[Cause]:
     causes = validate_annotation_changes(new, old)
     if status == before:
         return causes
-    causes += _condition_faults(status.get("conditions", ()))
-    causes += _validate_nominated(status, before, spec)
+    causes += _condition_errors(status.get("conditions", ()))
+    causes += _validate_nominated_node(status, before, spec)
     if status.get("observedGeneration", 0) < 0:
         causes.append(invalid("status.observedGeneration", status["observedGeneration"], _NOT_NEGATIVE))
-    causes += immutable("status.qosClass", status.get("qosClass", ""), before.get("qosClass", ""))
+    causes += validate_immutable("status.qosClass", status.get("qosClass", ""), before.get("qosClass", ""))
     for name, part in _STATUSES.items():
         if not all_may_restart(spec) or name == "ephemeralContainerStatuses":
-            causes += _restart_faults(status.get(name, ()), before.get(name, ()), spec, f"status.{name}", part)
-    causes += _claim_faults(status.get("resourceClaimStatuses", ()), spec, "status.resourceClaimStatuses")
+            causes += _illegal_restart_errors(status.get(name, ()), before.get(name, ()), spec, f"status.{name}", part)
+    causes += _claim_status_errors(status.get("resourceClaimStatuses", ()), spec, "status.resourceClaimStatuses")
     if (extended := status.get("extendedResourceClaimStatus")) is not None:
-        causes += _extended_faults(extended, spec, "status.extendedResourceClaimStatus")
-    causes += _address_faults(status, before, "podIPs")
+        causes += _extended_claim_errors(extended, spec, "status.extendedResourceClaimStatus")
+    causes += _address_errors(status, before, "podIPs")
     if hosts := status.get("hostIPs"):
         if status.get("hostIP", "") != hosts[0].get("ip", ""):
             causes.append(invalid("status.hostIPs[0].ip", hosts[0].get("ip", ""), "must be equal to `hostIP`"))
-        causes += _address_faults(status, before, "hostIPs")
+        causes += _address_errors(status, before, "hostIPs")
     for name, part in _STATUSES.items():
         containers = {each.get("name"): each for each in reversed(spec.get(part, ()))}
         for index, item in enumerate(status.get(name, ())):
             here = f"status.{name}[{index}]"
-            causes += _user_faults(item.get("user", {}), spec, f"{here}.user.linux")
-            causes += _device_faults(item, containers.get(item.get("name")), part, f"{here}.allocatedResourcesStatus")
+            causes += _container_user_errors(item.get("user", {}), spec, f"{here}.user.linux")
+            causes += _device_health_errors(
+                item, containers.get(item.get("name")), part, f"{here}.allocatedResourcesStatus"
+            )
     return causes
 
 
@@ -111,26 +113,26 @@ def warn_of_pod_status(pod: Document, old: Document | None) -> list[str]:
     ]
 
 
-def _condition_faults(conditions: Sequence[Document]) -> Iterator[Cause]:
+def _condition_errors(conditions: Sequence[Document]) -> Iterator[Cause]:
     for index, condition in enumerate(conditions):
         here, kind = f"status.conditions[{index}]", condition.get("type", "")
         if condition.get("observedGeneration", 0) < 0:
             yield invalid(f"{here}.observedGeneration", condition["observedGeneration"], _NOT_NEGATIVE)
         if kind not in _SYSTEM_CONDITIONS:
-            yield from each_invalid(f"{here}.Type", kind, label_key_faults(kind))
+            yield from invalid_for_each_error(f"{here}.Type", kind, label_key_errors(kind))
 
 
-def _validate_nominated(status: Document, before: Document, spec: Document) -> list[Cause]:
+def _validate_nominated_node(status: Document, before: Document, spec: Document) -> list[Cause]:
     name, path = status.get("nominatedNodeName", ""), "status.nominatedNodeName"
     if not name or name == before.get("nominatedNodeName"):
         return []
-    causes = each_invalid(path, name, dns_subdomain_faults(name))
+    causes = invalid_for_each_error(path, name, dns_subdomain_errors(name))
     if spec.get("nodeName"):
         causes.append(forbidden(path, "may not be set on pods that are already bound to a node"))
     return causes
 
 
-def _restart_faults(
+def _illegal_restart_errors(
     statuses: Sequence[Document], before: Sequence[Document], spec: Document, path: str, part: str
 ) -> list[Cause]:
     """Returns errors for containers that have terminated for good, but are reported as running or waiting."""
@@ -149,7 +151,7 @@ def _restart_faults(
     return causes
 
 
-def _claim_faults(statuses: Sequence[Document], spec: Document, path: str) -> list[Cause]:
+def _claim_status_errors(statuses: Sequence[Document], spec: Document, path: str) -> list[Cause]:
     claim_names = {claim.get("name", "") for claim in spec.get("resourceClaims", ())}
     causes = []
     seen = set()
@@ -163,11 +165,11 @@ def _claim_faults(statuses: Sequence[Document], spec: Document, path: str) -> li
         seen.add(name)
         if "resourceClaimName" in status:
             claim = status["resourceClaimName"]
-            causes += each_invalid(f"{here}.resourceClaimName", claim, dns_subdomain_faults(claim))
+            causes += invalid_for_each_error(f"{here}.resourceClaimName", claim, dns_subdomain_errors(claim))
     return causes
 
 
-def _extended_faults(status: Document, spec: Document, path: str) -> list[Cause]:
+def _extended_claim_errors(status: Document, spec: Document, path: str) -> list[Cause]:
     """Returns errors for the ResourceClaim that was created for extended resources of containers."""
     containers = {
         each.get("name", ""): each.get("resources", {}).get("requests", {})
@@ -189,39 +191,39 @@ def _extended_faults(status: Document, spec: Document, path: str) -> list[Cause]
                 "spec.containers.resources.requests"
             )
             causes.append(invalid(f"{here}[{index}].resourceName", resource, why))
-        causes += each_invalid(f"{path}.requestName", request, dns_label_faults(request))
+        causes += invalid_for_each_error(f"{path}.requestName", request, dns_label_errors(request))
         if key in seen:
             causes += [duplicate(f"{here}[{index}].{field}", mapping.get(field, "")) for field in fields]
         seen.add(key)
     claim = status.get("resourceClaimName", "")
     place = f"{path}.resourceClaimName"
-    return causes + (each_invalid(place, claim, dns_subdomain_faults(claim)) if claim else [required(place)])
+    return causes + (invalid_for_each_error(place, claim, dns_subdomain_errors(claim)) if claim else [required(place)])
 
 
-def _address_faults(status: Document, before: Document, name: str) -> list[Cause]:
+def _address_errors(status: Document, before: Document, name: str) -> list[Cause]:
     """Returns errors for new podIPs or hostIPs: at most one of each family."""
     path, old_addresses = f"status.{name}", {each.get("ip", "") for each in before.get(name, ())}
     addresses = [each.get("ip", "") for each in status.get(name, ())]
     causes = []
     for index, address in enumerate(addresses):
         if address not in old_addresses:
-            causes += each_invalid(f"{path}[{index}]", address, address_faults(address))
+            causes += invalid_for_each_error(f"{path}[{index}]", address, address_errors(address))
     if len(addresses) > 1 and not causes and len({ip_address(each).version for each in addresses}) != len(addresses):
         why = "may specify no more than one IP for each IP family"
         causes.append(invalid(path, status[name], why))
     return causes
 
 
-def _user_faults(user: Document, spec: Document, path: str) -> list[Cause]:
+def _container_user_errors(user: Document, spec: Document, path: str) -> list[Cause]:
     linux = user.get("linux")
     if linux is None:
         return []
     if spec.get("os", {}).get("name") == "windows":
         return [forbidden(path, "cannot be set for a windows pod")]
-    return validate_ids(linux, path, ("uid", "gid"))
+    return validate_user_and_group_ids(linux, path, ("uid", "gid"))
 
 
-def _device_faults(status: Document, container: Document | None, part: str, path: str) -> list[Cause]:
+def _device_health_errors(status: Document, container: Document | None, part: str, path: str) -> list[Cause]:
     """Returns errors for the reported health of devices."""
     resource_statuses = status.get("allocatedResourcesStatus", ())
     if resource_statuses and part == "ephemeralContainers":
@@ -229,12 +231,12 @@ def _device_faults(status: Document, container: Document | None, part: str, path
     causes = []
     for index, each in enumerate(resource_statuses):
         here, name = f"{path}[{index}]", each.get("name", "")
-        if container is not None and (why := _unasked(name, container.get("resources", {}))):
+        if container is not None and (why := _unrequested_resource_error(name, container.get("resources", {}))):
             causes.append(invalid(f"{here}.name", name, why))
         seen = set()
         for place, device in enumerate(each.get("resources", ())):
             device_path, device_id = f"{here}.resources[{place}]", device.get("resourceID", "")
-            causes += one_of(f"{device_path}.health", device.get("health", ""), _HEALTH)
+            causes += validate_one_of(f"{device_path}.health", device.get("health", ""), _HEALTH)
             message = device.get("message", "-")
             if not message:
                 causes.append(required(f"{device_path}.message", "must be non-empty if specified"))
@@ -246,7 +248,7 @@ def _device_faults(status: Document, container: Document | None, part: str, path
     return causes
 
 
-def _unasked(name: str, resources: Document) -> str:
+def _unrequested_resource_error(name: str, resources: Document) -> str:
     """Returns why a container cannot have a resource, or ""."""
     if not name.startswith("claim:"):
         return "" if name in resources.get("requests", {}) else "must match one of the container's resource requests"

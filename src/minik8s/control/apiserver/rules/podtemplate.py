@@ -5,14 +5,21 @@ from functools import partial
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.selectors import label_selector_matches
 from minik8s.api.validation_causes import stop_when_full
-from minik8s.control.apiserver.bodies.causes import forbidden, immutable, invalid, not_negative, not_supported, required
+from minik8s.control.apiserver.bodies.validation_causes import (
+    forbidden,
+    invalid,
+    not_supported,
+    required,
+    validate_immutable,
+    validate_non_negative,
+)
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.objectmeta import validate_annotations, validate_labels
 from minik8s.control.apiserver.rules.podannotations import (
-    drop_obsolete,
+    drop_obsolete_annotations,
     validate_pod_annotations,
-    validate_profiles,
+    validate_profiles_agree,
 )
 from minik8s.control.apiserver.rules.podspec import default_pod_spec, validate_pod_spec
 
@@ -20,20 +27,20 @@ from minik8s.control.apiserver.rules.podspec import default_pod_spec, validate_p
 def default_template(spec: Document) -> None:
     """Fills in the defaults of the pod template in a workload's spec."""
     template = spec.setdefault("template", {})
-    drop_obsolete(template.setdefault("metadata", {}))
+    drop_obsolete_annotations(template.setdefault("metadata", {}))
     default_pod_spec(template.setdefault("spec", {}))
 
 
 def validate_workload(spec: Document, path: str = "spec", *, owner: str = "ReplicaSet") -> list[Cause]:
     """Returns errors for replicas, selector and template. `owner` is the kind, for messages."""
-    causes = not_negative(f"{path}.replicas", spec.get("replicas", 0))
-    causes += not_negative(f"{path}.minReadySeconds", spec.get("minReadySeconds", 0))
+    causes = validate_non_negative(f"{path}.replicas", spec.get("replicas", 0))
+    causes += validate_non_negative(f"{path}.minReadySeconds", spec.get("minReadySeconds", 0))
     selector, template = spec.get("selector"), spec.get("template", {})
     # As upstream, messages for ReplicaSets say "deployment" here.
     causes += validate_selector(selector, f"{path}.selector", noun="deployment")
-    if not is_readable(selector):
+    if not is_valid_selector(selector):
         return [*causes, invalid(f"{path}.selector", selector, "invalid label selector")]
-    causes += validate_selected(template, selector, f"{path}.template")
+    causes += validate_selector_matches(template, selector, f"{path}.template")
     causes += validate_template(template, f"{path}.template")
     return causes + validate_always_restarts(template.get("spec", {}), f"{path}.template.spec", owner=owner)
 
@@ -53,15 +60,15 @@ def validate_selector(selector: Document | None, path: str, *, noun: str) -> lis
 
 def validate_same_selector(new: Document, old: Document) -> list[Cause]:
     """Returns an error if the selector of a workload changes."""
-    return immutable("spec.selector", new["spec"].get("selector"), old["spec"].get("selector"))
+    return validate_immutable("spec.selector", new["spec"].get("selector"), old["spec"].get("selector"))
 
 
-def is_readable(selector: Document | None) -> bool:
+def is_valid_selector(selector: Document | None) -> bool:
     """Whether a selector is valid."""
     return selector is None or not stop_when_full(partial(validate_label_selector, selector, ""))
 
 
-def validate_selected(template: Document, selector: Document | None, path: str) -> list[Cause]:
+def validate_selector_matches(template: Document, selector: Document | None, path: str) -> list[Cause]:
     """Returns an error if the selector does not match the labels of the template."""
     labels = template.get("metadata", {}).get("labels", {})
     # As upstream, a missing selector matches nothing, and an empty one everything.
@@ -80,7 +87,7 @@ def validate_template(template: Document, path: str) -> list[Cause]:
         causes += validate_annotations(annotations, f"{path}.annotations")
         causes += validate_pod_annotations(annotations, spec, f"{path}.annotations")
     causes += validate_pod_spec(spec, f"{path}.spec")
-    causes += validate_profiles(annotations, spec, f"{path}.spec")
+    causes += validate_profiles_agree(annotations, spec, f"{path}.spec")
     if spec.get("ephemeralContainers"):
         why = "ephemeral containers not allowed in pod template"
         causes.append(forbidden(f"{path}.spec.ephemeralContainers", why))

@@ -4,11 +4,11 @@ from collections.abc import Iterator, Sequence
 from copy import copy
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.container import default_container, validate_image
 from minik8s.control.apiserver.rules.podannotations import validate_annotation_changes
-from minik8s.kit.data.tree import copied
+from minik8s.kit.data.json_tree import deep_copy
 
 _ONLY = (
     "pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,"
@@ -24,10 +24,10 @@ def validate_pod_update(new: Document, old: Document) -> list[Cause]:
     """Returns errors for changes of a pod's annotations and spec."""
     causes = validate_annotation_changes(new, old)
     spec, before = new.get("spec", {}), old.get("spec", {})
-    return causes if spec == before else causes + list(_faults(spec, before))
+    return causes if spec == before else causes + list(_spec_update_errors(spec, before))
 
 
-def _faults(spec: Document, before: Document) -> Iterator[Cause]:
+def _spec_update_errors(spec: Document, before: Document) -> Iterator[Cause]:
     for part in ("containers", "initContainers"):
         if len(spec.get(part, ())) != len(before.get(part, ())):
             yield forbidden(f"spec.{part}", "pod updates may not add or remove containers")
@@ -46,21 +46,21 @@ def _faults(spec: Document, before: Document) -> Iterator[Cause]:
     elif deadline is not None and old_deadline is not None and deadline > old_deadline:
         yield invalid(path, deadline, "must be less than or equal to previous value")
         return
-    yield from _toleration_faults(spec.get("tolerations", ()), before.get("tolerations", ()))
-    yield from _gate_faults(spec.get("schedulingGates", ()), before.get("schedulingGates", ()))
+    yield from _toleration_errors(spec.get("tolerations", ()), before.get("tolerations", ()))
+    yield from _scheduling_gate_errors(spec.get("schedulingGates", ()), before.get("schedulingGates", ()))
     if before.get("schedulingGates"):
-        yield from _placement_faults(spec, before)
+        yield from _placement_errors(spec, before)
         spec = _with_old_place(spec, before)
-    fixed = _fixed(spec, before)
-    old_fields = _complete(before)
+    fixed = _reset_mutable_fields(spec, before)
+    old_fields = _without_dropped_fields(before)
     if changed := sorted(key for key in fixed.keys() | old_fields.keys() if fixed.get(key) != old_fields.get(key)):
         # Upstream shows a diff here; the names of the changed fields are shorter.
         yield forbidden("spec", f"{_ONLY}\nchanged: {', '.join(f'spec.{key}' for key in changed)}")
 
 
-def _complete(before: Document) -> Document:
+def _without_dropped_fields(before: Document) -> Document:
     """Returns the old spec without fields that every write removes; it may have been stored by an older release."""
-    before = copied(before)
+    before = deep_copy(before)
     before.pop("schedulingGroup", None)
     for part in ("initContainers", "containers", "ephemeralContainers"):
         for container in before.get(part, ()):
@@ -68,13 +68,13 @@ def _complete(before: Document) -> Document:
     return before
 
 
-def _placement_faults(spec: Document, before: Document) -> Iterator[Cause]:
+def _placement_errors(spec: Document, before: Document) -> Iterator[Cause]:
     """Returns errors for changes of node selector and affinity. While a pod is gated, they may become stricter."""
     selector, old_selector = spec.get("nodeSelector", {}), before.get("nodeSelector", {})
     if not old_selector.items() <= selector.items():
         why = "only additions to spec.nodeSelector are allowed (no mutations or deletions)"
         yield invalid("spec.nodeSelector", selector, why)
-    terms, old_terms = _terms(spec), _terms(before)
+    terms, old_terms = _node_selector_terms(spec), _node_selector_terms(before)
     if old_terms and len(terms) != len(old_terms):
         yield invalid(_TERMS, terms, "no additions/deletions to non-empty NodeSelectorTerms list are allowed")
     elif old_terms:
@@ -91,7 +91,7 @@ def _has_only_additions(term: Document, old: Document) -> bool:
     return all(now[: len(before)] == before for now, before in parts)
 
 
-def _terms(spec: Document) -> Sequence[Document]:
+def _node_selector_terms(spec: Document) -> Sequence[Document]:
     required_terms = spec.get("affinity", {}).get("nodeAffinity", {}).get(_REQUIRED, {})
     terms: Sequence[Document] = required_terms.get("nodeSelectorTerms", [])
     return terms
@@ -109,7 +109,7 @@ def _with_old_place(spec: Document, before: Document) -> Document:
     return fixed | ({"nodeSelector": before["nodeSelector"]} if "nodeSelector" in before else {})
 
 
-def _fixed(spec: Document, before: Document) -> Document:
+def _reset_mutable_fields(spec: Document, before: Document) -> Document:
     """Returns the spec with all mutable fields set to their old values."""
     spec = copy(spec)
     for part in ("containers", "initContainers"):
@@ -125,16 +125,16 @@ def _fixed(spec: Document, before: Document) -> Document:
     return spec
 
 
-def _toleration_faults(new: Sequence[Document], old: Sequence[Document]) -> Iterator[Cause]:
-    if not {_without_seconds(item) for item in old} <= {_without_seconds(item) for item in new}:
+def _toleration_errors(new: Sequence[Document], old: Sequence[Document]) -> Iterator[Cause]:
+    if not {_toleration_without_seconds(item) for item in old} <= {_toleration_without_seconds(item) for item in new}:
         yield forbidden("spec.tolerations", "existing toleration can not be modified except its tolerationSeconds")
 
 
-def _without_seconds(toleration: Document) -> frozenset[tuple[str, str]]:
+def _toleration_without_seconds(toleration: Document) -> frozenset[tuple[str, str]]:
     return frozenset((key, value) for key, value in toleration.items() if key != "tolerationSeconds")
 
 
-def _gate_faults(new: Sequence[Document], old: Sequence[Document]) -> Iterator[Cause]:
+def _scheduling_gate_errors(new: Sequence[Document], old: Sequence[Document]) -> Iterator[Cause]:
     old_names = {gate.get("name") for gate in old}
     for index, gate in enumerate(new):
         if (name := gate.get("name", "")) not in old_names:

@@ -8,9 +8,9 @@ from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from heapq import merge
 
-from minik8s.api.syntax.names import dns_label_faults, label_value_faults
+from minik8s.api.syntax.names import dns_label_errors, label_value_errors
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.addresses import address_warnings
+from minik8s.control.apiserver.rules.ip_addresses import address_warnings
 from minik8s.control.apiserver.rules.nodelabels import DEPRECATED
 from minik8s.control.apiserver.rules.pathoverlaps import overlap_warnings
 from minik8s.control.apiserver.rules.podannotations import (
@@ -18,8 +18,8 @@ from minik8s.control.apiserver.rules.podannotations import (
     APPARMOR_IS_OLD,
     SECCOMP,
     SECCOMP_OF_POD,
-    name_profiles,
-    profile_of,
+    has_profile_annotations,
+    parse_apparmor_annotation,
 )
 from minik8s.control.apiserver.rules.podcontext import each_container
 
@@ -53,7 +53,7 @@ def warn_of_pod(pod: Document, old: Document | None) -> Iterator[str]:
     """Returns the warnings for a new pod."""
     if old is None:
         yield from _name_warnings(pod, "the Pod's hostname")
-        yield from _warnings(pod, "")
+        yield from _pod_template_warnings(pod, "")
 
 
 def warning_of_template(*steps: str) -> Callable[[Document, Document | None], Iterator[str]]:
@@ -68,18 +68,18 @@ def warning_of_template(*steps: str) -> Callable[[Document, Document | None], It
             template = template.get(step, {})
         if old is None:
             yield from _name_warnings(document, "Pod names and hostnames")
-        yield from _warnings(template, path)
+        yield from _pod_template_warnings(template, path)
 
     return warn
 
 
 def _name_warnings(document: Document, where: str) -> Iterator[str]:
-    if errors := dns_label_faults(document["metadata"].get("name", "")):
+    if errors := dns_label_errors(document["metadata"].get("name", "")):
         why = f"which can result in surprising behavior; a DNS label is recommended: [{' '.join(errors)}]"
         yield f"metadata.name: this is used in {where}, {why}"
 
 
-def _warnings(template: Document, path: str) -> Iterator[str]:
+def _pod_template_warnings(template: Document, path: str) -> Iterator[str]:
     """Returns the warnings for a pod or template, in upstream's order. `path` is empty or ends in a dot."""
     spec, annotations = template.get("spec", {}), template.get("metadata", {}).get("annotations", {})
     here = f"{path}spec"
@@ -88,21 +88,21 @@ def _warnings(template: Document, path: str) -> Iterator[str]:
         yield f"{path}metadata.annotations[{key}]: {_ANNOTATIONS[key]}"
     if volumes := spec.get("volumes"):
         yield from _volume_warnings(volumes, f"{here}.volumes")
-    yield from _repeated(spec.get("hostAliases", ()), "ip", f"{here}.hostAliases")
-    yield from _repeated(spec.get("imagePullSecrets", ()), "name", f"{here}.imagePullSecrets")
+    yield from _duplicate_warnings(spec.get("hostAliases", ()), "ip", f"{here}.hostAliases")
+    yield from _duplicate_warnings(spec.get("imagePullSecrets", ()), "name", f"{here}.imagePullSecrets")
     for index, secret in enumerate(spec.get("imagePullSecrets", ())):
         if not secret.get("name"):
             yield f'{here}.imagePullSecrets[{index}].name: invalid empty name ""'
     if overhead := spec.get("overhead"):
-        yield from _fractions(overhead, f"{here}.overhead", _BYTES)
-    if name_profiles(annotations):
+        yield from _fraction_warnings(overhead, f"{here}.overhead", _BYTES)
+    if has_profile_annotations(annotations):
         yield from _profile_warnings(spec, annotations, f"{path}metadata.annotations", is_pod=not path)
     containers = list(each_container(spec, here))
     for container, place in containers:
         if resources := container.get("resources"):
-            yield from fractional_bytes(resources, f"{place}.resources")
+            yield from fractional_byte_warnings(resources, f"{place}.resources")
         if variables := container.get("env"):
-            yield from _hidden_variables(variables, f"{place}.env")
+            yield from _duplicate_env_warnings(variables, f"{place}.env")
     yield from _port_warnings(
         [
             (port, f"{place}.ports[{index}]")
@@ -143,7 +143,7 @@ def _node_affinity_warnings(nodes: Document, path: str) -> Iterator[str]:
         yield from node_term_warnings(term, place)
         for i, expression in enumerate(term.get("matchExpressions", ())):
             for j, value in enumerate(expression.get("values", ())):
-                for error in label_value_faults(value):
+                for error in label_value_errors(value):
                     yield f"{place}.matchExpressions[{i}].values[{j}]: {value} is invalid, {error}"
 
 
@@ -171,7 +171,7 @@ def _volume_warnings(volumes: Sequence[Document], path: str) -> Iterator[str]:
             yield f"{path}[{index}].{_SAID.get(name, name)}: {_VOLUMES[name]}"
         if claim := volume.get("ephemeral", {}).get("volumeClaimTemplate"):
             place = f"{path}[{index}].ephemeral.volumeClaimTemplate.spec.resources"
-            yield from fractional_bytes(claim.get("spec", {}).get("resources", {}), place, STORAGE)
+            yield from fractional_byte_warnings(claim.get("spec", {}).get("resources", {}), place, STORAGE)
     yield from overlap_warnings(volumes)
 
 
@@ -186,11 +186,13 @@ def _profile_warnings(spec: Document, annotations: Document, path: str, *, is_po
             yield f"{path}[{key}]: {_SECCOMP_IS_OLD}"
         if is_pod or (key := APPARMOR + name) not in annotations or "appArmorProfile" in own:
             continue
-        if "appArmorProfile" not in context or context["appArmorProfile"] != profile_of(annotations[key]):
+        if "appArmorProfile" not in context or context["appArmorProfile"] != parse_apparmor_annotation(
+            annotations[key]
+        ):
             yield f"{path}[{key}]: {APPARMOR_IS_OLD}"
 
 
-def _repeated(items: Sequence[Document], field: str, path: str) -> Iterator[str]:
+def _duplicate_warnings(items: Sequence[Document], field: str, path: str) -> Iterator[str]:
     seen = set()
     for index, item in enumerate(items):
         value = item.get(field, "")
@@ -199,21 +201,21 @@ def _repeated(items: Sequence[Document], field: str, path: str) -> Iterator[str]
         seen.add(value)
 
 
-def fractional_bytes(resources: Document, path: str, names: Sequence[str] = _BYTES) -> Iterator[str]:
+def fractional_byte_warnings(resources: Document, path: str, names: Sequence[str] = _BYTES) -> Iterator[str]:
     """Returns warnings for limits and requests with fractions of a byte."""
     for part in ("limits", "requests"):
         if amounts := resources.get(part):
-            yield from _fractions(amounts, f"{path}.{part}", names)
+            yield from _fraction_warnings(amounts, f"{path}.{part}", names)
 
 
-def _fractions(amounts: Document, path: str, names: Sequence[str]) -> Iterator[str]:
+def _fraction_warnings(amounts: Document, path: str, names: Sequence[str]) -> Iterator[str]:
     for name in names:
         value = amounts.get(name, "0")
         if value[-1] in "mun":  # A canonical quantity with a fraction has one of these suffixes.
             yield f'{path}[{name}]: fractional byte value "{value}" is invalid, must be an integer'
 
 
-def _hidden_variables(variables: Sequence[Document], path: str) -> Iterator[str]:
+def _duplicate_env_warnings(variables: Sequence[Document], path: str) -> Iterator[str]:
     """Returns warnings for duplicate environment variables, unless the new value refers to the old one."""
     seen = set()
     for index, variable in enumerate(variables):
@@ -226,10 +228,10 @@ def _hidden_variables(variables: Sequence[Document], path: str) -> Iterator[str]
 
 def _port_warnings(ports: Sequence[tuple[Document, str]]) -> Iterator[str]:
     """Returns warnings for duplicate ports. Each port comes with its path."""
-    index = PortIndex()
+    index = PortOverlapIndex()
     for place, (port, path) in enumerate(ports):
         if port.get("hostIP") and not port.get("hostPort"):
-            yield f"{path}: hostIP set without hostPort: {_as_go(port)}"
+            yield f"{path}: hostIP set without hostPort: {_format_port_as_go(port)}"
         for other, overlap in index.add(place, port):
             yield f"{path}: {overlap} port definition with {ports[other][1]}"
     first: dict[str, str] = {}
@@ -241,7 +243,7 @@ def _port_warnings(ports: Sequence[tuple[Document, str]]) -> Iterator[str]:
                 yield f'{path}: duplicate port name "{name}" with {where}, {what}'
 
 
-def _as_go(port: Document) -> str:
+def _format_port_as_go(port: Document) -> str:
     """Formats a port as Go does."""
     numbers = f"HostPort:{port.get('hostPort', 0)} ContainerPort:{port.get('containerPort', 0)}"
     return (
@@ -252,7 +254,7 @@ def _as_go(port: Document) -> str:
 _Known = tuple[int, str, int]  # (index of the port, hostIP, hostPort)
 
 
-class PortIndex:
+class PortOverlapIndex:
     """An index of container ports, to find earlier ports that overlap with a new one."""
 
     def __init__(self) -> None:

@@ -3,10 +3,10 @@
 from collections.abc import Callable
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_subdomain_faults, path_segment_name
-from minik8s.control.apiserver.bodies.causes import each_invalid, invalid, not_supported, required
-from minik8s.control.apiserver.columns import AGE, NAME, Column
+from minik8s.api.syntax.names import dns_subdomain_errors, path_segment_name
+from minik8s.control.apiserver.bodies.validation_causes import invalid, invalid_for_each_error, not_supported, required
 from minik8s.control.apiserver.resource import Document
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 GROUP = "rbac.authorization.k8s.io"
 _SUBJECT_GROUPS = {"ServiceAccount": "", "User": GROUP, "Group": GROUP}
@@ -84,7 +84,7 @@ def _validate_subject(subject: Document, path: str, *, namespaced: bool) -> list
         causes.append(not_supported(f"{path}.apiGroup", group, [_SUBJECT_GROUPS[kind]]))
     if kind == "ServiceAccount":
         if name:
-            causes += each_invalid(f"{path}.name", name, dns_subdomain_faults(name))
+            causes += invalid_for_each_error(f"{path}.name", name, dns_subdomain_errors(name))
         if not namespaced and not subject.get("namespace"):
             causes.append(required(f"{path}.namespace"))
     return causes
@@ -97,13 +97,13 @@ def validate_binding_update(new: Document, old: Document) -> list[Cause]:
     return [invalid("roleRef", new["roleRef"], "cannot change roleRef")]
 
 
-def _role(binding: Document, now_s: float) -> str:
+def _role_cell(binding: Document, now_s: float) -> str:
     """Returns the table cell for the role: `ClusterRole/view`."""
     role = binding.get("roleRef", {})
     return f"{role.get('kind', '')}/{role.get('name', '')}"
 
 
-def _subjects(kind: str) -> Callable[[Document, float], str]:
+def _make_subjects_cell(kind: str) -> Callable[[Document, float], str]:
     def names(binding: Document, now_s: float) -> str:
         subjects = [each for each in binding.get("subjects", ()) if each.get("kind") == kind]
         is_placed = kind == "ServiceAccount"
@@ -117,14 +117,14 @@ def _subjects(kind: str) -> Callable[[Document, float], str]:
 
 BINDING_COLUMNS = (
     NAME,
-    Column("Role", description="The role that is bound.", cell=_role),
+    Column("Role", description="The role that is bound.", cell=_role_cell),
     AGE,
-    Column("Users", priority=1, description="Users it is bound to.", cell=_subjects("User")),
-    Column("Groups", priority=1, description="Groups it is bound to.", cell=_subjects("Group")),
+    Column("Users", priority=1, description="Users it is bound to.", cell=_make_subjects_cell("User")),
+    Column("Groups", priority=1, description="Groups it is bound to.", cell=_make_subjects_cell("Group")),
     Column(
         "ServiceAccounts",
         priority=1,
         description="Service accounts it is bound to.",
-        cell=_subjects("ServiceAccount"),
+        cell=_make_subjects_cell("ServiceAccount"),
     ),
 )

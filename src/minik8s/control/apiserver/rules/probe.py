@@ -4,15 +4,15 @@ import re
 from typing import Any
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import port_name_faults
-from minik8s.control.apiserver.bodies.causes import (
-    each_invalid,
+from minik8s.api.syntax.names import port_name_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
     forbidden,
     invalid,
-    not_negative,
-    one_of,
-    port_number,
+    invalid_for_each_error,
     required,
+    validate_non_negative,
+    validate_one_of,
+    validate_port_number,
 )
 from minik8s.control.apiserver.resource import Document
 
@@ -48,7 +48,7 @@ def validate_probe(name: str, probe: Document, path: str) -> list[Cause]:
     """Returns errors for a liveness, readiness or startup probe."""
     causes = validate_handler(probe, path)
     for number in _NUMBERS:
-        causes += not_negative(f"{path}.{number}", probe.get(number, 0))
+        causes += validate_non_negative(f"{path}.{number}", probe.get(number, 0))
     grace_s, here = probe.get("terminationGracePeriodSeconds"), f"{path}.terminationGracePeriodSeconds"
     if grace_s is not None and grace_s <= 0:
         causes.append(invalid(here, grace_s, "must be greater than 0"))
@@ -82,21 +82,21 @@ def validate_handler(handler: Document, path: str, *, grace_s: int = 0) -> list[
         case "exec":
             causes += [] if action.get("command") else [required(f"{here}.command")]
         case "httpGet":
-            causes += _validate_request(action, here)
+            causes += _validate_http_get(action, here)
         case "tcpSocket":
             causes += validate_port_reference(action.get("port", 0), f"{here}.port")
         case "grpc":
-            causes += port_number(f"{here}.port", action.get("port", 0))
+            causes += validate_port_number(f"{here}.port", action.get("port", 0))
         case "sleep" if not 0 <= (seconds := action.get("seconds", 0)) <= grace_s:
             why = f"must be non-negative and less than terminationGracePeriodSeconds ({grace_s})"
             causes.append(invalid(here, seconds, why))
     return causes + [forbidden(f"{path}.{name}", "may not specify more than 1 handler type") for name in present[1:]]
 
 
-def _validate_request(request: Document, path: str) -> list[Cause]:
+def _validate_http_get(request: Document, path: str) -> list[Cause]:
     causes = [] if request.get("path") else [required(f"{path}.path")]
     causes += validate_port_reference(request.get("port", 0), f"{path}.port")
-    causes += one_of(f"{path}.scheme", request.get("scheme", ""), ("HTTP", "HTTPS"))
+    causes += validate_one_of(f"{path}.scheme", request.get("scheme", ""), ("HTTP", "HTTPS"))
     for header in request.get("httpHeaders", ()):
         if not _HEADER.fullmatch(name := header.get("name", "")):
             causes.append(invalid(f"{path}.httpHeaders", name, _HEADER_WRONG))
@@ -106,5 +106,5 @@ def _validate_request(request: Document, path: str) -> list[Cause]:
 def validate_port_reference(port: Any, path: str) -> list[Cause]:
     """Returns errors for a port given by number or by name."""
     if isinstance(port, int):
-        return port_number(path, port)
-    return each_invalid(path, port, port_name_faults(port))
+        return validate_port_number(path, port)
+    return invalid_for_each_error(path, port, port_name_errors(port))

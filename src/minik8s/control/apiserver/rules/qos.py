@@ -16,7 +16,10 @@ def qos_class(spec: Document) -> str:
     else:
         containers = [*spec.get("initContainers", ()), *spec.get("containers", ())]
         holders = [container.get("resources", {}) for container in containers]
-    amounts = [(_compute(item.get("requests", {})), _compute(item.get("limits", {}))) for item in holders]
+    amounts = [
+        (_nonzero_cpu_and_memory(item.get("requests", {})), _nonzero_cpu_and_memory(item.get("limits", {})))
+        for item in holders
+    ]
     if not any(requests or limits for requests, limits in amounts):
         return "BestEffort"
     if any(len(limits) < len(_COMPUTE) for _, limits in amounts):
@@ -28,6 +31,6 @@ def qos_class(spec: Document) -> str:
     return "Guaranteed"
 
 
-def _compute(amounts: dict[str, str]) -> dict[str, str]:
+def _nonzero_cpu_and_memory(amounts: dict[str, str]) -> dict[str, str]:
     """Returns the CPU and memory in a list of resources, without zeros."""
     return {name: amounts[name] for name in _COMPUTE if amounts.get(name, "0") != "0"}

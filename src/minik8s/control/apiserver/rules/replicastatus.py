@@ -3,16 +3,16 @@
 from collections.abc import Callable, Sequence
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import invalid, not_negative
+from minik8s.control.apiserver.bodies.validation_causes import invalid, validate_non_negative
 from minik8s.control.apiserver.resource import Document
 
 
 def validate_counts(status: Document, counts: Sequence[str]) -> list[Cause]:
     """Returns errors for negative counts."""
-    return [cause for name in counts for cause in not_negative(f"status.{name}", status.get(name, 0))]
+    return [cause for name in counts for cause in validate_non_negative(f"status.{name}", status.get(name, 0))]
 
 
-def validate_collisions(new: Document, old: Document) -> list[Cause]:
+def validate_collision_count(new: Document, old: Document) -> list[Cause]:
     """Returns an error if collisionCount decreases."""
     count, before = (each.get("status", {}).get("collisionCount") for each in (new, old))
     if before is None or (count is not None and count >= before):
@@ -20,7 +20,7 @@ def validate_collisions(new: Document, old: Document) -> list[Cause]:
     return [invalid("status.collisionCount", count or 0, "cannot be decremented")]
 
 
-def replicas_rule(
+def replica_status_validator(
     *, counts: Sequence[str], within: Sequence[str], ready: str = "readyReplicas"
 ) -> Callable[[Document, Document], list[Cause]]:
     """Returns the status validation for a kind with replicas.
@@ -39,6 +39,6 @@ def replicas_rule(
         available = status.get("availableReplicas", 0)
         if available > status.get("readyReplicas", 0):
             causes.append(invalid("status.availableReplicas", available, f"cannot be greater than {ready}"))
-        return causes + validate_collisions(new, old)
+        return causes + validate_collision_count(new, old)
 
     return validate

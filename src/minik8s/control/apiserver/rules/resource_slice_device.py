@@ -6,27 +6,27 @@ from functools import partial
 from typing import Any
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_subdomain_faults, label_key_faults, label_value_faults
-from minik8s.control.apiserver.bodies.causes import (
-    each_invalid,
+from minik8s.api.syntax.names import dns_subdomain_errors, label_key_errors, label_value_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
     forbidden,
     invalid,
-    one_of,
+    invalid_for_each_error,
     required,
     too_long,
     too_many,
+    validate_one_of,
 )
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.affinity import validate_node_selector
+from minik8s.control.apiserver.rules.capacity_request_policy import validate_request_policy
 from minik8s.control.apiserver.rules.deviceclaim import EFFECTS
 from minik8s.control.apiserver.rules.devicenames import (
-    validate_binding,
-    validate_each,
+    validate_binding_conditions,
+    validate_dns_label_name,
     validate_given_label,
-    validate_label,
-    validate_qualified,
+    validate_qualified_name,
+    validate_unique_items,
 )
-from minik8s.control.apiserver.rules.request_policy import validate_request_policy
 
 _FEATURES_MAX = 32
 _VALUES_MAX = 48
@@ -46,7 +46,7 @@ _VERSION = re.compile(rf"{_NUMBER}(\.{_NUMBER}){{2}}(-{_LABEL}(\.{_LABEL})*)?(\+
 def validate_device(device: Document, path: str, *, places_itself: bool) -> list[Cause]:
     """Returns errors for a device. `places_itself`: the device has its own node selection."""
     attributes, capacity = device.get("attributes", {}), device.get("capacity", {})
-    causes = validate_label(device.get("name", ""), f"{path}.name")
+    causes = validate_dns_label_name(device.get("name", ""), f"{path}.name")
     if len(attributes) + len(capacity) > _FEATURES_MAX:
         why = f"the total number of attributes and capacities must not exceed {_FEATURES_MAX}"
         causes.append(invalid(path, len(attributes) + len(capacity), why))
@@ -56,35 +56,35 @@ def validate_device(device: Document, path: str, *, places_itself: bool) -> list
     if count > _VALUES_MAX:
         causes.append(invalid(path, count, f"the total number of attribute values must not exceed {_VALUES_MAX}"))
     for name, attribute in attributes.items():
-        causes += validate_qualified(name, f"{path}.attributes")
+        causes += validate_qualified_name(name, f"{path}.attributes")
         causes += _validate_attribute(attribute, f"{path}.attributes[{name}]")
     for name, amount in capacity.items():
-        causes += validate_qualified(name, f"{path}.capacity")
+        causes += validate_qualified_name(name, f"{path}.capacity")
         here = f"{path}.capacity[{name}].requestPolicy"
         if "requestPolicy" in amount and not device.get("allowMultipleAllocations"):
             causes.append(forbidden(here, "allowMultipleAllocations must be true"))
         elif "requestPolicy" in amount:
             causes += validate_request_policy(amount["requestPolicy"], amount.get("value", "0"), here)
-    causes += validate_each(device.get("taints", []), _TAINTS_MAX, _validate_taint, f"{path}.taints")
+    causes += validate_unique_items(device.get("taints", []), _TAINTS_MAX, _validate_taint, f"{path}.taints")
     consumed, key = device.get("consumesCounters", []), "counterSet"
     validate = partial(_validate_counters, key=key)
-    causes += validate_each(
+    causes += validate_unique_items(
         consumed, _CONSUMED_MAX, validate, f"{path}.consumesCounters", lambda each: each.get(key, "")
     )
-    causes += _validate_place(device, path, places_itself=places_itself)
+    causes += _validate_node_selection(device, path, places_itself=places_itself)
     conditions, failures = device.get("bindingConditions", []), device.get("bindingFailureConditions", [])
-    return causes + validate_binding(conditions, failures, path)
+    return causes + validate_binding_conditions(conditions, failures, path)
 
 
 def validate_counter_sets(sets: list[Document], path: str) -> list[Cause]:
     """Returns errors for sharedCounters."""
     validate = partial(_validate_counters, key="name")
-    return validate_each(sets, _COUNTER_SETS_MAX, validate, path, lambda each: each.get("name", ""))
+    return validate_unique_items(sets, _COUNTER_SETS_MAX, validate, path, lambda each: each.get("name", ""))
 
 
 def validate_node_name(name: str, path: str, why_given: str) -> list[Cause]:
     """Returns errors for a nodeName, which may be absent but not empty."""
-    return each_invalid(path, name, dns_subdomain_faults(name)) if name else [invalid(path, name, why_given)]
+    return invalid_for_each_error(path, name, dns_subdomain_errors(name)) if name else [invalid(path, name, why_given)]
 
 
 def _validate_attribute(attribute: Mapping[str, Any], path: str) -> list[Cause]:
@@ -94,16 +94,16 @@ def _validate_attribute(attribute: Mapping[str, Any], path: str) -> list[Cause]:
         if isinstance(value, list):
             causes += [] if value else [invalid(here, value, "must not be empty if specified")]
             for index, item in enumerate(value):
-                causes += _validate_value(item, f"{here}[{index}]", is_version=field == "versions")
+                causes += _validate_attribute_value(item, f"{here}[{index}]", is_version=field == "versions")
         elif value is not None:
-            causes += _validate_value(value, here, is_version=field == "version")
+            causes += _validate_attribute_value(value, here, is_version=field == "version")
     present = [field for field in _VALUES if field in attribute]
     if len(present) != 1:
         causes.append(invalid(path, attribute if present else "", "exactly one value must be specified"))
     return causes
 
 
-def _validate_value(value: Any, path: str, *, is_version: bool) -> list[Cause]:
+def _validate_attribute_value(value: Any, path: str, *, is_version: bool) -> list[Cause]:
     if not isinstance(value, str):
         return []
     causes = []
@@ -117,9 +117,9 @@ def _validate_value(value: Any, path: str, *, is_version: bool) -> list[Cause]:
 def _validate_taint(taint: Document, path: str) -> list[Cause]:
     key, value, effect = (taint.get(name, "") for name in ("key", "value", "effect"))
     return [
-        *each_invalid(f"{path}.key", key, label_key_faults(key)),
-        *each_invalid(f"{path}.value", value, label_value_faults(value)),
-        *(one_of(f"{path}.effect", effect, EFFECTS) if effect else [required(f"{path}.effect")]),
+        *invalid_for_each_error(f"{path}.key", key, label_key_errors(key)),
+        *invalid_for_each_error(f"{path}.value", value, label_value_errors(value)),
+        *(validate_one_of(f"{path}.effect", effect, EFFECTS) if effect else [required(f"{path}.effect")]),
     ]
 
 
@@ -130,10 +130,10 @@ def _validate_counters(counted: Document, path: str, *, key: str) -> list[Cause]
         return [*causes, required(here)]
     if len(counters) > _COUNTERS_MAX:
         return [*causes, too_many(here, len(counters), _COUNTERS_MAX)]
-    return causes + [cause for name in counters for cause in validate_label(name, here)]
+    return causes + [cause for name in counters for cause in validate_dns_label_name(name, here)]
 
 
-def _validate_place(device: Document, path: str, *, places_itself: bool) -> list[Cause]:
+def _validate_node_selection(device: Document, path: str, *, places_itself: bool) -> list[Cause]:
     if not places_itself:
         if not any(field in device for field in _PLACES):
             return []

@@ -4,9 +4,9 @@ A name without a domain must be a standard resource. One with a domain is an ext
 """
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import label_key_faults
+from minik8s.api.syntax.names import label_key_errors
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.causes import each_invalid, invalid, not_supported
+from minik8s.control.apiserver.bodies.validation_causes import invalid, invalid_for_each_error, not_supported
 
 HUGE_PAGES = "hugepages-"
 COMPUTE = ("cpu", "memory")
@@ -31,9 +31,9 @@ _REQUESTS = "requests."
 
 def validate_name(name: str, path: str) -> list[Cause]:
     """Returns errors for the name of any resource."""
-    if causes := each_invalid(path, name, label_key_faults(name)):
+    if causes := invalid_for_each_error(path, name, label_key_errors(name)):
         return causes
-    if "/" in name or name == "storage" or is_quota(name):
+    if "/" in name or name == "storage" or is_quota_resource(name):
         return []
     return [invalid(path, name, "must be a standard resource type or fully qualified")]
 
@@ -41,7 +41,7 @@ def validate_name(name: str, path: str) -> list[Cause]:
 def validate_quota_name(name: str, path: str) -> list[Cause]:
     """Returns errors for a resource name in a ResourceQuota."""
     causes = validate_name(name, path)
-    if "/" not in name and not is_quota(name):
+    if "/" not in name and not is_quota_resource(name):
         causes.append(invalid(path, name, "must be a standard resource for quota"))
     return causes
 
@@ -68,7 +68,7 @@ def validate_pod_name(name: str, path: str) -> list[Cause]:
     return [] if name.startswith(HUGE_PAGES) else [not_supported(path, name, ("cpu", HUGE_PAGES, "memory"))]
 
 
-def validate_amount(name: str, amount: str, path: str) -> list[Cause]:
+def validate_quantity(name: str, amount: str, path: str) -> list[Cause]:
     """Returns errors for the quantity of a resource."""
     causes = [invalid(path, amount, "must be greater than or equal to 0")] if amount.startswith("-") else []
     if (name in _COUNTED or is_extended(name)) and parse(amount) % 1:
@@ -76,7 +76,7 @@ def validate_amount(name: str, amount: str, path: str) -> list[Cause]:
     return causes
 
 
-def is_quota(name: str) -> bool:
+def is_quota_resource(name: str) -> bool:
     """Whether a name without a domain is valid in a ResourceQuota."""
     return name in _QUOTAS or name.removeprefix(_REQUESTS).startswith(HUGE_PAGES)
 
@@ -88,9 +88,9 @@ def is_native(name: str) -> bool:
 
 def is_extended(name: str) -> bool:
     """Whether a resource is an extended resource."""
-    return not is_native(name) and not name.startswith(_REQUESTS) and not label_key_faults(_REQUESTS + name)
+    return not is_native(name) and not name.startswith(_REQUESTS) and not label_key_errors(_REQUESTS + name)
 
 
-def is_shared(name: str) -> bool:
+def is_overcommit_allowed(name: str) -> bool:
     """Whether a resource may be overcommitted."""
     return is_native(name) and not name.startswith(HUGE_PAGES)

@@ -3,7 +3,14 @@
 from typing import Any
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import duplicate, invalid, not_supported, one_of, required, too_many
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    invalid,
+    not_supported,
+    required,
+    too_many,
+    validate_one_of,
+)
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.podcontext import is_sidecar
 
@@ -16,11 +23,11 @@ _RESIZED = ("cpu", "memory")
 _RESIZE_POLICIES = ("NotRequired", "RestartContainer")
 
 
-def validate_restart(container: Document, path: str, *, is_init: bool = False) -> list[Cause]:
+def validate_container_restart(container: Document, path: str, *, is_init: bool = False) -> list[Cause]:
     """Returns errors for the restartPolicy and restartPolicyRules of a container."""
     rules = container.get("restartPolicyRules", ())
     if "restartPolicy" in container:
-        causes = one_of(f"{path}.restartPolicy", container["restartPolicy"], _POLICIES)
+        causes = validate_one_of(f"{path}.restartPolicy", container["restartPolicy"], _POLICIES)
     elif not rules:
         return []
     else:
@@ -31,12 +38,12 @@ def validate_restart(container: Document, path: str, *, is_init: bool = False) -
         causes.append(too_many(f"{path}.restartPolicyRules", len(rules), _RULES_MAX))
     for index, rule in enumerate(rules):
         here = f"{path}.restartPolicyRules[{index}]"
-        causes += one_of(f"{here}.action", rule.get("action", ""), _ACTIONS)
+        causes += validate_one_of(f"{here}.action", rule.get("action", ""), _ACTIONS)
         codes = rule.get("exitCodes")
         if codes is None:
             causes.append(required(f"{here}.exitCodes", "must be specified"))
             continue
-        causes += one_of(f"{here}.exitCodes.operator", codes.get("operator", ""), _OPERATORS)
+        causes += validate_one_of(f"{here}.exitCodes.operator", codes.get("operator", ""), _OPERATORS)
         if (count := len(codes.get("values", ()))) > _EXIT_CODES_MAX:
             causes.append(too_many(f"{here}.exitCodes.values", count, _EXIT_CODES_MAX))
     return causes
@@ -86,16 +93,18 @@ def all_may_restart(spec: Document) -> bool:
 def may_restart(container: Document, spec: Document, exit_code: int) -> bool:
     """Whether a container that terminated with this exit code is restarted."""
     if "restartPolicy" in container:
-        if any(_matches(rule.get("exitCodes"), exit_code) for rule in container.get("restartPolicyRules", ())):
+        if any(
+            _matches_exit_code(rule.get("exitCodes"), exit_code) for rule in container.get("restartPolicyRules", ())
+        ):
             return True
         if container["restartPolicy"] in _POLICIES:
-            return _restarts(container["restartPolicy"], exit_code)
-    return _restarts(spec.get("restartPolicy", "Always"), exit_code)
+            return _policy_restarts(container["restartPolicy"], exit_code)
+    return _policy_restarts(spec.get("restartPolicy", "Always"), exit_code)
 
 
-def _matches(codes: Any, exit_code: int) -> bool:
+def _matches_exit_code(codes: Any, exit_code: int) -> bool:
     return codes is not None and (exit_code in codes.get("values", ())) == (codes.get("operator") == "In")
 
 
-def _restarts(policy: str, exit_code: int) -> bool:
+def _policy_restarts(policy: str, exit_code: int) -> bool:
     return policy == "Always" or (policy == "OnFailure" and exit_code != 0)

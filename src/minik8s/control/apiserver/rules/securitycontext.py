@@ -3,19 +3,19 @@
 import re
 
 from minik8s.api.errors import Cause
-from minik8s.api.nodes.sysctls import namespace
-from minik8s.control.apiserver.bodies.causes import (
+from minik8s.api.nodes.sysctls import kernel_namespace
+from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
     forbidden,
     invalid,
     not_supported,
-    one_of,
     required,
     too_long,
+    validate_one_of,
 )
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.paths import validate_descending
 from minik8s.control.apiserver.rules.podcontext import each_container
+from minik8s.control.apiserver.rules.relative_paths import validate_descending_path
 from minik8s.control.apiserver.rules.windowsoptions import validate_windows_options
 
 _ID_MAX = 2**31 - 1
@@ -35,7 +35,7 @@ _POLICIES = {
 def validate_pod_security(spec: Document, path: str) -> list[Cause]:
     """Returns errors for the security context of a pod, and for hostPID, hostIPC and hostNetwork."""
     context, here = spec["securityContext"], f"{path}.securityContext"
-    causes = validate_ids(context, here, ("fsGroup", "runAsUser", "runAsGroup"))
+    causes = validate_user_and_group_ids(context, here, ("fsGroup", "runAsUser", "runAsGroup"))
     if spec.get("hostPID") and spec.get("shareProcessNamespace"):
         why = "ShareProcessNamespace and HostPID cannot both be enabled"
         causes.append(invalid(f"{here}.shareProcessNamespace", True, why))
@@ -43,13 +43,15 @@ def validate_pod_security(spec: Document, path: str) -> list[Cause]:
         return causes
     causes += _validate_sysctls(spec, f"{here}.sysctls")
     if "fsGroupChangePolicy" in context:
-        causes += one_of(f"{here}.fsGroupChangePolicy", context["fsGroupChangePolicy"], ("Always", "OnRootMismatch"))
+        causes += validate_one_of(
+            f"{here}.fsGroupChangePolicy", context["fsGroupChangePolicy"], ("Always", "OnRootMismatch")
+        )
     causes += _validate_seccomp(context, f"{here}.seccompProfile")
     causes += validate_windows_options(context, f"{here}.windowsOptions")
     causes += validate_apparmor(context.get("appArmorProfile"), f"{here}.appArmorProfile")
     for name, policies in _POLICIES.items():
         if name in context:
-            causes += one_of(f"{here}.{name}", context[name], policies)
+            causes += validate_one_of(f"{here}.{name}", context[name], policies)
     return causes
 
 
@@ -69,9 +71,9 @@ def validate_own_users(spec: Document, path: str) -> list[Cause]:
 
 def validate_container_security(context: Document, path: str, *, has_own_users: bool) -> list[Cause]:
     """Returns errors for the security context of a container."""
-    causes = validate_ids(context, path, ("runAsUser", "runAsGroup"))
+    causes = validate_user_and_group_ids(context, path, ("runAsUser", "runAsGroup"))
     if "procMount" in context:
-        causes += one_of(f"{path}.procMount", context["procMount"], ("Default", "Unmasked"))
+        causes += validate_one_of(f"{path}.procMount", context["procMount"], ("Default", "Unmasked"))
         if context["procMount"] == "Unmasked" and not has_own_users:
             causes.append(invalid(f"{path}.procMount", "Unmasked", "`hostUsers` must be false to use `Unmasked`"))
     causes += _validate_seccomp(context, f"{path}.seccompProfile")
@@ -84,7 +86,7 @@ def validate_container_security(context: Document, path: str, *, has_own_users: 
     return causes + validate_apparmor(context.get("appArmorProfile"), f"{path}.appArmorProfile")
 
 
-def validate_ids(context: Document, path: str, names: tuple[str, ...]) -> list[Cause]:
+def validate_user_and_group_ids(context: Document, path: str, names: tuple[str, ...]) -> list[Cause]:
     """Returns errors for user and group IDs, including supplementalGroups."""
     causes = [cause for name in names if name in context for cause in _validate_id(context[name], f"{path}.{name}")]
     for index, group in enumerate(context.get("supplementalGroups", ())):
@@ -109,9 +111,9 @@ def _validate_sysctls(spec: Document, path: str) -> list[Cause]:
         elif name in names:
             causes.append(duplicate(here, name))
         names.add(name)
-        if spec.get("hostNetwork") and namespace(name) == "Net":
+        if spec.get("hostNetwork") and kernel_namespace(name) == "Net":
             causes.append(invalid(here, name, "may not be specified when 'hostNetwork' is true"))
-        elif spec.get("hostIPC") and namespace(name) == "IPC":
+        elif spec.get("hostIPC") and kernel_namespace(name) == "IPC":
             causes.append(invalid(here, name, "may not be specified when 'hostIPC' is true"))
     return causes
 
@@ -128,7 +130,7 @@ def _validate_seccomp(context: Document, path: str) -> list[Cause]:
     if kind == "Localhost":
         if "localhostProfile" not in profile:
             return [*causes, required(here, "must be set when seccomp type is Localhost")]
-        return causes + validate_descending(profile["localhostProfile"], here)
+        return causes + validate_descending_path(profile["localhostProfile"], here)
     if "localhostProfile" in profile:
         causes.append(invalid(here, profile, "can only be set when seccomp type is Localhost"))
     return causes

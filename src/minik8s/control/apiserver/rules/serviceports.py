@@ -3,14 +3,14 @@
 from typing import Any
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_faults, label_key_faults
-from minik8s.control.apiserver.bodies.causes import (
+from minik8s.api.syntax.names import dns_label_errors, label_key_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
-    each_invalid,
     forbidden,
-    one_of,
-    port_number,
+    invalid_for_each_error,
     required,
+    validate_one_of,
+    validate_port_number,
 )
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.container import PROTOCOLS
@@ -23,21 +23,23 @@ def validate_ports(ports: list[Document], path: str) -> list[Cause]:
     for index, port in enumerate(ports):
         here, name = f"{path}[{index}]", port.get("name", "")
         if name:
-            causes += each_invalid(f"{here}.name", name, dns_label_faults(name))
+            causes += invalid_for_each_error(f"{here}.name", name, dns_label_errors(name))
             if name in names:
                 causes.append(duplicate(f"{here}.name", name))
             names.add(name)
         elif len(ports) > 1:
             causes.append(required(f"{here}.name"))
-        causes += port_number(f"{here}.port", port.get("port", 0))
-        causes += one_of(f"{here}.protocol", port["protocol"], PROTOCOLS)
+        causes += validate_port_number(f"{here}.port", port.get("port", 0))
+        causes += validate_one_of(f"{here}.protocol", port["protocol"], PROTOCOLS)
         causes += validate_port_reference(port["targetPort"], f"{here}.targetPort")
         if "appProtocol" in port:
-            causes += each_invalid(f"{here}.appProtocol", port["appProtocol"], label_key_faults(port["appProtocol"]))
+            causes += invalid_for_each_error(
+                f"{here}.appProtocol", port["appProtocol"], label_key_errors(port["appProtocol"])
+            )
     return causes
 
 
-def validate_places(ports: list[Document], path: str, kind: str) -> list[Cause]:
+def validate_port_conflicts(ports: list[Document], path: str, kind: str) -> list[Cause]:
     """Returns errors for duplicate ports or node ports. `kind` is the type of the Service."""
     causes = []
     if kind == "ClusterIP":
@@ -47,14 +49,16 @@ def validate_places(ports: list[Document], path: str, kind: str) -> list[Cause]:
     node_ports = [(port["protocol"], port.get("nodePort", 0)) for port in ports]
     causes += [
         duplicate(f"{path}[{index}].nodePort", node_ports[index][1])
-        for index in _repeated(node_ports)
+        for index in _duplicate_indexes(node_ports)
         if node_ports[index][1]
     ]
     places = [(port["protocol"], port.get("port", 0)) for port in ports]
-    return causes + [duplicate(f"{path}[{index}]", _as_go_shows(*places[index])) for index in _repeated(places)]
+    return causes + [
+        duplicate(f"{path}[{index}]", _as_go_shows(*places[index])) for index in _duplicate_indexes(places)
+    ]
 
 
-def _repeated(places: list[tuple[str, int]]) -> list[int]:
+def _duplicate_indexes(places: list[tuple[str, int]]) -> list[int]:
     """Returns the indexes of duplicates."""
     first = {place: index for index, place in reversed(list(enumerate(places)))}
     return [index for index, place in enumerate(places) if first[place] != index]

@@ -4,19 +4,26 @@
 """
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_subdomain_faults, label_key_faults
-from minik8s.control.apiserver.bodies.causes import each_invalid, forbidden, invalid, one_of, port_number, required
+from minik8s.api.syntax.names import dns_subdomain_errors, label_key_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    forbidden,
+    invalid,
+    invalid_for_each_error,
+    required,
+    validate_one_of,
+    validate_port_number,
+)
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.addresses import address_faults, network_faults
 from minik8s.control.apiserver.rules.clusterips import (
     HEADLESS,
     is_headless,
     validate_cluster_ips,
     validate_cluster_ips_update,
 )
-from minik8s.control.apiserver.rules.endpoint_ip import endpoint_ip_faults
+from minik8s.control.apiserver.rules.endpoint_ip import endpoint_ip_errors
+from minik8s.control.apiserver.rules.ip_addresses import address_errors, network_errors
 from minik8s.control.apiserver.rules.objectmeta import validate_labels
-from minik8s.control.apiserver.rules.serviceports import validate_places, validate_ports
+from minik8s.control.apiserver.rules.serviceports import validate_port_conflicts, validate_ports
 
 TYPES = ("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")
 
@@ -44,10 +51,10 @@ def wants_node_ports(service: Document) -> bool:
 
 def needs_health_check(service: Document) -> bool:
     """Whether the Service needs a healthCheckNodePort, at which load balancers check nodes for endpoints."""
-    return is_balanced(service) and service["spec"].get("externalTrafficPolicy") == "Local"
+    return is_load_balancer(service) and service["spec"].get("externalTrafficPolicy") == "Local"
 
 
-def is_external(service: Document) -> bool:
+def is_externally_accessible(service: Document) -> bool:
     """Whether the Service is reachable from outside the cluster."""
     spec = service.get("spec", {})
     return spec.get("type") in ("NodePort", "LoadBalancer") or (
@@ -55,13 +62,13 @@ def is_external(service: Document) -> bool:
     )
 
 
-def is_balanced(service: Document) -> bool:
+def is_load_balancer(service: Document) -> bool:
     """Whether the Service has the type LoadBalancer."""
     return bool(service.get("spec", {}).get("type") == "LoadBalancer")
 
 
 def default_service(service: Document) -> None:
-    """Fills in the defaults, as kube-apiserver. `admission/allocation` sets the addresses."""
+    """Fills in the defaults, as kube-apiserver. `admission/service_allocation` sets the addresses."""
     spec = service.setdefault("spec", {})
     spec["type"] = spec.get("type") or "ClusterIP"
     spec["sessionAffinity"] = spec.get("sessionAffinity") or "None"
@@ -77,7 +84,7 @@ def default_service(service: Document) -> None:
         spec.setdefault("internalTrafficPolicy", "Cluster")
     elif spec["type"] == "ExternalName" and spec.get("internalTrafficPolicy") in _TRAFFIC:
         del spec["internalTrafficPolicy"]  # Validation rejects it only for other types.
-    if is_external(service):
+    if is_externally_accessible(service):
         spec["externalTrafficPolicy"] = spec.get("externalTrafficPolicy") or "Cluster"
     if spec["type"] == "LoadBalancer":
         spec.setdefault("allocateLoadBalancerNodePorts", True)
@@ -90,38 +97,38 @@ def validate_service(service: Document) -> list[Cause]:
     """Returns errors for a Service after defaulting and allocation."""
     spec = service["spec"]
     kind, ports = spec["type"], spec.get("ports", [])
-    causes = _validate_topology(service["metadata"].get("annotations", {}))
+    causes = _validate_topology_mode(service["metadata"].get("annotations", {}))
     if not ports and not is_headless(service) and kind != "ExternalName":
         causes.append(required("spec.ports"))
     if kind == "ExternalName":
-        causes += _validate_name(spec)
+        causes += _validate_external_name(spec)
     elif kind != "ClusterIP" and is_headless(service):
         causes.append(invalid("spec.clusterIPs[0]", HEADLESS, f"may not be set to 'None' for {kind} services"))
     causes += validate_ports(ports, "spec.ports")
     causes += validate_labels(spec.get("selector", {}), "spec.selector")
-    causes += _validate_affinity(spec)
+    causes += _validate_session_affinity(spec)
     causes += validate_cluster_ips(service)
     for index, external in enumerate(spec.get("externalIPs", ())):
-        errors = address_faults(external) or endpoint_ip_faults(external)
-        causes += each_invalid(f"spec.externalIPs[{index}]", external, errors)
-    causes += one_of("spec.type", kind, TYPES)
-    causes += validate_places(ports, "spec.ports", kind)
-    causes += _validate_ranges(service)
+        errors = address_errors(external) or endpoint_ip_errors(external)
+        causes += invalid_for_each_error(f"spec.externalIPs[{index}]", external, errors)
+    causes += validate_one_of("spec.type", kind, TYPES)
+    causes += validate_port_conflicts(ports, "spec.ports", kind)
+    causes += _validate_source_ranges(service)
     if "allocateLoadBalancerNodePorts" in spec and kind != "LoadBalancer":
         causes.append(forbidden("spec.allocateLoadBalancerNodePorts", _BALANCED_ALONE))
     if "loadBalancerClass" in spec:
-        causes += _validate_class(spec["loadBalancerClass"], kind)
-    return causes + _validate_traffic(service)
+        causes += _validate_balancer_class(spec["loadBalancerClass"], kind)
+    return causes + _validate_traffic_policies(service)
 
 
-def _validate_topology(annotations: dict[str, str]) -> list[Cause]:
+def _validate_topology_mode(annotations: dict[str, str]) -> list[Cause]:
     if _MODE in annotations and annotations.get(_HINTS, annotations[_MODE]) != annotations[_MODE]:
         why = f"must match annotations[{_HINTS}] when both are specified"
         return [invalid(f"metadata.annotations[{_MODE}]", annotations[_MODE], why)]
     return []
 
 
-def _validate_name(spec: Document) -> list[Cause]:
+def _validate_external_name(spec: Document) -> list[Cause]:
     """Returns errors for a Service of type ExternalName, which needs a name and no cluster IP."""
     why = "may not be set for ExternalName services"
     causes = [
@@ -129,13 +136,15 @@ def _validate_name(spec: Document) -> list[Cause]:
     ]
     name = spec.get("externalName", "").removesuffix(".")
     return causes + (
-        each_invalid("spec.externalName", name, dns_subdomain_faults(name)) if name else [required("spec.externalName")]
+        invalid_for_each_error("spec.externalName", name, dns_subdomain_errors(name))
+        if name
+        else [required("spec.externalName")]
     )
 
 
-def _validate_affinity(spec: Document) -> list[Cause]:
+def _validate_session_affinity(spec: Document) -> list[Cause]:
     if spec["sessionAffinity"] != "ClientIP":
-        return one_of("spec.sessionAffinity", spec["sessionAffinity"], ("ClientIP", "None"))
+        return validate_one_of("spec.sessionAffinity", spec["sessionAffinity"], ("ClientIP", "None"))
     time_s = spec["sessionAffinityConfig"]["clientIP"]["timeoutSeconds"]
     if 0 < time_s <= _AFFINITY_S_MAX:
         return []
@@ -143,7 +152,7 @@ def _validate_affinity(spec: Document) -> list[Cause]:
     return [invalid("spec.sessionAffinityConfig.clientIP.timeoutSeconds", time_s, why)]
 
 
-def _validate_ranges(service: Document) -> list[Cause]:
+def _validate_source_ranges(service: Document) -> list[Cause]:
     """Returns errors for loadBalancerSourceRanges, or the older annotation."""
     if ranges := service["spec"].get("loadBalancerSourceRanges"):
         path = "spec.LoadBalancerSourceRanges"  # Upstream's spelling.
@@ -153,35 +162,35 @@ def _validate_ranges(service: Document) -> list[Cause]:
         places = [(path, network.strip()) for network in text.split(",")] if text.strip() else []
     else:
         return []
-    causes = [] if is_balanced(service) else [forbidden(path, _BALANCED_ALONE)]
+    causes = [] if is_load_balancer(service) else [forbidden(path, _BALANCED_ALONE)]
     return causes + [
-        cause for here, network in places for cause in each_invalid(here, network, network_faults(network))
+        cause for here, network in places for cause in invalid_for_each_error(here, network, network_errors(network))
     ]
 
 
-def _validate_class(name: str, kind: str) -> list[Cause]:
+def _validate_balancer_class(name: str, kind: str) -> list[Cause]:
     if kind != "LoadBalancer":
         return [forbidden("spec.loadBalancerClass", _BALANCED_ALONE)]
-    return each_invalid("spec.loadBalancerClass", name, label_key_faults(name))
+    return invalid_for_each_error("spec.loadBalancerClass", name, label_key_errors(name))
 
 
-def _validate_traffic(service: Document) -> list[Cause]:
+def _validate_traffic_policies(service: Document) -> list[Cause]:
     """Returns errors for external and internal traffic policies."""
     spec, causes = service["spec"], []
-    if is_external(service):
-        causes += one_of("spec.externalTrafficPolicy", spec["externalTrafficPolicy"], _TRAFFIC)
+    if is_externally_accessible(service):
+        causes += validate_one_of("spec.externalTrafficPolicy", spec["externalTrafficPolicy"], _TRAFFIC)
     elif policy := spec.get("externalTrafficPolicy"):
         why = "may only be set for externally-accessible services"
         causes.append(invalid("spec.externalTrafficPolicy", policy, why))
     number = spec.get("healthCheckNodePort", 0)
     if needs_health_check(service):
-        causes += port_number("spec.healthCheckNodePort", number) if number else []
+        causes += validate_port_number("spec.healthCheckNodePort", number) if number else []
     elif number:
         why = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"
         causes.append(invalid("spec.healthCheckNodePort", number, why))
     for field, supported in (("internalTrafficPolicy", _TRAFFIC), ("trafficDistribution", _DISTRIBUTIONS)):
         if field in spec:
-            causes += one_of(f"spec.{field}", spec[field], supported)
+            causes += validate_one_of(f"spec.{field}", spec[field], supported)
     return causes
 
 
@@ -189,7 +198,7 @@ def validate_service_update(new: Document, old: Document) -> list[Cause]:
     """Returns errors for changes of fields that are immutable while the type of the Service stays the same."""
     causes = validate_cluster_ips_update(new, old)
     classes = [each.get("spec", {}).get("loadBalancerClass") for each in (new, old)]
-    if is_balanced(new) and is_balanced(old) and classes[0] != classes[1]:
+    if is_load_balancer(new) and is_load_balancer(old) and classes[0] != classes[1]:
         causes.append(invalid("spec.loadBalancerClass", classes[0], "may not change once set"))
     if needs_health_check(new) and needs_health_check(old):
         number, had = (each["spec"].get("healthCheckNodePort") for each in (new, old))

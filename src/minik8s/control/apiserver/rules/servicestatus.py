@@ -4,10 +4,15 @@ It has the addresses of the load balancer. An Ingress has the same fields, excep
 """
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_subdomain_faults
-from minik8s.control.apiserver.bodies.causes import each_invalid, forbidden, invalid, one_of
+from minik8s.api.syntax.names import dns_subdomain_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    forbidden,
+    invalid,
+    invalid_for_each_error,
+    validate_one_of,
+)
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.addresses import address_faults, address_of, address_warnings
+from minik8s.control.apiserver.rules.ip_addresses import address_errors, address_warnings, parse_address
 
 _PATH = "status.loadBalancer.ingress"
 
@@ -22,21 +27,21 @@ def default_service_status(service: Document, old: Document) -> None:
 
 def validate_service_status(service: Document, old: Document) -> list[Cause]:
     """Returns errors for the status of a Service."""
-    ingress = _ingress_of(service)
+    ingress = _ingress_entries(service)
     if ingress and service["spec"].get("type") != "LoadBalancer":
         return [forbidden(_PATH, "may only be used when `spec.type` is 'LoadBalancer'")]
     causes = []
     for index, entry in enumerate(ingress):
         here = f"{_PATH}[{index}]"
-        causes += _validate_address(entry, here) + _validate_mode(entry, here) + _validate_name(entry, here)
+        causes += _validate_address(entry, here) + _validate_ip_mode(entry, here) + _validate_hostname(entry, here)
     return causes
 
 
 def validate_ingress_status(ingress: Document, old: Document) -> list[Cause]:
     """Returns errors for the status of an Ingress."""
     causes = []
-    for index, entry in enumerate(_ingress_of(ingress)):
-        causes += _validate_address(entry, f"{_PATH}[{index}]") + _validate_name(entry, f"{_PATH}[{index}]")
+    for index, entry in enumerate(_ingress_entries(ingress)):
+        causes += _validate_address(entry, f"{_PATH}[{index}]") + _validate_hostname(entry, f"{_PATH}[{index}]")
     return causes
 
 
@@ -44,39 +49,41 @@ def balancer_warnings(document: Document, old: Document | None) -> list[str]:
     """Returns warnings for addresses that are not in canonical form."""
     return [
         warning
-        for index, entry in enumerate(_ingress_of(document))
+        for index, entry in enumerate(_ingress_entries(document))
         for warning in address_warnings(f"{_PATH}[{index}]", entry.get("ip", ""))
     ]
 
 
 def balancer_cell(document: Document) -> str:
     """Returns the table cell with the load balancer's addresses, sorted and without duplicates."""
-    return ",".join(sorted({entry.get("ip") or entry.get("hostname", "") for entry in _ingress_of(document)} - {""}))
+    return ",".join(
+        sorted({entry.get("ip") or entry.get("hostname", "") for entry in _ingress_entries(document)} - {""})
+    )
 
 
-def _ingress_of(document: Document) -> list[Document]:
+def _ingress_entries(document: Document) -> list[Document]:
     entries: list[Document] = document.get("status", {}).get("loadBalancer", {}).get("ingress", [])
     return entries
 
 
 def _validate_address(entry: Document, here: str) -> list[Cause]:
     address = entry.get("ip")
-    return each_invalid(f"{here}.ip", address, address_faults(address)) if address else []
+    return invalid_for_each_error(f"{here}.ip", address, address_errors(address)) if address else []
 
 
-def _validate_mode(entry: Document, here: str) -> list[Cause]:
+def _validate_ip_mode(entry: Document, here: str) -> list[Cause]:
     if "ipMode" not in entry:
         return []
     if not entry.get("ip"):
         return [forbidden(f"{here}.ipMode", "may not be specified when `ip` is not set")]
-    return one_of(f"{here}.ipMode", entry["ipMode"], ("Proxy", "VIP"))
+    return validate_one_of(f"{here}.ipMode", entry["ipMode"], ("Proxy", "VIP"))
 
 
-def _validate_name(entry: Document, here: str) -> list[Cause]:
+def _validate_hostname(entry: Document, here: str) -> list[Cause]:
     name = entry.get("hostname")
     if not name:
         return []
-    causes = each_invalid(f"{here}.hostname", name, dns_subdomain_faults(name))
-    if address_of(name) is not None:
+    causes = invalid_for_each_error(f"{here}.hostname", name, dns_subdomain_errors(name))
+    if parse_address(name) is not None:
         causes.append(invalid(f"{here}.hostname", name, "must be a DNS name, not an IP address"))
     return causes

@@ -8,8 +8,8 @@ from typing import Any
 
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.servicespec import (
-    is_balanced,
-    is_external,
+    is_externally_accessible,
+    is_load_balancer,
     needs_health_check,
     wants_node_ports,
 )
@@ -17,10 +17,10 @@ from minik8s.control.apiserver.rules.servicespec import (
 _OF_ADDRESSES = ("ipFamilies", "ipFamilyPolicy")
 # Fields that an update removes if their value is unchanged and the new type does not have them.
 _ONLY_FOR: dict[str, Callable[[Document], bool]] = {
-    "allocateLoadBalancerNodePorts": is_balanced,
-    "externalTrafficPolicy": is_external,
+    "allocateLoadBalancerNodePorts": is_load_balancer,
+    "externalTrafficPolicy": is_externally_accessible,
     "healthCheckNodePort": needs_health_check,
-    "loadBalancerClass": is_balanced,
+    "loadBalancerClass": is_load_balancer,
 }
 
 
@@ -35,14 +35,14 @@ def complete_cluster_ips(new: Document, old: Document | None = None) -> None:
         spec["clusterIPs"] = list(kept or [address])
 
 
-def keep_allocated(new: Document, old: Document) -> None:
+def keep_allocated_values(new: Document, old: Document) -> None:
     """Keeps allocated values, and removes those that the type does not have."""
-    if not is_balanced(new):
+    if not is_load_balancer(new):
         new["status"] = old.get("status", {}) | {"loadBalancer": {}}
     complete_cluster_ips(new, old)
     spec, before = new["spec"], old.get("spec", {})
     if "ExternalName" not in (spec["type"], before.get("type")):
-        _keep_addresses(spec, before)
+        _keep_cluster_ips(spec, before)
     elif before.get("type") != "ExternalName":
         _give_up_addresses(spec, before)
     if wants_node_ports(new) and wants_node_ports(old):
@@ -56,7 +56,7 @@ def keep_allocated(new: Document, old: Document) -> None:
             spec.pop(field, None)
 
 
-def _keep_addresses(spec: Document, before: Document) -> None:
+def _keep_cluster_ips(spec: Document, before: Document) -> None:
     """Keeps the cluster IPs. If only one of `clusterIP` and `clusterIPs` is set, it applies to both."""
     had = before.get("clusterIPs", [])
     spec["clusterIP"] = spec.get("clusterIP") or before.get("clusterIP", "")
@@ -84,7 +84,7 @@ def _has_node_ports(service: Document) -> bool:
 def _keep_node_ports(spec: Document, before: Document) -> None:
     """Keeps the node port of each port with the same name."""
     ports, had = spec.get("ports", []), before.get("ports", [])
-    taken = _numbers(ports) & _numbers(had)
+    taken = _node_ports(ports) & _node_ports(had)
     held = {port.get("name", ""): port.get("nodePort", 0) for port in had}
     for port in ports:
         number = held.get(port.get("name", ""), 0)
@@ -93,10 +93,10 @@ def _keep_node_ports(spec: Document, before: Document) -> None:
 
 
 def _give_up_node_ports(spec: Document, before: Document) -> None:
-    if _numbers(spec.get("ports", [])) <= _numbers(before.get("ports", [])):
+    if _node_ports(spec.get("ports", [])) <= _node_ports(before.get("ports", [])):
         for port in spec.get("ports", ()):
             port.pop("nodePort", None)
 
 
-def _numbers(ports: list[Document]) -> set[Any]:
+def _node_ports(ports: list[Document]) -> set[Any]:
     return {port["nodePort"] for port in ports if port.get("nodePort")}

@@ -6,12 +6,12 @@ from minik8s.api.errors import Cause
 from minik8s.control.apiserver.resource import Document
 
 
-def any_status(new: Document, old: Document) -> list[Cause]:
+def accept_any_status(new: Document, old: Document) -> list[Cause]:
     """Returns no errors, for kinds whose status is not validated."""
     return []
 
 
-def with_counts(*names: str) -> Callable[[Document, Document], None]:
+def make_zero_counts_hook(*names: str) -> Callable[[Document, Document], None]:
     """Returns a hook that sets missing counts in a status to 0."""
 
     def complete(new: Document, old: Document) -> None:

@@ -8,10 +8,16 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_faults, dns_subdomain_faults
-from minik8s.control.apiserver.bodies.causes import each_invalid, invalid, one_of, required, too_long
+from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    invalid,
+    invalid_for_each_error,
+    required,
+    too_long,
+    validate_one_of,
+)
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.paths import validate_descending
+from minik8s.control.apiserver.rules.relative_paths import validate_descending_path
 
 _DEFAULTS: Mapping[str, Mapping[str, Any]] = {
     "azureDisk": {"cachingMode": "ReadWrite", "fsType": "ext4", "kind": "Shared", "readOnly": False},
@@ -74,47 +80,49 @@ def validate_driver(name: str, path: str) -> list[Cause]:
     if not name:
         return [required(path)]
     causes = [too_long(path, _DRIVER_CHARS_MAX)] if len(name) > _DRIVER_CHARS_MAX else []
-    return causes + each_invalid(path, name, dns_subdomain_faults(name.lower()))
+    return causes + invalid_for_each_error(path, name, dns_subdomain_errors(name.lower()))
 
 
-def _named_secret(source: Document, path: str) -> list[Cause]:
+def _validate_secret_ref_name(source: Document, path: str) -> list[Cause]:
     if "secretRef" in source and not source["secretRef"].get("name"):
         return [required(f"{path}.secretRef.name")]
     return []
 
 
-def _partition(source: Document, path: str) -> list[Cause]:
+def _validate_partition(source: Document, path: str) -> list[Cause]:
     number = source.get("partition", 0)
     if 0 <= number <= _LUN_MAX:
         return []
     return [invalid(f"{path}.partition", number, f"must be between 1 and {_LUN_MAX}, inclusive")]
 
 
-def _lun(source: Document, path: str) -> list[Cause]:
+def _validate_lun(source: Document, path: str) -> list[Cause]:
     number = source.get("lun", 0)
     why = f"must be between 0 and {_LUN_MAX}, inclusive"
     return [] if 0 <= number <= _LUN_MAX else [invalid(f"{path}.lun", number, why)]
 
 
-def _azure_disk(source: Document, path: str) -> list[Cause]:
-    causes = one_of(f"{path}.cachingMode", source.get("cachingMode", "None"), ("None", "ReadOnly", "ReadWrite"))
+def _validate_azure_disk(source: Document, path: str) -> list[Cause]:
+    causes = validate_one_of(
+        f"{path}.cachingMode", source.get("cachingMode", "None"), ("None", "ReadOnly", "ReadWrite")
+    )
     kind, uri = source.get("kind", "Shared"), source.get("diskURI", "")
-    causes += one_of(f"{path}.kind", kind, ("Dedicated", "Managed", "Shared"))
+    causes += validate_one_of(f"{path}.kind", kind, ("Dedicated", "Managed", "Shared"))
     start, rest = _DISK_URIS[kind == "Managed"]
-    return causes + ([] if uri.startswith(start) else one_of(f"{path}.diskURI", uri, (start + rest,)))
+    return causes + ([] if uri.startswith(start) else validate_one_of(f"{path}.diskURI", uri, (start + rest,)))
 
 
-def _csi(source: Document, path: str) -> list[Cause]:
+def _validate_csi(source: Document, path: str) -> list[Cause]:
     causes = validate_driver(source.get("driver", ""), f"{path}.driver")
     if "nodePublishSecretRef" not in source:
         return causes
     name = source["nodePublishSecretRef"].get("name", "")
     if not name:
         return [*causes, required(f"{path}.nodePublishSecretRef.name")]
-    return causes + each_invalid(f"{path}.name", name, dns_subdomain_faults(name))
+    return causes + invalid_for_each_error(f"{path}.name", name, dns_subdomain_errors(name))
 
 
-def _fibre_channel(source: Document, path: str) -> list[Cause]:
+def _validate_fibre_channel(source: Document, path: str) -> list[Cause]:
     names, ids = source.get("targetWWNs"), source.get("wwids")
     here = f"{path}.targetWWNs"
     if not names:
@@ -122,10 +130,10 @@ def _fibre_channel(source: Document, path: str) -> list[Cause]:
     causes = [invalid(here, names, "targetWWNs and wwids can not be specified simultaneously")] if ids else []
     if "lun" not in source:
         return [*causes, required(f"{path}.lun", "lun is required if targetWWNs is specified")]
-    return causes + _lun(source, path)
+    return causes + _validate_lun(source, path)
 
 
-def _flex(source: Document, path: str) -> list[Cause]:
+def _validate_flex_volume(source: Document, path: str) -> list[Cause]:
     return [
         invalid(f"{path}.options[{key}]", key, "kubernetes.io and k8s.io namespaces are reserved")
         for key in source.get("options", {})
@@ -133,7 +141,7 @@ def _flex(source: Document, path: str) -> list[Cause]:
     ]
 
 
-def _flocker(source: Document, path: str) -> list[Cause]:
+def _validate_flocker(source: Document, path: str) -> list[Cause]:
     name, uuid = source.get("datasetName", ""), source.get("datasetUUID", "")
     causes = [] if name or uuid else [required(path, "one of datasetName and datasetUUID is required")]
     if name and uuid:
@@ -141,17 +149,17 @@ def _flocker(source: Document, path: str) -> list[Cause]:
     return causes + ([invalid(f"{path}.datasetName", name, "must not contain '/'")] if "/" in name else [])
 
 
-def _iscsi(source: Document, path: str) -> list[Cause]:
-    causes = validate_initiator(source["iqn"], f"{path}.iqn") if source.get("iqn") else []
-    causes += _lun(source, path)
+def _validate_iscsi(source: Document, path: str) -> list[Cause]:
+    causes = validate_iscsi_name(source["iqn"], f"{path}.iqn") if source.get("iqn") else []
+    causes += _validate_lun(source, path)
     if (source.get("chapAuthDiscovery") or source.get("chapAuthSession")) and "secretRef" not in source:
         causes.append(required(f"{path}.secretRef"))
     if "initiatorName" in source:
-        causes += validate_initiator(source["initiatorName"], f"{path}.initiatorname")
+        causes += validate_iscsi_name(source["initiatorName"], f"{path}.initiatorname")
     return causes
 
 
-def validate_initiator(name: str, path: str) -> list[Cause]:
+def validate_iscsi_name(name: str, path: str) -> list[Cause]:
     """Returns errors for the name of an iSCSI target or initiator."""
     form = _INITIATORS.get(name[:3])
     if form is None:
@@ -159,12 +167,12 @@ def validate_initiator(name: str, path: str) -> list[Cause]:
     return [] if form.search(name) else [invalid(path, name, "must be valid format")]
 
 
-def _nfs(source: Document, path: str) -> list[Cause]:
+def _validate_nfs(source: Document, path: str) -> list[Cause]:
     place = source.get("path", "")
     return [] if place.startswith("/") else [invalid(f"{path}.path", place, "must be an absolute path")]
 
 
-def _quobyte(source: Document, path: str) -> list[Cause]:
+def _validate_quobyte(source: Document, path: str) -> list[Cause]:
     registry, pairs = source.get("registry", ""), "must be a host:port pair or multiple pairs separated by commas"
     causes = []
     if not registry:
@@ -178,26 +186,26 @@ def _quobyte(source: Document, path: str) -> list[Cause]:
     return causes if source.get("volume") else [*causes, required(f"{path}.volume")]
 
 
-def _storageos(source: Document, path: str) -> list[Cause]:
+def _validate_storageos(source: Document, path: str) -> list[Cause]:
     causes = []
     for field in ("volumeName", "volumeNamespace"):
         if name := source.get(field):
-            causes += each_invalid(f"{path}.{field}", name, dns_label_faults(name))
-    return causes + _named_secret(source, path)
+            causes += invalid_for_each_error(f"{path}.{field}", name, dns_label_errors(name))
+    return causes + _validate_secret_ref_name(source, path)
 
 
 _RULES: Mapping[str, Callable[[Document, str], list[Cause]]] = {
-    "awsElasticBlockStore": _partition,
-    "azureDisk": _azure_disk,
-    "cinder": _named_secret,
-    "csi": _csi,
-    "fc": _fibre_channel,
-    "flexVolume": _flex,
-    "flocker": _flocker,
-    "gcePersistentDisk": _partition,
-    "gitRepo": lambda source, path: validate_descending(source.get("directory", ""), f"{path}.directory"),
-    "iscsi": _iscsi,
-    "nfs": _nfs,
-    "quobyte": _quobyte,
-    "storageos": _storageos,
+    "awsElasticBlockStore": _validate_partition,
+    "azureDisk": _validate_azure_disk,
+    "cinder": _validate_secret_ref_name,
+    "csi": _validate_csi,
+    "fc": _validate_fibre_channel,
+    "flexVolume": _validate_flex_volume,
+    "flocker": _validate_flocker,
+    "gcePersistentDisk": _validate_partition,
+    "gitRepo": lambda source, path: validate_descending_path(source.get("directory", ""), f"{path}.directory"),
+    "iscsi": _validate_iscsi,
+    "nfs": _validate_nfs,
+    "quobyte": _validate_quobyte,
+    "storageos": _validate_storageos,
 }

@@ -3,8 +3,13 @@
 from collections.abc import Sequence
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import label_key_faults, label_value_faults
-from minik8s.control.apiserver.bodies.causes import each_invalid, invalid, not_supported, one_of
+from minik8s.api.syntax.names import label_key_errors, label_value_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    invalid,
+    invalid_for_each_error,
+    not_supported,
+    validate_one_of,
+)
 from minik8s.control.apiserver.resource import Document
 
 # In the order of upstream's error message.
@@ -20,7 +25,7 @@ def validate_tolerations(tolerations: Sequence[Document], path: str) -> list[Cau
         here = f"{path}[{index}]"
         key, operator, effect = (toleration.get(name, "") for name in ("key", "operator", "effect"))
         if key:
-            causes += each_invalid(f"{here}.key", key, label_key_faults(key))
+            causes += invalid_for_each_error(f"{here}.key", key, label_key_errors(key))
         elif operator != "Exists":
             why = 'operator must be Exists when `key` is empty, which means "match all values and all keys"'
             causes.append(invalid(f"{here}.operator", operator, why))
@@ -28,14 +33,14 @@ def validate_tolerations(tolerations: Sequence[Document], path: str) -> list[Cau
             why = "effect must be 'NoExecute' when `tolerationSeconds` is set"
             causes.append(invalid(f"{here}.effect", effect, why))
         causes += _validate_operator(operator, toleration.get("value", ""), f"{here}.operator")
-        causes += one_of(f"{here}.effect", effect, EFFECTS) if effect else []
+        causes += validate_one_of(f"{here}.effect", effect, EFFECTS) if effect else []
     return causes
 
 
 def _validate_operator(operator: str, value: str, path: str) -> list[Cause]:
     match operator:
         case "" | "Equal":
-            errors = label_value_faults(value)
+            errors = label_value_errors(value)
             return [invalid(path, value, ";".join(errors))] if errors else []
         case "Exists":
             return [invalid(path, value, "value must be empty when `operator` is 'Exists'")] if value else []

@@ -4,12 +4,18 @@ from collections.abc import Sequence
 from typing import Any
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_faults, dns_subdomain_faults
-from minik8s.control.apiserver.bodies.causes import duplicate, each_invalid, forbidden, invalid, required
+from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    forbidden,
+    invalid,
+    invalid_for_each_error,
+    required,
+)
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.claimspec import default_claim_spec, validate_claim_spec
-from minik8s.control.apiserver.rules.environment import default_references
-from minik8s.control.apiserver.rules.image import default_pull_policy
+from minik8s.control.apiserver.rules.container_env import default_references
+from minik8s.control.apiserver.rules.image_pull_policy import default_pull_policy
 from minik8s.control.apiserver.rules.objectmeta import validate_template_metadata
 from minik8s.control.apiserver.rules.storagesource import default_source
 from minik8s.control.apiserver.rules.volumesource import validate_source
@@ -92,7 +98,9 @@ def validate_volumes(
     for index, volume in enumerate(volumes):
         here, name = f"{path}[{index}]", volume.get("name", "")
         causes = _validate_volume(volume, here, is_pod=is_pod)
-        causes += each_invalid(f"{here}.name", name, dns_label_faults(name)) if name else [required(f"{here}.name")]
+        causes += (
+            invalid_for_each_error(f"{here}.name", name, dns_label_errors(name)) if name else [required(f"{here}.name")]
+        )
         if name in sound:
             causes.append(duplicate(f"{here}.name", name))
         if causes:
@@ -113,14 +121,14 @@ def _validate_volume(volume: Document, path: str, *, is_pod: bool) -> list[Cause
     else:
         causes = validate_source(kind, volume[kind], here, is_pod=is_pod)
     if "initiatorName" in volume.get("iscsi", {}):
-        causes += _validate_length(volume, f"{path}.name")
+        causes += _validate_iscsi_name_length(volume, f"{path}.name")
     return causes + [
         forbidden(f"{path}.{_SAID_OF_MORE.get(extra_kind, extra_kind)}", "may not specify more than 1 volume type")
         for extra_kind in extra
     ]
 
 
-def _validate_length(volume: Document, path: str) -> list[Cause]:
+def _validate_iscsi_name_length(volume: Document, path: str) -> list[Cause]:
     """Returns errors for an iSCSI volume with an initiatorName, if its name and targetPortal are too long together."""
     name = volume.get("name", "")
     if len(f"{name}:{volume['iscsi'].get('targetPortal', '')}") <= _ISCSI_CHARS_MAX:
@@ -148,8 +156,8 @@ def validate_claims_of_pod(pod: Document) -> list[Cause]:
         here, name = f"spec.volumes[{index}]", volume.get("name", "")
         if "ephemeral" in volume and name:
             claim = f"{pod_name}-{name}"
-            errors = [f'PVC name "{claim}": {error}' for error in dns_subdomain_faults(claim)]
-            causes += each_invalid(f"{here}.name", name, errors)
+            errors = [f'PVC name "{claim}": {error}' for error in dns_subdomain_errors(claim)]
+            causes += invalid_for_each_error(f"{here}.name", name, errors)
         claim = volume.get("persistentVolumeClaim", {}).get("claimName", "")
         if claim in claim_names:
             why = "must not reference a PVC that gets created for an ephemeral volume"

@@ -3,16 +3,16 @@
 from collections.abc import Sequence
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import forbidden, invalid, not_found, one_of, required
+from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, not_found, required, validate_one_of
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.paths import has_steps_back, validate_descending
-from minik8s.control.apiserver.rules.podcontext import PodContext
+from minik8s.control.apiserver.rules.podcontext import ContainerValidationContext
+from minik8s.control.apiserver.rules.relative_paths import has_steps_back, validate_descending_path
 
 _PROPAGATIONS = ("Bidirectional", "HostToContainer", "None")
 _RECURSIVE = ("Disabled", "Enabled", "IfPossible")
 
 
-def validate_mounts(container: Document, path: str, context: PodContext) -> list[Cause]:
+def validate_mounts(container: Document, path: str, context: ContainerValidationContext) -> list[Cause]:
     """Returns errors for volumeMounts. As upstream, some have the path of the list, not of the mount."""
     causes = []
     places = set()
@@ -34,40 +34,40 @@ def validate_mounts(container: Document, path: str, context: PodContext) -> list
             causes.append(invalid(f"{here}.name", name, "must not already exist in volumeDevices"))
         if place in device_places:
             causes.append(invalid(f"{here}.mountPath", place, "must not already exist as a path in volumeDevices"))
-        causes += _validate_part(mount, here, path)
+        causes += _validate_sub_path(mount, here, path)
         if "mountPropagation" in mount:
             causes += _validate_propagation(mount["mountPropagation"], container, f"{path}.mountPropagation")
         if "recursiveReadOnly" in mount:
-            causes += _validate_recursive(mount, f"{path}.recursiveReadOnly")
+            causes += _validate_recursive_readonly(mount, f"{path}.recursiveReadOnly")
     return causes
 
 
-def _validate_part(mount: Document, path: str, list_path: str) -> list[Cause]:
+def _validate_sub_path(mount: Document, path: str, list_path: str) -> list[Cause]:
     """Returns errors for subPath and subPathExpr."""
     part, expression = mount.get("subPath", ""), mount.get("subPathExpr", "")
-    causes = validate_descending(part, f"{list_path}.subPath")
+    causes = validate_descending_path(part, f"{list_path}.subPath")
     if part and expression:
         causes.append(invalid(f"{path}.subPathExpr", expression, "subPathExpr and subPath are mutually exclusive"))
-    return causes + validate_descending(expression, f"{list_path}.subPathExpr")
+    return causes + validate_descending_path(expression, f"{list_path}.subPathExpr")
 
 
 def _validate_propagation(propagation: str, container: Document, path: str) -> list[Cause]:
-    causes = one_of(path, propagation, _PROPAGATIONS)
+    causes = validate_one_of(path, propagation, _PROPAGATIONS)
     if propagation == "Bidirectional" and not container.get("securityContext", {}).get("privileged"):
         causes.append(forbidden(path, "Bidirectional mount propagation is available only to privileged containers"))
     return causes
 
 
-def _validate_recursive(mount: Document, path: str) -> list[Cause]:
+def _validate_recursive_readonly(mount: Document, path: str) -> list[Cause]:
     if mount["recursiveReadOnly"] not in ("Enabled", "IfPossible"):
-        return one_of(path, mount["recursiveReadOnly"], _RECURSIVE)
+        return validate_one_of(path, mount["recursiveReadOnly"], _RECURSIVE)
     causes = [] if mount.get("readOnly") else [forbidden(path, "may only be specified when readOnly is true")]
     if mount.get("mountPropagation", "None") != "None":
         causes.append(forbidden(path, "may only be specified when mountPropagation is None or not specified"))
     return causes
 
 
-def validate_devices(container: Document, path: str, context: PodContext) -> list[Cause]:
+def validate_devices(container: Document, path: str, context: ContainerValidationContext) -> list[Cause]:
     """Returns errors for volumeDevices, whose volumes must be PersistentVolumeClaims."""
     devices: Sequence[Document] = container.get("volumeDevices", ())
     if not devices:

@@ -5,17 +5,22 @@ import ssl
 from urllib.parse import urlsplit
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_1035_label_faults, dns_subdomain_faults
-from minik8s.control.apiserver.bodies.causes import each_invalid, invalid, repeated, required
+from minik8s.api.syntax.names import dns_1035_label_errors, dns_subdomain_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate_indices,
+    invalid,
+    invalid_for_each_error,
+    required,
+)
 from minik8s.control.apiserver.resource import Document
-from minik8s.kit.crypto.tls import trusting
+from minik8s.kit.crypto.tls import context_trusting_ca
 
 _FORM = "; desired format: https://host[/path]"
 # As upstream, a missing name is reported as a missing namespace, and vice versa.
 _MISTAKEN = (("name", "namespace"), ("namespace", "name"))
 
 
-def validate_client(client: Document, path: str, *, checks_bundle: bool = False) -> list[Cause]:
+def validate_client_config(client: Document, path: str, *, checks_bundle: bool = False) -> list[Cause]:
     """Returns errors for a clientConfig. `checks_bundle`: caBundle must have valid certificates."""
     url, service = client.get("url"), client.get("service")
     if (url is None) == (service is None):
@@ -25,7 +30,7 @@ def validate_client(client: Document, path: str, *, checks_bundle: bool = False)
     else:
         causes = _validate_service(service or {}, f"{path}.service")
     if checks_bundle and (bundle := client.get("caBundle")):
-        causes += _validate_bundle(bundle, f"{path}.caBundle")
+        causes += _validate_ca_bundle(bundle, f"{path}.caBundle")
     return causes
 
 
@@ -67,30 +72,30 @@ def _validate_path(text: str, path: str) -> list[Cause]:
         if not step:
             causes.append(invalid(path, text, f"segment[{index}] may not be empty"))
             continue
-        causes += [invalid(path, text, f"segment[{index}]: {error}") for error in dns_subdomain_faults(step)]
+        causes += [invalid(path, text, f"segment[{index}]: {error}") for error in dns_subdomain_errors(step)]
     return causes
 
 
-def _validate_bundle(bundle: str, path: str) -> list[Cause]:
+def _validate_ca_bundle(bundle: str, path: str) -> list[Cause]:
     try:
-        trusting(cadata=base64.b64decode(bundle).decode("ascii"))
+        context_trusting_ca(cadata=base64.b64decode(bundle).decode("ascii"))
     except (ValueError, ssl.SSLError):
         why = "unable to load root certificates: unable to parse bytes as PEM block"
         return [invalid(path, bundle, why)]
     return []
 
 
-def validate_versions(versions: list[str], path: str, why_required: str = "") -> list[Cause]:
+def validate_review_versions(versions: list[str], path: str, why_required: str = "") -> list[Cause]:
     """Returns errors for the review versions of a webhook, of which the API server must support one."""
     if not versions:
         return [required(path, why_required)]
     causes = []
-    again = repeated(versions)
+    again = duplicate_indices(versions)
     for index, version in enumerate(versions):
         if index in again:
             causes.append(invalid(f"{path}[{index}]", version, "duplicate version"))
         else:
-            causes += each_invalid(f"{path}[{index}]", version, dns_1035_label_faults(version))
+            causes += invalid_for_each_error(f"{path}[{index}]", version, dns_1035_label_errors(version))
     if not {"v1", "v1beta1"} & set(versions):
         causes.append(invalid(path, versions, "must include at least one of v1, v1beta1"))
     return causes

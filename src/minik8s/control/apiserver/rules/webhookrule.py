@@ -1,19 +1,19 @@
 """Webhooks and match rules, in webhook configurations and admission policies: defaults and validation."""
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_subdomain_faults, label_key_faults
-from minik8s.control.apiserver.bodies.causes import (
+from minik8s.api.syntax.names import dns_subdomain_errors, label_key_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
-    each_invalid,
     invalid,
-    one_of,
+    invalid_for_each_error,
     required,
     too_many,
+    validate_one_of,
 )
-from minik8s.control.apiserver.columns import AGE, NAME, Column
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
-from minik8s.control.apiserver.rules.webhookclient import validate_client, validate_versions
+from minik8s.control.apiserver.rules.webhookclient import validate_client_config, validate_review_versions
+from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _OPERATIONS = ("*", "CONNECT", "CREATE", "DELETE", "UPDATE")
 _SELECTORS = ("namespaceSelector", "objectSelector")
@@ -72,30 +72,30 @@ def _validate_webhook(webhook: Document, path: str, side_effects: tuple[str, ...
     causes = _validate_name(webhook.get("name", ""), f"{path}.name")
     for index, rule in enumerate(webhook.get("rules", ())):
         causes += validate_rule(rule, f"{path}.rules[{index}]")
-    causes += one_of(f"{path}.failurePolicy", webhook["failurePolicy"], ("Fail", "Ignore"))
-    causes += one_of(f"{path}.matchPolicy", webhook["matchPolicy"], ("Equivalent", "Exact"))
+    causes += validate_one_of(f"{path}.failurePolicy", webhook["failurePolicy"], ("Fail", "Ignore"))
+    causes += validate_one_of(f"{path}.matchPolicy", webhook["matchPolicy"], ("Equivalent", "Exact"))
     effects = webhook.get("sideEffects", "")
     if not effects:
         causes.append(required(f"{path}.sideEffects", "must specify one of None, NoneOnDryRun"))
     else:
-        causes += one_of(f"{path}.sideEffects", effects, side_effects)
+        causes += validate_one_of(f"{path}.sideEffects", effects, side_effects)
     if not 1 <= webhook["timeoutSeconds"] <= _TIMEOUT_S_MAX:
         why = f"the timeout value must be between 1 and {_TIMEOUT_S_MAX} seconds"
         causes.append(invalid(f"{path}.timeoutSeconds", webhook["timeoutSeconds"], why))
     for name in _SELECTORS:
         causes += validate_label_selector(webhook[name], f"{path}.{name}")
     if "reinvocationPolicy" in webhook:
-        causes += one_of(f"{path}.reinvocationPolicy", webhook["reinvocationPolicy"], ("IfNeeded", "Never"))
-    causes += validate_client(webhook["clientConfig"], f"{path}.clientConfig")
-    causes += validate_conditions(webhook.get("matchConditions", []), f"{path}.matchConditions")
+        causes += validate_one_of(f"{path}.reinvocationPolicy", webhook["reinvocationPolicy"], ("IfNeeded", "Never"))
+    causes += validate_client_config(webhook["clientConfig"], f"{path}.clientConfig")
+    causes += validate_match_conditions(webhook.get("matchConditions", []), f"{path}.matchConditions")
     versions, here = webhook.get("admissionReviewVersions", []), f"{path}.admissionReviewVersions"
-    return causes + validate_versions(versions, here, "must specify one of v1, v1beta1")
+    return causes + validate_review_versions(versions, here, "must specify one of v1, v1beta1")
 
 
 def _validate_name(name: str, path: str) -> list[Cause]:
     if not name:
         return [required(path)]
-    if errors := dns_subdomain_faults(name):
+    if errors := dns_subdomain_errors(name):
         return [invalid(path, name, ",".join(errors))]
     if name.count(".") < 2:
         return [invalid(path, name, "should be a domain with at least three segments separated by dots")]
@@ -106,20 +106,20 @@ def validate_rule(rule: Document, path: str) -> list[Cause]:
     """Returns errors for a rule, which selects operations and resources."""
     operations = rule.get("operations", [])
     causes = [] if operations else [required(f"{path}.operations")]
-    causes += _validate_alone(operations, f"{path}.operations", "operations")
+    causes += _validate_wildcard_alone(operations, f"{path}.operations", "operations")
     for index, operation in enumerate(operations):
-        causes += one_of(f"{path}.operations[{index}]", operation, _OPERATIONS)
+        causes += validate_one_of(f"{path}.operations[{index}]", operation, _OPERATIONS)
     for field, what in (("apiGroups", "API groups"), ("apiVersions", "API versions")):
         values = rule.get(field, [])
-        causes += _validate_alone(values, f"{path}.{field}", what) if values else [required(f"{path}.{field}")]
+        causes += _validate_wildcard_alone(values, f"{path}.{field}", what) if values else [required(f"{path}.{field}")]
     for index, version in enumerate(rule.get("apiVersions", ())):
         if not version:
             causes.append(required(f"{path}.apiVersions[{index}]"))
     causes += _validate_resources(rule.get("resources", []), f"{path}.resources")
-    return causes + one_of(f"{path}.scope", rule.get("scope", "*"), ("*", "Cluster", "Namespaced"))
+    return causes + validate_one_of(f"{path}.scope", rule.get("scope", "*"), ("*", "Cluster", "Namespaced"))
 
 
-def _validate_alone(values: list[str], path: str, what: str) -> list[Cause]:
+def _validate_wildcard_alone(values: list[str], path: str, what: str) -> list[Cause]:
     """Returns an error if a list has `*` and other values."""
     if "*" not in values or len(values) == 1:
         return []
@@ -154,7 +154,7 @@ def _validate_resources(resources: list[str], path: str) -> list[Cause]:
     return causes
 
 
-def validate_conditions(conditions: list[Document], path: str, *, has_params: bool = False) -> list[Cause]:
+def validate_match_conditions(conditions: list[Document], path: str, *, has_params: bool = False) -> list[Cause]:
     """Returns errors for matchConditions. `has_params`: they can use the parameters of a policy."""
     if not conditions:
         return []
@@ -162,14 +162,16 @@ def validate_conditions(conditions: list[Document], path: str, *, has_params: bo
 
     causes = [too_many(path, len(conditions), _CONDITIONS_MAX)] if len(conditions) > _CONDITIONS_MAX else []
     names = set()
-    declared = environments.declarations(environments.POLICY_NAMES if has_params else environments.CONDITION_NAMES)
+    declared = environments.variable_types(environments.POLICY_NAMES if has_params else environments.CONDITION_NAMES)
     for index, condition in enumerate(conditions[:_CONDITIONS_MAX]):
         at, name, expression = f"{path}[{index}]", condition.get("name", ""), condition.get("expression", "").strip()
         if not expression:
             causes.append(required(f"{at}.expression"))
         else:
-            causes += environments.expression_faults(expression, f"{at}.expression", declared)
-        causes += each_invalid(f"{at}.name", name, label_key_faults(name)) if name else [required(f"{at}.name")]
+            causes += environments.expression_errors(expression, f"{at}.expression", declared)
+        causes += (
+            invalid_for_each_error(f"{at}.name", name, label_key_errors(name)) if name else [required(f"{at}.name")]
+        )
         if name and name in names:
             causes.append(duplicate(f"{at}.name", name))
         names.add(name)

@@ -4,8 +4,14 @@ import re
 from collections.abc import Iterator
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_subdomain_faults
-from minik8s.control.apiserver.bodies.causes import each_invalid, forbidden, invalid, not_supported, required
+from minik8s.api.syntax.names import dns_subdomain_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
+    forbidden,
+    invalid,
+    invalid_for_each_error,
+    not_supported,
+    required,
+)
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.podcontext import each_container
 
@@ -58,16 +64,16 @@ def validate_os(spec: Document, path: str) -> list[Cause]:
         return [required(f"{path}.os.name")]
     if name not in _SYSTEMS:
         return [not_supported(f"{path}.os", name, _SYSTEMS)]
-    return list(_linux_faults(spec, path) if name == "linux" else _windows_faults(spec, path))
+    return list(_linux_pod_errors(spec, path) if name == "linux" else _windows_pod_errors(spec, path))
 
 
-def _linux_faults(spec: Document, path: str) -> Iterator[Cause]:
+def _linux_pod_errors(spec: Document, path: str) -> Iterator[Cause]:
     for owner, here in ((spec, path), *each_container(spec, path)):
         if "windowsOptions" in owner.get("securityContext", {}):
             yield forbidden(f"{here}.securityContext.windowsOptions", _NOT_FOR_LINUX)
 
 
-def _windows_faults(spec: Document, path: str) -> Iterator[Cause]:
+def _windows_pod_errors(spec: Document, path: str) -> Iterator[Cause]:
     for name in _FOR_LINUX:
         owner, dot, field = name.rpartition(".")
         holder = spec.get(owner, {}) if dot else spec
@@ -82,11 +88,11 @@ def _windows_faults(spec: Document, path: str) -> Iterator[Cause]:
 
 def validate_host_processes(spec: Document, path: str) -> list[Cause]:
     """Returns errors for HostProcess containers: either all or none, and only with hostNetwork."""
-    of_pod = _host_process(spec)
+    of_pod = _host_process_setting(spec)
     causes = []
     count = total = 0
     for container, here in each_container(spec, path):
-        own = _host_process(container)
+        own = _host_process_setting(container)
         total += 1
         count += bool(of_pod if own is None else own)
         if None not in (of_pod, own) and of_pod != own:
@@ -101,7 +107,7 @@ def validate_host_processes(spec: Document, path: str) -> list[Cause]:
     return causes
 
 
-def _host_process(owner: Document) -> bool | None:
+def _host_process_setting(owner: Document) -> bool | None:
     is_host_process: bool | None = owner.get("securityContext", {}).get("windowsOptions", {}).get("hostProcess")
     return is_host_process
 
@@ -112,7 +118,7 @@ def validate_windows_options(context: Document, path: str) -> list[Cause]:
         return []
     causes = []
     if (name := options.get("gmsaCredentialSpecName")) is not None:
-        causes += each_invalid(f"{path}.gmsaCredentialSpecName", name, dns_subdomain_faults(name))
+        causes += invalid_for_each_error(f"{path}.gmsaCredentialSpecName", name, dns_subdomain_errors(name))
     if (spec := options.get("gmsaCredentialSpec")) is not None:
         here = f"{path}.gmsaCredentialSpec"
         if not spec:
@@ -120,11 +126,13 @@ def validate_windows_options(context: Document, path: str) -> list[Cause]:
         elif len(spec.encode()) > _CREDENTIALS_KIB_MAX * 1024:
             causes.append(invalid(here, spec, f"gmsaCredentialSpec size must be under {_CREDENTIALS_KIB_MAX} KiB"))
     if (user := options.get("runAsUserName")) is not None:
-        causes += each_invalid(f"{path}.runAsUserName", user, (f"runAsUserName{why}" for why in _user_faults(user)))
+        causes += invalid_for_each_error(
+            f"{path}.runAsUserName", user, (f"runAsUserName{why}" for why in _user_name_errors(user))
+        )
     return causes
 
 
-def _user_faults(text: str) -> Iterator[str]:
+def _user_name_errors(text: str) -> Iterator[str]:
     """Returns what is wrong with a user name such as `DOMAIN\\user`; the domain is optional."""
     domain, backslash, user = text.rpartition("\\")
     if not text:

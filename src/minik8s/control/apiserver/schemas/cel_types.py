@@ -8,8 +8,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
-from minik8s.control.apiserver.cel.escaping import escaped
-from minik8s.control.apiserver.cel.ranges import CostRange
+from minik8s.control.apiserver.cel.cost_ranges import CostRange
+from minik8s.control.apiserver.cel.escaping import escape_field_name
 from minik8s.control.apiserver.cel.types import (
     BOOL,
     BYTES,
@@ -48,25 +48,29 @@ class DeclaredType(msgspec.Struct, frozen=True):
     is_map: bool = False
     fields: Mapping[str, "DeclaredType"] = msgspec.field(default_factory=dict)
 
-    def type(self, name: str) -> CelType:
+    def cel_type(self, name: str) -> CelType:
         """Returns the CEL type. Object types are named after their path, which begins with `name`."""
         if self.scalar:
             return self.scalar
         if self.item:
-            return map_of(self.item.type(f"{name}.@elem")) if self.is_map else list_of(self.item.type(f"{name}.@idx"))
-        return object_of(_Fields(self.fields, name), name)
+            return (
+                map_of(self.item.cel_type(f"{name}.@elem"))
+                if self.is_map
+                else list_of(self.item.cel_type(f"{name}.@idx"))
+            )
+        return object_of(_LazyFieldTypes(self.fields, name), name)
 
-    def size(self, path: Sequence[str]) -> CostRange | None:
+    def max_size_at(self, path: Sequence[str]) -> CostRange | None:
         """Returns the maximum size of the value at a path, whose first step is a variable."""
         place = self
         for step in path[1:]:
-            inner = place._inner(step)
+            inner = place._child_type(step)
             if inner is None:
                 return None
             place = inner
         return CostRange(0, place.size_max)
 
-    def _inner(self, step: str) -> "DeclaredType | None":
+    def _child_type(self, step: str) -> "DeclaredType | None":
         if step in ("@items", "@values"):
             return self.item
         if step == "@keys":
@@ -77,7 +81,7 @@ class DeclaredType(msgspec.Struct, frozen=True):
 _KEY = DeclaredType(STRING)
 
 
-class _Fields(Mapping[str, CelType]):
+class _LazyFieldTypes(Mapping[str, CelType]):
     """The CEL types of an object's fields, built on access: rules use only a few fields of a large schema."""
 
     def __init__(self, fields: Mapping[str, DeclaredType], name: str) -> None:
@@ -85,7 +89,7 @@ class _Fields(Mapping[str, CelType]):
         self._name = name
 
     def __getitem__(self, name: str) -> CelType:
-        return self._fields[name].type(f"{self._name}.{name}")
+        return self._fields[name].cel_type(f"{self._name}.{name}")
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._fields)
@@ -94,74 +98,76 @@ class _Fields(Mapping[str, CelType]):
         return len(self._fields)
 
 
-def declare(schema: Document, *, is_resource: bool = False) -> DeclaredType | None:
+def declare_schema_type(schema: Document, *, is_resource: bool = False) -> DeclaredType | None:
     """Returns the CEL declaration for a schema, or None if rules cannot access its values because they have no type."""
     if schema.get("x-kubernetes-int-or-string"):
-        return DeclaredType(DYN, _characters(schema, _TEXT_BYTES_MAX), 1)
+        return DeclaredType(DYN, _max_characters(schema, _TEXT_BYTES_MAX), 1)
     match schema.get("type"):
         case "array":
-            return _list(schema)
+            return _declare_list(schema)
         case "object":
-            return _object(schema, is_resource=is_resource)
+            return _declare_object(schema, is_resource=is_resource)
         case "string":
-            return _text(schema)
+            return _declare_string(schema)
         case str() as name if name in _SCALARS:
             kind, bytes_min = _SCALARS[name]
             return DeclaredType(kind, bytes_min=bytes_min)
     return None
 
 
-def _inner(schema: Document) -> DeclaredType | None:
-    return declare(schema, is_resource=bool(schema.get("x-kubernetes-embedded-resource")))
+def _declare_nested_type(schema: Document) -> DeclaredType | None:
+    return declare_schema_type(schema, is_resource=bool(schema.get("x-kubernetes-embedded-resource")))
 
 
-def _list(schema: Document) -> DeclaredType | None:
+def _declare_list(schema: Document) -> DeclaredType | None:
     items = schema.get("items")
-    item = _inner(items) if isinstance(items, dict) else None
+    item = _declare_nested_type(items) if isinstance(items, dict) else None
     if item is None:
         return None
-    return DeclaredType(None, _limit(schema, "maxItems", (REQUEST_BYTES_MAX - 2) // (item.bytes_min + 1)), item=item)
+    return DeclaredType(
+        None, _keyword_limit(schema, "maxItems", (REQUEST_BYTES_MAX - 2) // (item.bytes_min + 1)), item=item
+    )
 
 
-def _object(schema: Document, *, is_resource: bool) -> DeclaredType | None:
+def _declare_object(schema: Document, *, is_resource: bool) -> DeclaredType | None:
     more = schema.get("additionalProperties")
     if isinstance(more, dict):
-        item = _inner(more)
+        item = _declare_nested_type(more)
         if item is None:
             return None
-        size = _limit(schema, "maxProperties", (REQUEST_BYTES_MAX - 2) // (item.bytes_min + 6))
+        size = _keyword_limit(schema, "maxProperties", (REQUEST_BYTES_MAX - 2) // (item.bytes_min + 6))
         return DeclaredType(None, size, item=item, is_map=True)
     properties = schema.get("properties") or {}
     needed, bytes_min = schema.get("required") or (), 2
     fields = {}
     for name, each in (properties | _OWN if is_resource else properties).items():
-        if (place := _inner(each)) is None:
+        if (place := _declare_nested_type(each)) is None:
             continue
-        if spelt := escaped(name):
+        if spelt := escape_field_name(name):
             fields[spelt] = place
         if name in needed and each.get("default") is None:
             bytes_min += len(name.encode()) + place.bytes_min + 4
     return DeclaredType(None, 0, bytes_min, fields=fields)
 
 
-def _text(schema: Document) -> DeclaredType:
+def _declare_string(schema: Document) -> DeclaredType:
     format_ = schema.get("format", "")
     if format_ in _MOMENTS:
         kind, bytes_min, size = _MOMENTS[format_]
         return DeclaredType(kind, size, bytes_min)
     if format_ == "byte":
-        return DeclaredType(BYTES, _limit(schema, "maxLength", _TEXT_BYTES_MAX))
+        return DeclaredType(BYTES, _keyword_limit(schema, "maxLength", _TEXT_BYTES_MAX))
     choices = [len(each.encode()) for each in schema.get("enum") or () if isinstance(each, str)]
     otherwise = max(choices, default=0) if schema.get("enum") else _TEXT_BYTES_MAX
-    return DeclaredType(STRING, _characters(schema, otherwise))
+    return DeclaredType(STRING, _max_characters(schema, otherwise))
 
 
-def _characters(schema: Document, otherwise: int) -> int:
+def _max_characters(schema: Document, otherwise: int) -> int:
     """Returns the maximum number of characters. Each may take four bytes."""
     limit = schema.get("maxLength")
     return otherwise if limit is None else max(int(limit), 0) * 4
 
 
-def _limit(schema: Document, keyword: str, otherwise: int) -> int:
+def _keyword_limit(schema: Document, keyword: str, otherwise: int) -> int:
     limit = schema.get(keyword)
     return otherwise if limit is None else max(int(limit), 0)

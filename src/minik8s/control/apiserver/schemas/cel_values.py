@@ -8,22 +8,22 @@ import base64
 import binascii
 from typing import Any
 
-from minik8s.api.syntax.duration import worded_ns
+from minik8s.api.syntax.duration import parse_openapi_duration_ns
 from minik8s.control.apiserver.cel.errors import CelError
-from minik8s.control.apiserver.cel.escaping import EscapedFields, escaped
-from minik8s.control.apiserver.cel.times import parse_moment
-from minik8s.control.apiserver.cel.values import CelDuration, KeyedList
+from minik8s.control.apiserver.cel.escaping import EscapedFields, escape_field_name
+from minik8s.control.apiserver.cel.times import parse_timestamp
+from minik8s.control.apiserver.cel.values import CelDuration, UnorderedList
 from minik8s.control.apiserver.schemas.structural import OBJECT_META, SchemaNode
 
 
-def value_of(value: Any, node: SchemaNode, *, is_resource: bool = False) -> Any:
+def to_cel_value(value: Any, node: SchemaNode, *, is_resource: bool = False) -> Any:
     """Returns the CEL value of a JSON value. A string that does not match its format stays a string."""
     if isinstance(value, dict):
-        return _object(value, node, is_resource=is_resource or node.is_resource)
+        return _convert_object(value, node, is_resource=is_resource or node.is_resource)
     if isinstance(value, list):
-        return _list(value, node)
+        return _convert_list(value, node)
     if isinstance(value, str) and node.type == "string" and "format" in node.schema:
-        return _formatted(value, node.schema["format"])
+        return _parse_formatted_string(value, node.schema["format"])
     if node.type == "number" and isinstance(value, int) and not isinstance(value, bool):
         return float(value)
     if node.type == "integer" and isinstance(value, float) and value.is_integer():
@@ -31,46 +31,46 @@ def value_of(value: Any, node: SchemaNode, *, is_resource: bool = False) -> Any:
     return value
 
 
-def _list(value: list[Any], node: SchemaNode) -> list[Any]:
-    items = value if node.items is None else [value_of(item, node.items) for item in value]
+def _convert_list(value: list[Any], node: SchemaNode) -> list[Any]:
+    items = value if node.items is None else [to_cel_value(item, node.items) for item in value]
     if node.list_type == "atomic":
         return items
-    return KeyedList(items, [name for each in node.list_keys if (name := escaped(each))])
+    return UnorderedList(items, [name for each in node.list_keys if (name := escape_field_name(each))])
 
 
-def _object(value: dict[str, Any], node: SchemaNode, *, is_resource: bool) -> dict[str, Any]:
+def _convert_object(value: dict[str, Any], node: SchemaNode, *, is_resource: bool) -> dict[str, Any]:
     if node.additional is not None:
-        return {name: value_of(item, node.additional) for name, item in value.items()}
+        return {name: to_cel_value(item, node.additional) for name, item in value.items()}
     if not node.properties and not is_resource:
         return value
     seen, unnamed = {}, {}
     for name, item in value.items():
         if is_resource and name in OBJECT_META:
-            seen[name] = _metadata(item) if name == "metadata" else item
+            seen[name] = _visible_metadata(item) if name == "metadata" else item
         elif item is None:
             continue
-        elif name in node.properties and (identifier := escaped(name)):
-            seen[identifier] = value_of(item, node.properties[name])
+        elif name in node.properties and (identifier := escape_field_name(name)):
+            seen[identifier] = to_cel_value(item, node.properties[name])
         else:
             unnamed[name] = item
     return EscapedFields(seen.items(), unnamed)
 
 
-def _metadata(metadata: Any) -> Any:
+def _visible_metadata(metadata: Any) -> Any:
     if not isinstance(metadata, dict):
         return metadata
     return {name: metadata[name] for name in ("name", "generateName") if name in metadata}
 
 
-def _formatted(text: str, name: str) -> Any:
+def _parse_formatted_string(text: str, name: str) -> Any:
     try:
         match name:
             case "date":
-                return parse_moment(f"{text}T00:00:00Z")
+                return parse_timestamp(f"{text}T00:00:00Z")
             case "date-time" | "datetime":
-                return parse_moment(text)
+                return parse_timestamp(text)
             case "duration":
-                return CelDuration(worded_ns(text))
+                return CelDuration(parse_openapi_duration_ns(text))
             case "byte":
                 return base64.b64decode(text, validate=True)
     except (CelError, binascii.Error, ValueError):

@@ -10,20 +10,20 @@ from collections.abc import Iterator
 from urllib.parse import urlsplit
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_1035_label_faults, dns_subdomain_faults
-from minik8s.control.apiserver.bodies.causes import (
+from minik8s.api.syntax.names import dns_1035_label_errors, dns_subdomain_errors
+from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
     forbidden,
-    immutable,
     invalid,
     not_supported,
     required,
     too_many,
+    validate_immutable,
 )
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.webhookclient import validate_client, validate_versions
+from minik8s.control.apiserver.rules.webhookclient import validate_client_config, validate_review_versions
 from minik8s.control.apiserver.schemas import field_paths
-from minik8s.control.apiserver.schemas.internal_version import hoisted, shown_version
+from minik8s.control.apiserver.schemas.internal_version import hoist_common_fields, version_for_message
 from minik8s.control.apiserver.schemas.keyword_validation import check_keywords
 from minik8s.control.apiserver.schemas.schema_validation import check_schema
 from minik8s.control.apiserver.schemas.structural_validation import check_structure
@@ -39,24 +39,24 @@ _COMMON_SCHEMA = "spec.validation"
 
 def validate_create(document: Document) -> list[Cause]:
     """Returns the errors in a new definition."""
-    return _create(document, may_preserve=False) + _preserving(document.get("spec", {}))
+    return _new_definition_errors(document, may_preserve=False) + _preserve_unknown_errors(document.get("spec", {}))
 
 
 def validate_create_v1beta1(document: Document) -> list[Cause]:
     """Returns the errors in a new definition of v1beta1, which may preserve all unknown fields."""
-    return _create(document, may_preserve=True)
+    return _new_definition_errors(document, may_preserve=True)
 
 
-def _create(document: Document, *, may_preserve: bool) -> list[Cause]:
+def _new_definition_errors(document: Document, *, may_preserve: bool) -> list[Cause]:
     spec, metadata = document.get("spec", {}), document["metadata"]
     causes = []
     name = f"{spec.get('names', {}).get('plural', '')}.{spec.get('group', '')}"
     if metadata.get("name") != name:
         why = 'must be spec.names.plural+"."+spec.group'
         causes.append(invalid("metadata.name", metadata.get("name", ""), why))
-    causes += _loose_spec(spec, None) if may_preserve else _spec(hoisted(spec), None)
-    causes += _stored_versions(document)
-    return causes + _approval(spec, metadata, None)
+    causes += _preserving_spec_errors(spec, None) if may_preserve else _spec_errors(hoist_common_fields(spec), None)
+    causes += _stored_version_errors(document)
+    return causes + _api_approval_errors(spec, metadata, None)
 
 
 def validate_update(new: Document, old: Document) -> list[Cause]:
@@ -65,25 +65,27 @@ def validate_update(new: Document, old: Document) -> list[Cause]:
     spec, before = new.get("spec", {}), old.get("spec", {})
     may_preserve = bool(before.get("preserveUnknownFields"))
     if spec != before:
-        causes += _loose_spec(spec, old) if may_preserve else _spec(hoisted(spec), old)
-        causes += _immutable(spec, old)
-    causes += _names((new.get("status") or {}).get("acceptedNames") or {}, "status.acceptedNames")
-    causes += _stored_versions(new)
-    causes += _approval(spec, new["metadata"], old["metadata"])
-    return causes if may_preserve else causes + _preserving(spec)
+        causes += _preserving_spec_errors(spec, old) if may_preserve else _spec_errors(hoist_common_fields(spec), old)
+        causes += _immutable_field_errors(spec, old)
+    causes += _names_errors((new.get("status") or {}).get("acceptedNames") or {}, "status.acceptedNames")
+    causes += _stored_version_errors(new)
+    causes += _api_approval_errors(spec, new["metadata"], old["metadata"])
+    return causes if may_preserve else causes + _preserve_unknown_errors(spec)
 
 
-def _loose_spec(spec: Document, old: Document | None) -> list[Cause]:
+def _preserving_spec_errors(spec: Document, old: Document | None) -> list[Cause]:
     """Returns the errors in a spec that may preserve all unknown fields.
 
     If it does, its schemas are optional and need not be structural. Their keywords are checked.
     """
     if not spec.get("preserveUnknownFields"):
-        return _spec(hoisted(spec), old)
+        return _spec_errors(hoist_common_fields(spec), old)
     versions = spec.get("versions") or []
-    causes = _spec(hoisted(spec | {"versions": [version | {"schema": _ANY_OBJECT} for version in versions]}), old)
+    causes = _spec_errors(
+        hoist_common_fields(spec | {"versions": [version | {"schema": _ANY_OBJECT} for version in versions]}), old
+    )
     for index, version in enumerate(versions):
-        if schema := _schema_of(version.get("schema")):
+        if schema := _openapi_schema(version.get("schema")):
             path = f"spec.versions[{index}].schema.openAPIV3Schema"
             causes += check_keywords(schema, path, None).schema
             causes += [cause for cause in check_structure(schema, path) if cause.field.endswith(".pattern")]
@@ -93,15 +95,15 @@ def _loose_spec(spec: Document, old: Document | None) -> list[Cause]:
 _ANY_OBJECT = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
 
 
-def _immutable(spec: Document, old: Document) -> list[Cause]:
+def _immutable_field_errors(spec: Document, old: Document) -> list[Cause]:
     """Returns errors for changed fields that are immutable, some of them only once the kind is served."""
     before, names = old["spec"], spec.get("names", {})
     causes: list[Cause] = []
     if _is_established(old):
-        causes += immutable("spec.scope", spec.get("scope"), before.get("scope"))
-        causes += immutable("spec.names.kind", names.get("kind"), before["names"].get("kind"))
-    causes += immutable("spec.group", spec.get("group"), before.get("group"))
-    return causes + immutable("spec.names.plural", names.get("plural"), before["names"].get("plural"))
+        causes += validate_immutable("spec.scope", spec.get("scope"), before.get("scope"))
+        causes += validate_immutable("spec.names.kind", names.get("kind"), before["names"].get("kind"))
+    causes += validate_immutable("spec.group", spec.get("group"), before.get("group"))
+    return causes + validate_immutable("spec.names.plural", names.get("plural"), before["names"].get("plural"))
 
 
 def _is_established(definition: Document) -> bool:
@@ -109,119 +111,126 @@ def _is_established(definition: Document) -> bool:
     return any(each["type"] == "Established" and each["status"] == "True" for each in conditions)
 
 
-def _spec(spec: Document, old: Document | None) -> list[Cause]:
+def _spec_errors(spec: Document, old: Document | None) -> list[Cause]:
     """Returns the errors in a spec in the internal version."""
     causes = []
     group = spec.get("group", "")
     if not group:
         causes.append(required("spec.group"))
-    elif errors := dns_subdomain_faults(group):
+    elif errors := dns_subdomain_errors(group):
         causes.append(invalid("spec.group", group, ",".join(errors)))
     elif "." not in group:
         causes.append(invalid("spec.group", group, "should be a domain with at least one dot"))
-    causes += _enum("spec.scope", spec.get("scope", ""), ("Cluster", "Namespaced"))
+    causes += _enum_errors("spec.scope", spec.get("scope", ""), ("Cluster", "Namespaced"))
     versions = spec.get("versions") or []
-    if not _schema_of(spec.get("validation")):
+    if not _openapi_schema(spec.get("validation")):
         causes += [
             required(f"spec.versions[{index}].schema.openAPIV3Schema")
             for index, version in enumerate(versions)
-            if not _schema_of(version.get("schema"))
+            if not _openapi_schema(version.get("schema"))
         ]
-    stored_schemas = _known_schemas(old)
+    stored_schemas = _stored_schemas_by_version(old)
     for index, version in enumerate(versions):
-        causes += _label(f"spec.versions[{index}].name", version.get("name", ""), is_empty_allowed=False)
-        causes += _version(version, spec, f"spec.versions[{index}]", stored_schemas)
-    causes += _versions(versions)
+        causes += _dns_label_errors(f"spec.versions[{index}].name", version.get("name", ""), is_empty_allowed=False)
+        causes += _version_errors(version, spec, f"spec.versions[{index}]", stored_schemas)
+    causes += _version_list_errors(versions)
     names = spec.get("names", {})
     causes += [required(f"spec.names.{field}") for field in _NAMES if not names.get(field)]
-    causes += _names(names, "spec.names")
+    causes += _names_errors(names, "spec.names")
     if schema := spec.get("validation"):
-        has_status = any(_has_status(each) for each in (spec, *versions))
-        is_known = bool(versions) and stored_schemas.get(versions[0].get("name", "")) == _schema_of(schema)
-        causes += _schema(schema, _COMMON_SCHEMA, has_status=has_status, is_known=is_known)
-    causes += _common_parts(spec, "spec", _schema_of(spec.get("validation")))
-    return causes + _conversion(spec.get("conversion", {}), is_established=old is not None and _is_established(old))
+        has_status = any(_has_status_subresource(each) for each in (spec, *versions))
+        is_known = bool(versions) and stored_schemas.get(versions[0].get("name", "")) == _openapi_schema(schema)
+        causes += _schema_errors(schema, _COMMON_SCHEMA, has_status=has_status, is_known=is_known)
+    causes += _common_field_errors(spec, "spec", _openapi_schema(spec.get("validation")))
+    return causes + _conversion_errors(
+        spec.get("conversion", {}), is_established=old is not None and _is_established(old)
+    )
 
 
-def _known_schemas(old: Document | None) -> dict[str, Document]:
+def _stored_schemas_by_version(old: Document | None) -> dict[str, Document]:
     """Returns the schemas of the stored definition by version: the cost of their rules is not checked again."""
     versions = old["spec"].get("versions") or () if old else ()
-    return {each["name"]: _schema_of(each.get("schema")) for each in versions}
+    return {each["name"]: _openapi_schema(each.get("schema")) for each in versions}
 
 
-def _schema_of(validation: Document | None) -> Document:
+def _openapi_schema(validation: Document | None) -> Document:
     return (validation or {}).get("openAPIV3Schema") or {}
 
 
-def _has_status(holder: Document) -> bool:
+def _has_status_subresource(holder: Document) -> bool:
     return (holder.get("subresources") or {}).get("status") is not None
 
 
-def _versions(versions: list[Document]) -> list[Cause]:
+def _version_list_errors(versions: list[Document]) -> list[Cause]:
     causes = []
-    shown = [shown_version(each) for each in versions]
+    shown = [version_for_message(each) for each in versions]
     if versions and len({each.get("name") for each in versions}) != len(versions):
         causes.append(invalid("spec.versions", shown, "must contain unique version names"))
     if sum(bool(each.get("storage")) for each in versions) != 1:
         why = "must have exactly one version marked as storage version"
         causes.append(invalid("spec.versions", shown or None, why))
-    return causes + _label("spec.version", versions[0].get("name", "") if versions else "")
+    return causes + _dns_label_errors("spec.version", versions[0].get("name", "") if versions else "")
 
 
 _NAMES = ("plural", "singular", "kind", "listKind")
 
 
-def _names(names: Document, path: str) -> list[Cause]:
+def _names_errors(names: Document, path: str) -> list[Cause]:
     causes = []
     for field in ("plural", "singular"):
-        causes += _label(f"{path}.{field}", names.get(field, ""))
+        causes += _dns_label_errors(f"{path}.{field}", names.get(field, ""))
     for field in ("kind", "listKind"):
-        if (text := names.get(field, "")) and (errors := dns_1035_label_faults(text.lower())):
+        if (text := names.get(field, "")) and (errors := dns_1035_label_errors(text.lower())):
             why = f"may have mixed case, but should otherwise match: {','.join(errors)}"
             causes.append(invalid(f"{path}.{field}", text, why))
     for index, text in enumerate(names.get("shortNames") or ()):
-        causes += _label(f"{path}.shortNames[{index}]", text, is_empty_allowed=False)
+        causes += _dns_label_errors(f"{path}.shortNames[{index}]", text, is_empty_allowed=False)
     if names.get("kind") and names.get("kind") == names.get("listKind"):
         causes.append(invalid(f"{path}.listKind", names["listKind"], "kind and listKind may not be the same"))
     for index, text in enumerate(names.get("categories") or ()):
-        causes += _label(f"{path}.categories[{index}]", text, is_empty_allowed=False)
+        causes += _dns_label_errors(f"{path}.categories[{index}]", text, is_empty_allowed=False)
     return causes
 
 
-def _label(path: str, text: str, *, is_empty_allowed: bool = True) -> list[Cause]:
-    errors = dns_1035_label_faults(text) if text or not is_empty_allowed else []
+def _dns_label_errors(path: str, text: str, *, is_empty_allowed: bool = True) -> list[Cause]:
+    errors = dns_1035_label_errors(text) if text or not is_empty_allowed else []
     return [invalid(path, text, ",".join(errors))] if errors else []
 
 
-def _version(version: Document, spec: Document, path: str, stored_schemas: dict[str, Document]) -> list[Cause]:
+def _version_errors(version: Document, spec: Document, path: str, stored_schemas: dict[str, Document]) -> list[Cause]:
     """Returns the errors in a version. `stored_schemas` has the schemas of the stored definition."""
-    causes = [invalid(f"{path}.deprecationWarning", version["deprecationWarning"], why) for why in _warning(version)]
+    causes = [
+        invalid(f"{path}.deprecationWarning", version["deprecationWarning"], why)
+        for why in _deprecation_warning_errors(version)
+    ]
     if schema := version.get("schema"):
         has_own = any(each.get("subresources") for each in spec["versions"])
-        is_known = stored_schemas.get(version.get("name", "")) == _schema_of(schema)
-        has_status = _has_status(version if has_own else spec)
-        causes += _schema(schema, f"{path}.schema", has_status=has_status, is_known=is_known)
-    return causes + _common_parts(version, path, _schema_of(version.get("schema") or spec.get("validation")))
+        is_known = stored_schemas.get(version.get("name", "")) == _openapi_schema(schema)
+        has_status = _has_status_subresource(version if has_own else spec)
+        causes += _schema_errors(schema, f"{path}.schema", has_status=has_status, is_known=is_known)
+    return causes + _common_field_errors(
+        version, path, _openapi_schema(version.get("schema") or spec.get("validation"))
+    )
 
 
-def _schema(validation: Document, path: str, *, has_status: bool, is_known: bool) -> list[Cause]:
+def _schema_errors(validation: Document, path: str, *, has_status: bool, is_known: bool) -> list[Cause]:
     schema = validation.get("openAPIV3Schema")
     if schema is None:
         return []
     return check_schema(schema, f"{path}.openAPIV3Schema", has_status=has_status, is_known=is_known)
 
 
-def _common_parts(holder: Document, path: str, schema: Document) -> list[Cause]:
+def _common_field_errors(holder: Document, path: str, schema: Document) -> list[Cause]:
     """Returns the errors in fields that a version has, or the spec for all versions."""
     causes: list[Cause] = []
     if (scale := (holder.get("subresources") or {}).get("scale")) is not None:
-        causes += _scale(scale, f"{path}.subresources.scale")
+        causes += _scale_errors(scale, f"{path}.subresources.scale")
     for index, column in enumerate(holder.get("additionalPrinterColumns") or ()):
-        causes += _column(column, f"{path}.additionalPrinterColumns[{index}]")
-    return causes + _selectable(holder.get("selectableFields") or [], schema, f"{path}.selectableFields")
+        causes += _printer_column_errors(column, f"{path}.additionalPrinterColumns[{index}]")
+    return causes + _selectable_field_errors(holder.get("selectableFields") or [], schema, f"{path}.selectableFields")
 
 
-def _warning(version: Document) -> Iterator[str]:
+def _deprecation_warning_errors(version: Document) -> Iterator[str]:
     """Returns the errors in the deprecation warning of a version."""
     text = version.get("deprecationWarning")
     if text is None:
@@ -239,7 +248,7 @@ def _warning(version: Document) -> Iterator[str]:
             return
 
 
-def _scale(scale: Document, path: str) -> list[Cause]:
+def _scale_errors(scale: Document, path: str) -> list[Cause]:
     causes = []
     places = (
         ("specReplicasPath", (".spec.",), "should be a json path under .spec", True),
@@ -251,14 +260,14 @@ def _scale(scale: Document, path: str) -> list[Cause]:
         here = f"{path}.{field}"
         if not text:
             causes += [required(here)] if is_required else []
-        elif errors := _simple_path(here, text):
+        elif errors := _simple_json_path_errors(here, text):
             causes += errors
         elif not text.startswith(prefixes):
             causes.append(invalid(here, text, why))
     return causes
 
 
-def _column(column: Document, path: str) -> list[Cause]:
+def _printer_column_errors(column: Document, path: str) -> list[Cause]:
     causes = [required(f"{path}.name")] if not column.get("name") else []
     why = f"must be one of {','.join(_COLUMN_TYPES)}"
     if not column.get("type"):
@@ -269,14 +278,14 @@ def _column(column: Document, path: str) -> list[Cause]:
         causes.append(invalid(f"{path}.format", column["format"], f"must be one of {','.join(_COLUMN_FORMATS)}"))
     if not column.get("jsonPath"):
         return [*causes, required(f"{path}.JSONPath")]
-    return causes + _simple_path(f"{path}.JSONPath", column["jsonPath"])
+    return causes + _simple_json_path_errors(f"{path}.JSONPath", column["jsonPath"])
 
 
-def _simple_path(path: str, text: str) -> list[Cause]:
+def _simple_json_path_errors(path: str, text: str) -> list[Cause]:
     return [] if text.startswith(".") else [invalid(path, text, "must be a simple json path starting with .")]
 
 
-def _selectable(fields: list[Document], schema: Document, path: str) -> list[Cause]:
+def _selectable_field_errors(fields: list[Document], schema: Document, path: str) -> list[Cause]:
     """Returns the errors in selectableFields, which must be strings, booleans or integers outside of lists."""
     causes, seen = [], set()
     for index, field in enumerate(fields):
@@ -285,8 +294,8 @@ def _selectable(fields: list[Document], schema: Document, path: str) -> list[Cau
             causes.append(required(here))
             continue
         try:
-            shown, place = field_paths.find(schema, text, allows_brackets=False)
-        except field_paths.NoPath as error:
+            shown, place = field_paths.resolve_field_path(schema, text, allows_brackets=False)
+        except field_paths.InvalidFieldPath as error:
             causes.append(invalid(here, text, f"is an invalid path: {error}"))
             continue
         if shown.partition(".")[0] == "metadata":
@@ -300,9 +309,9 @@ def _selectable(fields: list[Document], schema: Document, path: str) -> list[Cau
     return causes + ([too_many(path, len(seen), _SELECTABLE_MAX)] if len(seen) > _SELECTABLE_MAX else [])
 
 
-def _conversion(conversion: Document, *, is_established: bool) -> list[Cause]:
+def _conversion_errors(conversion: Document, *, is_established: bool) -> list[Cause]:
     path = "spec.conversion"
-    causes = _enum(f"{path}.strategy", conversion.get("strategy", ""), ("None", "Webhook"))
+    causes = _enum_errors(f"{path}.strategy", conversion.get("strategy", ""), ("None", "Webhook"))
     webhook = conversion.get("webhook") or {}
     client, versions = webhook.get("clientConfig"), webhook.get("conversionReviewVersions") or []
     if conversion.get("strategy") != "Webhook":
@@ -312,11 +321,11 @@ def _conversion(conversion: Document, *, is_established: bool) -> list[Cause]:
     if client is None:
         causes.append(required(f"{path}.webhookClientConfig", "required when strategy is set to Webhook"))
     else:
-        causes += validate_client(client, f"{path}.webhookClientConfig", checks_bundle=is_established)
-    return causes + validate_versions(versions, f"{path}.conversionReviewVersions")
+        causes += validate_client_config(client, f"{path}.webhookClientConfig", checks_bundle=is_established)
+    return causes + validate_review_versions(versions, f"{path}.conversionReviewVersions")
 
 
-def _stored_versions(document: Document) -> list[Cause]:
+def _stored_version_errors(document: Document) -> list[Cause]:
     path = "status.storedVersions"
     versions = document.get("spec", {}).get("versions") or ()
     stored = (document.get("status") or {}).get("storedVersions") or []
@@ -337,14 +346,14 @@ def _stored_versions(document: Document) -> list[Cause]:
     return causes
 
 
-def _preserving(spec: Document) -> list[Cause]:
+def _preserve_unknown_errors(spec: Document) -> list[Cause]:
     if not spec.get("preserveUnknownFields"):
         return []
     why = "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead"
     return [invalid("spec.preserveUnknownFields", True, why)]
 
 
-def _approval(spec: Document, metadata: Document, old: Document | None) -> list[Cause]:
+def _api_approval_errors(spec: Document, metadata: Document, old: Document | None) -> list[Cause]:
     """Returns errors for the approval annotation, which groups of Kubernetes need.
 
     If it was missing, it may stay missing.
@@ -380,7 +389,7 @@ def _approval_state(text: str) -> str:
     return "approved" if parts.scheme and parts.netloc else "invalid"
 
 
-def _enum(path: str, value: str, supported: tuple[str, ...]) -> list[Cause]:
+def _enum_errors(path: str, value: str, supported: tuple[str, ...]) -> list[Cause]:
     if not value:
         return [required(path)]
     return [] if value in supported else [not_supported(path, value, supported)]

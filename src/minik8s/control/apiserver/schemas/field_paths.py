@@ -12,48 +12,48 @@ _STEP = re.compile(r"'(?:[^'\\]|\\.)*'|[.\[\]]|[^.\[\]']+|'[^.\[\]]*", re.DOTALL
 _ESCAPES = dict(zip("abfnrtv'\\", "\a\b\f\n\r\t\v'\\", strict=True))
 
 
-class NoPath(ValueError):
+class InvalidFieldPath(ValueError):
     """A field path is invalid or not in the schema. The message says why."""
 
 
-def find(schema: Document, path: str, *, allows_brackets: bool = True) -> tuple[str, Document]:
-    """Returns the path as shown in messages, and the schema of the field. Raises NoPath."""
+def resolve_field_path(schema: Document, path: str, *, allows_brackets: bool = True) -> tuple[str, Document]:
+    """Returns the path as shown in messages, and the schema of the field. Raises InvalidFieldPath."""
     steps = [match[0] for match in _STEP.finditer(path)]
     shown, place = "", schema
     while steps:
         step = steps.pop(0)
         if step == ".":
-            name = _next(steps)
+            name = _pop_step(steps)
         elif step == "[":
             if not allows_brackets:
-                raise NoPath("array notation is not allowed")
-            name = _quoted(_next(steps))
-            if (end := _next(steps)) != "]":
-                raise NoPath(f"expected ] but got {end}")
+                raise InvalidFieldPath("array notation is not allowed")
+            name = _unquote(_pop_step(steps))
+            if (end := _pop_step(steps)) != "]":
+                raise InvalidFieldPath(f"expected ] but got {end}")
         else:
-            raise NoPath(f"expected [ or . but got: {step}")
+            raise InvalidFieldPath(f"expected [ or . but got: {step}")
         is_map = not place.get("properties") and place.get("additionalProperties") is not None
         inner = place.get("additionalProperties") if is_map else (place.get("properties") or {}).get(name)
         if not isinstance(inner, dict):
-            raise NoPath("does not refer to a valid field")
+            raise InvalidFieldPath("does not refer to a valid field")
         shown += f"[{name}]" if is_map else f".{name}" if shown else name
         place = inner
     return shown, place
 
 
-def _next(steps: list[str]) -> str:
+def _pop_step(steps: list[str]) -> str:
     if not steps:
-        raise NoPath("unexpected end of JSON path")
+        raise InvalidFieldPath("unexpected end of JSON path")
     return steps.pop(0)
 
 
-def _quoted(token: str) -> str:
+def _unquote(token: str) -> str:
     if len(token) < 2 or token[0] != "'" or token[-1] != "'":
-        raise NoPath(f"expected single quoted string but got {token}")
-    return re.sub(r"\\(.)", _unescaped, token[1:-1], flags=re.DOTALL)
+        raise InvalidFieldPath(f"expected single quoted string but got {token}")
+    return re.sub(r"\\(.)", _unescape_match, token[1:-1], flags=re.DOTALL)
 
 
-def _unescaped(match: re.Match[str]) -> str:
+def _unescape_match(match: re.Match[str]) -> str:
     if match[1] not in _ESCAPES:
-        raise NoPath(f"invalid string literal: invalid escape char {match[0]}")
+        raise InvalidFieldPath(f"invalid string literal: invalid escape char {match[0]}")
     return _ESCAPES[match[1]]

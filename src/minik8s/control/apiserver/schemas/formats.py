@@ -9,14 +9,14 @@ from collections.abc import Callable
 from datetime import date
 from ipaddress import ip_address, ip_interface
 
-from minik8s.api.syntax.duration import worded_ns
+from minik8s.api.syntax.duration import parse_openapi_duration_ns
 from minik8s.control.apiserver.cel.network import is_request_uri
-from minik8s.control.apiserver.schemas.patterns import compiled
+from minik8s.control.apiserver.schemas.patterns import compile_pattern
 
 _OF_NUMBERS = {"integer": ("int32", "int64"), "number": ("float", "double")}
 
 
-def is_known(name: str, kind: str) -> bool:
+def is_known_format(name: str, kind: str) -> bool:
     """Whether a format is validated for values of a type."""
     return name.replace("-", "") in _CHECKS if kind in ("", "string") else name in _OF_NUMBERS.get(kind, ())
 
@@ -27,12 +27,12 @@ def has_format(text: str, name: str) -> bool:
     return check is None or check(text)
 
 
-def _matches(pattern: str, size_max: int = 1 << 31) -> Callable[[str], bool]:
-    return lambda text: len(text) <= size_max and compiled(pattern).search(text) is not None
+def _regex_checker(pattern: str, size_max: int = 1 << 31) -> Callable[[str], bool]:
+    return lambda text: len(text) <= size_max and compile_pattern(pattern).search(text) is not None
 
 
 def _is_date(text: str) -> bool:
-    if compiled("^[0-9]{4}-[0-9]{2}-[0-9]{2}$").search(text) is None:
+    if compile_pattern("^[0-9]{4}-[0-9]{2}-[0-9]{2}$").search(text) is None:
         return False
     try:
         date.fromisoformat(text.replace("0000-", "2000-", 1))  # Go accepts the year 0.
@@ -46,7 +46,7 @@ _CLOCK = r"^([0-9]{2}):([0-9]{2}):([0-9]{2})(.[0-9]+)?(z|([+-][0-9]{2}:[0-9]{2})
 
 def _is_time(text: str) -> bool:
     day, *clock = text.lower().split("t")
-    match = compiled(_CLOCK).search(clock[0]) if clock and _is_date(day) else None
+    match = compile_pattern(_CLOCK).search(clock[0]) if clock and _is_date(day) else None
     return match is not None and match[1] <= "23" and match[2] <= "59" and match[3] <= "59"
 
 
@@ -77,20 +77,20 @@ def _is_cidr(text: str) -> bool:
 
 
 def _is_isbn10(text: str) -> bool:
-    digits = _plain(text)
-    if compiled("^(?:[0-9]{9}X|[0-9]{10})$").search(digits) is None:
+    digits = _strip_separators(text)
+    if compile_pattern("^(?:[0-9]{9}X|[0-9]{10})$").search(digits) is None:
         return False
     return sum((index + 1) * (10 if char == "X" else int(char)) for index, char in enumerate(digits)) % 11 == 0
 
 
 def _is_isbn13(text: str) -> bool:
-    digits = _plain(text)
-    if compiled("^[0-9]{13}$").search(digits) is None:
+    digits = _strip_separators(text)
+    if compile_pattern("^[0-9]{13}$").search(digits) is None:
         return False
     return sum(int(char) * (3 if index % 2 else 1) for index, char in enumerate(digits)) % 10 == 0
 
 
-def _plain(text: str) -> str:
+def _strip_separators(text: str) -> str:
     return re.sub(r"[\s-]+", "", text, flags=re.ASCII)
 
 
@@ -100,27 +100,29 @@ _CARD = (
 )
 
 
-def _is_card(text: str) -> bool:
+def _is_credit_card(text: str) -> bool:
     digits = re.sub("[^0-9]+", "", text)
-    if compiled(_CARD).search(digits) is None:
+    if compile_pattern(_CARD).search(digits) is None:
         return False
     doubled = [int(char) * (2 if index % 2 else 1) for index, char in enumerate(reversed(digits))]
     return sum(value - 9 if value > 9 else value for value in doubled) % 10 == 0
 
 
-def _uuid(third: str, fourth: str) -> Callable[[str], bool]:
-    return _matches(f"(?i)^[0-9a-f]{{8}}-?[0-9a-f]{{4}}-?{third}[0-9a-f]{{3}}-?{fourth}[0-9a-f]{{3}}-?[0-9a-f]{{12}}$")
+def _uuid_checker(third: str, fourth: str) -> Callable[[str], bool]:
+    return _regex_checker(
+        f"(?i)^[0-9a-f]{{8}}-?[0-9a-f]{{4}}-?{third}[0-9a-f]{{3}}-?{fourth}[0-9a-f]{{3}}-?[0-9a-f]{{12}}$"
+    )
 
 
-def _mac() -> Callable[[str], bool]:
+def _mac_address_checker() -> Callable[[str], bool]:
     """Returns the check for MAC addresses: 6, 8 or 20 bytes, with the same separator throughout."""
     one, two = "[0-9a-fA-F]{2}", "[0-9a-fA-F]{4}"
     pairs = "|".join(f"(?:{sign}{one}){{{count}}}" for sign in ":-" for count in (5, 7, 19))
     quads = "|".join(rf"(?:\.{two}){{{count}}}" for count in (2, 3, 9))
-    return _matches(f"^(?:{one}(?:{pairs})|{two}(?:{quads}))$")
+    return _regex_checker(f"^(?:{one}(?:{pairs})|{two}(?:{quads}))$")
 
 
-def _email() -> Callable[[str], bool]:
+def _email_checker() -> Callable[[str], bool]:
     """Returns the check for email addresses: one address, optionally with a name before it or a comment after it."""
     atom = r'[^\x00-\x20\x7f()<>\[\]:;@\\,".]+'
     dotted = rf"{atom}(?:\.{atom})*"
@@ -129,12 +131,12 @@ def _email() -> Callable[[str], bool]:
     address = rf"[ \t]*(?:{dotted}|{quoted % '+'})@[ \t]*(?:{dotted}|{literal})"
     remarks = r"(?:[ \t]*\((?:[^()\\]|\\.)*\))*[ \t]*"
     word = rf"(?:(?:{atom[:-1]}|\.)+|{quoted % '*'})"
-    return _matches(rf"^(?:{address}{remarks}|[ \t]*(?:{word}{remarks})*<{address}>{remarks})$")
+    return _regex_checker(rf"^(?:{address}{remarks}|[ \t]*(?:{word}{remarks})*<{address}>{remarks})$")
 
 
 def _is_duration(text: str) -> bool:
     try:
-        worded_ns(text)
+        parse_openapi_duration_ns(text)
     except ValueError:
         return False
     return True
@@ -149,35 +151,35 @@ _HOST = (
 _BASE64 = "^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{4})$"
 _NAME = "[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
 
-_is_host = _matches(_HOST)
+_is_host = _regex_checker(_HOST)
 # Format names without dashes.
 _CHECKS: dict[str, Callable[[str], bool]] = {
-    "bsonobjectid": _matches("^[0-9a-fA-F]{24}$"),
+    "bsonobjectid": _regex_checker("^[0-9a-fA-F]{24}$"),
     "uri": is_request_uri,
-    "email": _email(),
+    "email": _email_checker(),
     "hostname": lambda text: (
         len(text.encode()) <= 255 and all(len(each.encode()) <= 63 for each in text.split(".")) and _is_host(text)
     ),
     "ipv4": _is_ipv4,
     "ipv6": lambda text: ":" in text and _is_ip(text),
     "cidr": _is_cidr,
-    "mac": _mac(),
-    "uuid": _uuid("[0-9a-f]", "[0-9a-f]"),
-    "uuid3": _uuid("3", "[0-9a-f]"),
-    "uuid4": _uuid("4", "[89ab]"),
-    "uuid5": _uuid("5", "[89ab]"),
+    "mac": _mac_address_checker(),
+    "uuid": _uuid_checker("[0-9a-f]", "[0-9a-f]"),
+    "uuid3": _uuid_checker("3", "[0-9a-f]"),
+    "uuid4": _uuid_checker("4", "[89ab]"),
+    "uuid5": _uuid_checker("5", "[89ab]"),
     "isbn": lambda text: _is_isbn10(text) or _is_isbn13(text),
     "isbn10": _is_isbn10,
     "isbn13": _is_isbn13,
-    "creditcard": _is_card,
-    "ssn": _matches("^[0-9]{3}[- ][0-9]{2}[- ][0-9]{4}$"),
-    "hexcolor": _matches("^#?([0-9a-fA-F]{3}|[0-9a-fA-F]{6})$"),
-    "rgbcolor": _matches(rf"^rgb\({_RGB},{_RGB},{_RGB}\)$"),
-    "byte": _matches(_BASE64),
+    "creditcard": _is_credit_card,
+    "ssn": _regex_checker("^[0-9]{3}[- ][0-9]{2}[- ][0-9]{4}$"),
+    "hexcolor": _regex_checker("^#?([0-9a-fA-F]{3}|[0-9a-fA-F]{6})$"),
+    "rgbcolor": _regex_checker(rf"^rgb\({_RGB},{_RGB},{_RGB}\)$"),
+    "byte": _regex_checker(_BASE64),
     "password": lambda _: True,
     "date": _is_date,
     "duration": _is_duration,
     "datetime": _is_time,
-    "k8sshortname": _matches(f"^{_NAME}$", 63),
-    "k8slongname": _matches(rf"^{_NAME}(?:\.{_NAME})*$", 253),
+    "k8sshortname": _regex_checker(f"^{_NAME}$", 63),
+    "k8slongname": _regex_checker(rf"^{_NAME}(?:\.{_NAME})*$", 253),
 }

@@ -47,7 +47,7 @@ _SCHEMAS_MAX = 1000
 _GO_NAMES = {"id": "ID", "$schema": "Schema", "$ref": "Ref"}
 
 
-def hoisted(spec: Document) -> Document:
+def hoist_common_fields(spec: Document) -> Document:
     """Moves fields that are the same in all versions to the spec."""
     versions = spec.get("versions") or []
     if not versions:
@@ -65,56 +65,56 @@ def hoisted(spec: Document) -> Document:
     return internal
 
 
-def shown_rule(rule: Document) -> Document:
+def rule_for_message(rule: Document) -> Document:
     """Returns a CEL rule as error messages show it."""
-    return {_go_name(name): rule.get(name, absent) for name, absent in _RULE.items()}
+    return {_go_field_name(name): rule.get(name, absent) for name, absent in _RULE.items()}
 
 
-def shown_version(version: Document) -> Document:
+def version_for_message(version: Document) -> Document:
     """Returns a version as error messages show it."""
-    shown = {_go_name(name): version.get(name, absent) for name, absent in _VERSION.items()}
+    shown = {_go_field_name(name): version.get(name, absent) for name, absent in _VERSION.items()}
     if schema := version.get("schema"):
-        shown["Schema"] = {"OpenAPIV3Schema": shown_schema(schema.get("openAPIV3Schema") or {})}
+        shown["Schema"] = {"OpenAPIV3Schema": schema_for_message(schema.get("openAPIV3Schema") or {})}
     return shown
 
 
-def shown_schema(schema: Document) -> Document:
+def schema_for_message(schema: Document) -> Document:
     """Returns a schema as error messages show it, with every possible keyword, including those of nested schemas.
 
     Nested schemas after the first thousand are null: each takes about 900 characters, even if it is empty.
     """
-    return _ShownSchema().show(schema)
+    return _MessageSchemaConverter().convert_schema(schema)
 
 
-class _ShownSchema:
+class _MessageSchemaConverter:
     """Converts a schema to the form in error messages."""
 
     def __init__(self) -> None:
         self._left = _SCHEMAS_MAX
 
-    def show(self, schema: Document) -> Any:
+    def convert_schema(self, schema: Document) -> Any:
         """Returns a schema with its nested schemas, or None if there were too many."""
         self._left -= 1
         if self._left < 0:
             return None
-        return {_go_name(keyword): self._keyword(schema, keyword) for keyword in _SCHEMA}
+        return {_go_field_name(keyword): self._convert_keyword(schema, keyword) for keyword in _SCHEMA}
 
-    def _keyword(self, schema: Document, keyword: str) -> Any:
+    def _convert_keyword(self, schema: Document, keyword: str) -> Any:
         value = schema.get(keyword)
         match keyword:
             case "properties" | "patternProperties" | "definitions" if value:
-                return {name: self.show(each) for name, each in sorted(value.items())}
+                return {name: self.convert_schema(each) for name, each in sorted(value.items())}
             case "allOf" | "anyOf" | "oneOf" if value:
-                return [self.show(each) for each in value]
+                return [self.convert_schema(each) for each in value]
             case "not" if value is not None:
-                return self.show(value)
+                return self.convert_schema(value)
             case "items" if isinstance(value, dict):
-                return {"Schema": self.show(value), "JSONSchemas": None}
+                return {"Schema": self.convert_schema(value), "JSONSchemas": None}
             case "additionalProperties" | "additionalItems" if value is not None:
-                inner = self.show(value) if isinstance(value, dict) else None
+                inner = self.convert_schema(value) if isinstance(value, dict) else None
                 return {"Allows": isinstance(value, dict) or bool(value), "Schema": inner}
             case "x-kubernetes-validations" if value:
-                return [shown_rule(each) for each in value]
+                return [rule_for_message(each) for each in value]
             case "x-kubernetes-embedded-resource" | "x-kubernetes-int-or-string":
                 return bool(value)
         if keyword in _TEXTS:
@@ -123,7 +123,7 @@ class _ShownSchema:
 
 
 @cache
-def _go_name(name: str) -> str:
+def _go_field_name(name: str) -> str:
     """Returns the name of the Go field: `x-kubernetes-list-type` → `XListType`."""
     if go_name := _GO_NAMES.get(name):
         return go_name

@@ -12,12 +12,18 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import forbidden, invalid, not_supported, repeated, required
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate_indices,
+    forbidden,
+    invalid,
+    not_supported,
+    required,
+)
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas import field_paths
 from minik8s.control.apiserver.schemas.rule_validation import RuleCostContext, check_rules
 from minik8s.control.apiserver.schemas.structural import OBJECT_META
-from minik8s.control.apiserver.schemas.structural_validation import nested
+from minik8s.control.apiserver.schemas.structural_validation import junctor_schemas
 
 _TYPES = ("array", "boolean", "integer", "number", "object", "string")
 _UNSUPPORTED = ("id", "additionalItems", "patternProperties", "definitions", "dependencies", "$ref")
@@ -37,7 +43,7 @@ class SchemaErrors:
         self.rules += other.rules
 
 
-class _SchemaPosition(msgspec.Struct, frozen=True):
+class _SchemaNestingContext(msgspec.Struct, frozen=True):
     """Whether a schema is within object metadata or a list without keys, which restricts its keywords and CEL rules."""
 
     no_defaults: str = ""  # why defaults are forbidden here
@@ -47,13 +53,13 @@ class _SchemaPosition(msgspec.Struct, frozen=True):
 
 def check_keywords(schema: Document, path: str, rules: RuleCostContext | None) -> SchemaErrors:
     """Returns the errors in a schema. `rules` is None if CEL rules need not be checked."""
-    return _check(schema, path, _SchemaPosition(), rules, is_root=True)
+    return _check_schema_tree(schema, path, _SchemaNestingContext(), rules, is_root=True)
 
 
-def _check(
-    schema: Document, path: str, inside: _SchemaPosition, rules: RuleCostContext | None, *, is_root: bool = False
+def _check_schema_tree(
+    schema: Document, path: str, inside: _SchemaNestingContext, rules: RuleCostContext | None, *, is_root: bool = False
 ) -> SchemaErrors:
-    errors = SchemaErrors(_standard(schema, path, inside))
+    errors = SchemaErrors(_standard_keyword_errors(schema, path, inside))
     if schema.get("uniqueItems"):
         why = "uniqueItems cannot be set to true since the runtime complexity becomes quadratic"
         errors.schema.append(forbidden(f"{path}.uniqueItems", why))
@@ -61,41 +67,43 @@ def _check(
     if additional is not None and schema.get("properties") and additional is not True:
         why = "additionalProperties and properties are mutual exclusive"
         errors.schema.append(forbidden(f"{path}.additionalProperties", why))
-    for here, each, place, inner in _children(schema, path, inside, rules, is_root=is_root):
-        errors.add(_check(each, here, place, inner))
-    errors.schema += _extensions(schema, path) + _list_keys(schema, path) + _keys_are_there(schema, path)
+    for here, each, place, inner in _nested_schemas(schema, path, inside, rules, is_root=is_root):
+        errors.add(_check_schema_tree(each, here, place, inner))
+    errors.schema += (
+        _extension_errors(schema, path) + _list_map_key_errors(schema, path) + _keys_are_there(schema, path)
+    )
     validations = schema.get("x-kubernetes-validations") or ()
     for index, rule in enumerate(validations):
-        errors.schema += _rule(rule, schema, f"{path}.x-kubernetes-validations[{index}]")
+        errors.schema += _cel_rule_errors(rule, schema, f"{path}.x-kubernetes-validations[{index}]")
     if validations and rules is not None and not errors.schema:
         errors.rules += check_rules(rules, path, inside.keeper)
     return errors
 
 
-def _children(
-    schema: Document, path: str, inside: _SchemaPosition, rules: RuleCostContext | None, *, is_root: bool
-) -> Iterator[tuple[str, Document, _SchemaPosition, RuleCostContext | None]]:
+def _nested_schemas(
+    schema: Document, path: str, inside: _SchemaNestingContext, rules: RuleCostContext | None, *, is_root: bool
+) -> Iterator[tuple[str, Document, _SchemaNestingContext, RuleCostContext | None]]:
     """Returns the nested schemas, in the order in which upstream visits them."""
     if isinstance(more := schema.get("additionalProperties"), dict):
         place = inside
         if inside.is_metadata:
             place = replace(inside, no_defaults="inside additionalProperties applying to object metadata")
-        yield f"{path}.additionalProperties", more, place, rules and rules.additional()
+        yield f"{path}.additionalProperties", more, place, rules and rules.for_map_values()
     for name, each in (schema.get("properties") or {}).items():
         place = inside
         if name in OBJECT_META and (is_root or schema.get("x-kubernetes-embedded-resource")):
             why = f"in top-level {name}" if is_root else inside.no_defaults
             place = replace(inside, is_metadata=True, no_defaults=why)
-        yield f"{path}.properties[{name}]", each, place, rules and rules.property(name)
-    for here, _, _, each in nested(schema, path):
+        yield f"{path}.properties[{name}]", each, place, rules and rules.for_property(name)
+    for here, _, _, each in junctor_schemas(schema, path):
         yield here, each, inside, None
     if isinstance(items := schema.get("items"), dict):
         has_keys = schema.get("x-kubernetes-list-type") == "map"
         place = inside if has_keys or inside.keeper else replace(inside, keeper=path)
-        yield f"{path}.items", items, place, rules and rules.items()
+        yield f"{path}.items", items, place, rules and rules.for_list_items()
 
 
-def _standard(schema: Document, path: str, inside: _SchemaPosition) -> list[Cause]:
+def _standard_keyword_errors(schema: Document, path: str, inside: _SchemaNestingContext) -> list[Cause]:
     causes = []
     type_ = schema.get("type", "")
     if type_ and type_ not in _TYPES:
@@ -113,21 +121,23 @@ def _standard(schema: Document, path: str, inside: _SchemaPosition) -> list[Caus
     return causes
 
 
-def _extensions(schema: Document, path: str) -> list[Cause]:
+def _extension_errors(schema: Document, path: str) -> list[Cause]:
     causes = []
     if schema.get("x-kubernetes-preserve-unknown-fields") is False:
         causes.append(invalid(f"{path}.x-kubernetes-preserve-unknown-fields", False, "must be true or undefined"))
     map_type, list_type = schema.get("x-kubernetes-map-type"), schema.get("x-kubernetes-list-type")
     if map_type is not None:
-        causes += _wants_type(schema, path, "object", "x-kubernetes-map-type")
+        causes += _required_type_errors(schema, path, "object", "x-kubernetes-map-type")
         causes += _check_supported(f"{path}.x-kubernetes-map-type", map_type, ("atomic", "granular"))
     if list_type is not None:
-        causes += _wants_type(schema, path, "array", "x-kubernetes-list-type") or _set_items(schema, path)
+        causes += _required_type_errors(schema, path, "array", "x-kubernetes-list-type") or _set_item_errors(
+            schema, path
+        )
         causes += _check_supported(f"{path}.x-kubernetes-list-type", list_type, ("atomic", "set", "map"))
     return causes
 
 
-def _wants_type(schema: Document, path: str, expected: str, keyword: str) -> list[Cause]:
+def _required_type_errors(schema: Document, path: str, expected: str, keyword: str) -> list[Cause]:
     type_, why = schema.get("type"), f"must be {expected} if {keyword} is specified"
     if type_ == expected:
         return []
@@ -138,7 +148,7 @@ def _check_supported(path: str, value: str, supported: Sequence[str]) -> list[Ca
     return [] if value in supported else [not_supported(path, value, supported)]
 
 
-def _set_items(schema: Document, path: str) -> list[Cause]:
+def _set_item_errors(schema: Document, path: str) -> list[Cause]:
     """Returns errors for the items of a set, which must be atomic."""
     items = schema.get("items")
     if schema["x-kubernetes-list-type"] != "set" or not isinstance(items, dict):
@@ -152,7 +162,7 @@ def _set_items(schema: Document, path: str) -> list[Cause]:
     return []
 
 
-def _list_keys(schema: Document, path: str) -> list[Cause]:
+def _list_map_key_errors(schema: Document, path: str) -> list[Cause]:
     keys, list_type = schema.get("x-kubernetes-list-map-keys") or [], schema.get("x-kubernetes-list-type")
     causes, here, items = [], f"{path}.x-kubernetes-list-map-keys", schema.get("items")
     if keys and list_type != "map":
@@ -167,7 +177,7 @@ def _list_keys(schema: Document, path: str) -> list[Cause]:
     if items.get("type") != "object":
         why = "must be object if parent array's x-kubernetes-list-type is map"
         return [*causes, invalid(f"{path}.items.type", items.get("type", ""), why)]
-    properties, again = items.get("properties") or {}, repeated(keys)
+    properties, again = items.get("properties") or {}, duplicate_indices(keys)
     wrong = cache(partial(invalid, here, keys))  # The message lists all keys.
     for index, key in enumerate(keys):
         if key not in properties:
@@ -203,7 +213,7 @@ def _keys_are_there(schema: Document, path: str) -> list[Cause]:
     return causes
 
 
-def _rule(rule: Document, schema: Document, path: str) -> list[Cause]:
+def _cel_rule_errors(rule: Document, schema: Document, path: str) -> list[Cause]:
     """Returns the errors in a CEL rule, apart from those in its expression."""
     causes: list[Cause] = []
     text, message = rule.get("rule", "").strip(), rule.get("message") or ""
@@ -211,9 +221,9 @@ def _rule(rule: Document, schema: Document, path: str) -> list[Cause]:
         causes.append(required(f"{path}.rule", "rule is not specified"))
     elif message and not message.strip():
         causes.append(invalid(f"{path}.message", message, "must be non-empty if specified"))
-    elif _has_breaks(message.strip()):
+    elif _has_line_breaks(message.strip()):
         causes.append(invalid(f"{path}.message", message, "must not contain line breaks"))
-    elif _has_breaks(text) and not message:
+    elif _has_line_breaks(text) and not message:
         causes.append(required(f"{path}.message", "message must be specified if rule contains line breaks"))
     if (expression := rule.get("messageExpression")) and not expression.strip():
         why = "messageExpression must be non-empty if specified"
@@ -224,14 +234,14 @@ def _rule(rule: Document, schema: Document, path: str) -> list[Cause]:
         here = f"{path}.fieldPath"
         if not field_path.strip():
             causes.append(invalid(here, field_path, "must be non-empty if specified"))
-        if _has_breaks(field_path):
+        if _has_line_breaks(field_path):
             causes.append(invalid(here, field_path, "must not contain line breaks"))
         try:
-            field_paths.find(schema, field_path)
-        except field_paths.NoPath:
+            field_paths.resolve_field_path(schema, field_path)
+        except field_paths.InvalidFieldPath:
             causes.append(invalid(here, field_path, "must be a valid path"))
     return causes
 
 
-def _has_breaks(text: str) -> bool:
+def _has_line_breaks(text: str) -> bool:
     return "\n" in text or "\r" in text

@@ -21,7 +21,7 @@ _OPTIONS.log_errors = False
 
 
 @lru_cache(maxsize=1024)
-def compiled(pattern: str) -> Any:
+def compile_pattern(pattern: str) -> Any:
     """Returns the compiled expression, whose `search` looks for a match. Raises ValueError if it is invalid."""
     try:
         return re2.compile(pattern, options=_OPTIONS)

@@ -11,7 +11,11 @@ from typing import Any
 from lightkube.models.meta_v1 import ObjectMeta
 
 from minik8s.api.encoding.duplicate_keys import ObjectWithDuplicateKeys
-from minik8s.control.apiserver.bodies.strict_decoding import Findings, conforms, walk
+from minik8s.control.apiserver.bodies.strict_decoding import (
+    StrictDecodingErrors,
+    check_and_prune_fields,
+    conforms_to_model,
+)
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas.custom_object import CustomObject
 from minik8s.control.apiserver.schemas.structural import OBJECT_META, SchemaNode
@@ -23,12 +27,12 @@ def prune(document: Document, node: SchemaNode, faults: list[str]) -> Document:
     Adds a message to `faults` for each unknown or duplicate field. Raises ValueError for metadata of wrong types.
     """
     messages: list[str] = []
-    pruned = _object(document, node, None, messages, is_resource=True, keeps=node.preserves)
-    faults += sorted(messages, key=_order)
+    pruned = _prune_object(document, node, None, messages, is_resource=True, keeps=node.preserves)
+    faults += sorted(messages, key=_message_sort_key)
     return pruned
 
 
-def _order(error: str) -> tuple[int, str]:
+def _message_sort_key(error: str) -> tuple[int, str]:
     """The sort key of messages, as upstream: duplicate fields first, then unknown ones by path, with metadata first."""
     if not error.startswith("unknown"):
         return 0, ""
@@ -37,14 +41,16 @@ def _order(error: str) -> tuple[int, str]:
 
 def prune_value(value: Any, node: SchemaNode) -> Any:
     """Does the same for a value inside an object. Raises ValueError for embedded metadata of wrong types."""
-    return _value(value, node, None, [])
+    return _prune_nested_value(value, node, None, [])
 
 
 # The path of a value as (parent path, name or index). It is formatted only for messages.
 _Place = tuple[Any, str | int] | None
 
 
-def _value(value: Any, node: SchemaNode | None, place: _Place, errors: list[str], *, keeps: bool = False) -> Any:
+def _prune_nested_value(
+    value: Any, node: SchemaNode | None, place: _Place, errors: list[str], *, keeps: bool = False
+) -> Any:
     """Prunes a value.
 
     `node` is None without a schema. `keeps`: unknown fields are preserved because the list says so.
@@ -55,47 +61,51 @@ def _value(value: Any, node: SchemaNode | None, place: _Place, errors: list[str]
         return value
     keeps = keeps or (node is not None and node.preserves)
     if isinstance(value, dict):
-        return _object(value, node or _NOTHING, place, errors, is_resource=bool(node and node.is_resource), keeps=keeps)
+        return _prune_object(
+            value, node or _NOTHING, place, errors, is_resource=bool(node and node.is_resource), keeps=keeps
+        )
     items = node.items if node else None
-    return [_value(item, items, (place, index), errors, keeps=keeps) for index, item in enumerate(value)]
+    return [_prune_nested_value(item, items, (place, index), errors, keeps=keeps) for index, item in enumerate(value)]
 
 
-def _object(
+def _prune_object(
     value: Document, node: SchemaNode, place: _Place, errors: list[str], *, is_resource: bool, keeps: bool
 ) -> Document:
     if isinstance(value, ObjectWithDuplicateKeys) and not value.lines:
-        errors += [f'duplicate field "{_path((place, name))}"' for name in value.names]
+        errors += [f'duplicate field "{_format_path((place, name))}"' for name in value.names]
     kept: Document = {}
     properties, additional = node.properties, node.additional
     for name, item in value.items():
         if is_resource and name in OBJECT_META:
-            kept[name] = _metadata(item, _path((place, name)), errors) if name == "metadata" else item
+            kept[name] = _prune_metadata(item, _format_path((place, name)), errors) if name == "metadata" else item
             continue
         child = properties.get(name) or additional
         if child is not None:
             if item is None and not child.is_nullable and not child.has_default:
                 continue  # As Go's clients write what they leave empty.
-            kept[name] = item if type(item) in _PLAIN else _value(item, child, (place, name), errors)
+            kept[name] = item if type(item) in _PLAIN else _prune_nested_value(item, child, (place, name), errors)
         elif node.is_map:
-            kept[name] = _value(item, None, (place, name), errors)
+            kept[name] = _prune_nested_value(item, None, (place, name), errors)
         elif keeps:
-            kept[name] = item if type(item) in _PLAIN else _value(item, None, (place, name), errors, keeps=True)
+            kept[name] = (
+                item if type(item) in _PLAIN else _prune_nested_value(item, None, (place, name), errors, keeps=True)
+            )
         else:
-            errors.append(f'unknown field "{_path((place, name))}"')
+            errors.append(f'unknown field "{_format_path((place, name))}"')
     return kept
 
 
-def _path(place: _Place) -> str:
+def _format_path(place: _Place) -> str:
     """Formats a path: `spec.users[0].name`."""
     if place is None:
         return ""
-    above, step = _path(place[0]), place[1]
+    above, step = _format_path(place[0]), place[1]
     if isinstance(step, int):
         return f"{above}[{step}]"
     return f"{above}.{step}" if above else step
 
 
-def _metadata(value: Any, path: str, errors: list[str]) -> Any:
+def _prune_metadata(value: Any, path: str, errors: list[str]) -> Any:
     if value is None:
         return {}
     if not isinstance(value, dict):
@@ -103,10 +113,10 @@ def _metadata(value: Any, path: str, errors: list[str]) -> Any:
             f"json: cannot unmarshal {_json_type(value)} into Go struct field .{path} of type v1.ObjectMeta"
         )
     plain = {name: item for name, item in value.items() if item is not None}
-    if not isinstance(value, ObjectWithDuplicateKeys) and conforms(plain, ObjectMeta):
+    if not isinstance(value, ObjectWithDuplicateKeys) and conforms_to_model(plain, ObjectMeta):
         return plain
-    findings = Findings()
-    walked = walk({"metadata": value}, CustomObject, findings)["metadata"]
+    findings = StrictDecodingErrors()
+    walked = check_and_prune_fields({"metadata": value}, CustomObject, findings)["metadata"]
     prefix = path.removesuffix("metadata")
     errors += [error.replace('field "', f'field "{prefix}', 1) for error in findings.errors]
     return walked

@@ -10,15 +10,15 @@ from dataclasses import dataclass, field
 import msgspec
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import forbidden, invalid
-from minik8s.control.apiserver.cel.checker import CheckedExpression, check
+from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid
+from minik8s.control.apiserver.cel.checker import CheckedExpression, check_expression
+from minik8s.control.apiserver.cel.cost_estimation import estimate_max_cost
+from minik8s.control.apiserver.cel.cost_ranges import UNBOUNDED
 from minik8s.control.apiserver.cel.errors import CelError
-from minik8s.control.apiserver.cel.estimates import estimate
-from minik8s.control.apiserver.cel.ranges import UNBOUNDED
 from minik8s.control.apiserver.cel.types import optional_of
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.schemas.cel_types import REQUEST_BYTES_MAX, DeclaredType, declare
-from minik8s.control.apiserver.schemas.internal_version import shown_rule
+from minik8s.control.apiserver.schemas.cel_types import REQUEST_BYTES_MAX, DeclaredType, declare_schema_type
+from minik8s.control.apiserver.schemas.internal_version import rule_for_message
 
 COST_MAX = 10_000_000  # of one rule
 TOTAL_COST_MAX = 100_000_000  # of all rules of a schema
@@ -38,14 +38,14 @@ class RuleCost:
         if cost >= TOTAL_COST_MAX // 100:
             self.expensive = sorted([*self.expensive, (cost, path)], key=lambda each: -each[0])[:_REPORTED_RULES_MAX]
 
-    def faults(self, path: str) -> list[Cause]:
+    def total_cost_errors(self, path: str) -> list[Cause]:
         """Returns errors if the total cost is too high."""
         if self.cost <= TOTAL_COST_MAX:
             return []
         why = "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema"
         what = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema"
         causes = [forbidden(place, why) for _, place in self.expensive]
-        return [*causes, forbidden(path, _too_expensive(what, self.cost, TOTAL_COST_MAX))]
+        return [*causes, forbidden(path, _cost_exceeded_message(what, self.cost, TOTAL_COST_MAX))]
 
 
 class RuleCostContext(msgspec.Struct, frozen=True):
@@ -60,31 +60,31 @@ class RuleCostContext(msgspec.Struct, frozen=True):
     is_resource: bool = True
     is_known: bool = False  # whether the stored definition has these rules, so that their single costs are not checked
 
-    def property(self, name: str) -> "RuleCostContext":
+    def for_property(self, name: str) -> "RuleCostContext":
         """Returns the node of a property."""
-        return self._inner(self.schema["properties"][name])
+        return self._child_context(self.schema["properties"][name])
 
-    def items(self) -> "RuleCostContext":
+    def for_list_items(self) -> "RuleCostContext":
         """Returns the node of the list items."""
-        return self._inner(self.schema["items"])
+        return self._child_context(self.schema["items"])
 
-    def additional(self) -> "RuleCostContext":
+    def for_map_values(self) -> "RuleCostContext":
         """Returns the node of the map values."""
-        return self._inner(self.schema["additionalProperties"])
+        return self._child_context(self.schema["additionalProperties"])
 
-    def _inner(self, schema: Document) -> "RuleCostContext":
-        factor = _factor(self.schema)
+    def _child_context(self, schema: Document) -> "RuleCostContext":
+        factor = _max_element_count(self.schema)
         count = None if factor is None or self.count_max is None else min(self.count_max * factor, UNBOUNDED)
         return RuleCostContext(
             schema, self.total, count, bool(schema.get("x-kubernetes-embedded-resource")), self.is_known
         )
 
-    def declared(self) -> DeclaredType | None:
+    def declared_type(self) -> DeclaredType | None:
         """Returns the CEL type of the values."""
-        return declare(self.schema, is_resource=self.is_resource)
+        return declare_schema_type(self.schema, is_resource=self.is_resource)
 
 
-def _factor(schema: Document) -> int | None:
+def _max_element_count(schema: Document) -> int | None:
     """Returns the greatest number of items or map values in one value, or None."""
     is_map = schema.get("type") == "object" and schema.get("additionalProperties") is not None
     if not is_map and schema.get("type") != "array":
@@ -96,18 +96,18 @@ def _factor(schema: Document) -> int | None:
 def check_rules(place: RuleCostContext, path: str, keeper: str) -> list[Cause]:
     """Returns the errors in the CEL rules of a node. `keeper` is the list without keys that contains it."""
     here = f"{path}.x-kubernetes-validations"
-    declared = place.declared()
+    declared = place.declared_type()
     if declared is None:
         why = "failed to construct type information for x-kubernetes-validations rules: "
         why += "unable to convert structural schema to CEL declarations"
         return [Cause("InternalError", f"Internal error: internal error: {why}", here)]
     causes: list[Cause] = []
     for index, rule in enumerate(place.schema["x-kubernetes-validations"]):
-        causes += _Rule(rule, place, declared, f"{here}[{index}]").faults(keeper)
+        causes += _RuleValidator(rule, place, declared, f"{here}[{index}]").validation_errors(keeper)
     return causes
 
 
-class _Rule:
+class _RuleValidator:
     """One CEL rule in the schema of a custom resource, to be compiled and costed."""
 
     def __init__(self, rule: Document, place: RuleCostContext, declared: DeclaredType, path: str) -> None:
@@ -116,17 +116,17 @@ class _Rule:
         self._declared = declared
         self._path = path
 
-    def faults(self, keeper: str) -> list[Cause]:
+    def validation_errors(self, keeper: str) -> list[Cause]:
         """Returns the errors in the rule."""
         causes: list[Cause] = []
         path, uses_old = f"{self._path}.rule", False
         try:
-            checked = self._check(self._rule["rule"], "bool", "cel expression must evaluate to a bool")
+            checked = self._type_check(self._rule["rule"], "bool", "cel expression must evaluate to a bool")
         except CelError as error:
-            causes.append(invalid(path, shown_rule(self._rule), error.message))
+            causes.append(invalid(path, rule_for_message(self._rule), error.message))
         else:
-            causes += self._pay(checked, path, "estimated rule cost", self._count())
-            causes += self._message()
+            causes += self._charge_estimated_cost(checked, path, "estimated rule cost", self._max_cardinality())
+            causes += self._message_expression_errors()
             uses_old = "oldSelf" in checked.names
         if uses_old and keeper:
             why = f"oldSelf cannot be used on the uncorrelatable portion of the schema within {keeper}"
@@ -136,32 +136,32 @@ class _Rule:
             causes.append(invalid(f"{self._path}.optionalOldSelf", self._rule["optionalOldSelf"], why))
         return causes
 
-    def _message(self) -> list[Cause]:
+    def _message_expression_errors(self) -> list[Cause]:
         expression, path = self._rule.get("messageExpression"), f"{self._path}.messageExpression"
         if not expression:
             return []
         try:
-            checked = self._check(expression, "string", "messageExpression must evaluate to a string")
+            checked = self._type_check(expression, "string", "messageExpression must evaluate to a string")
         except CelError as error:
             why = error.message
             if why.startswith("compilation"):
                 why = f"messageExpression {why}"
-            return [invalid(path, shown_rule(self._rule), why)]
-        return self._pay(checked, path, "estimated messageExpression cost", 1)
+            return [invalid(path, rule_for_message(self._rule), why)]
+        return self._charge_estimated_cost(checked, path, "estimated messageExpression cost", 1)
 
-    def _check(self, expression: str, result: str, otherwise: str) -> CheckedExpression:
+    def _type_check(self, expression: str, result: str, otherwise: str) -> CheckedExpression:
         """Compiles an expression and checks its type. Raises CelError."""
-        kind = self._declared.type("selfType")
+        kind = self._declared.cel_type("selfType")
         old = optional_of(kind) if self._rule.get("optionalOldSelf") else kind
         try:
-            checked = check(expression, {"self": kind, "oldSelf": old})
+            checked = check_expression(expression, {"self": kind, "oldSelf": old})
         except CelError as error:
             raise CelError(f"compilation failed: {error.message}") from error
-        if checked.result.name != result:
+        if checked.result_type.name != result:
             raise CelError(otherwise)
         return checked
 
-    def _count(self) -> int:
+    def _max_cardinality(self) -> int:
         """Returns how many values the rule may apply to.
 
         Without a limit in the schema, the size of a request limits it.
@@ -170,15 +170,15 @@ class _Rule:
             return self._place.count_max
         return REQUEST_BYTES_MAX // (self._declared.bytes_min + 1)
 
-    def _pay(self, checked: CheckedExpression, path: str, what: str, count: int) -> list[Cause]:
-        cost = min(estimate(checked, self._declared.size) * count, UNBOUNDED)
+    def _charge_estimated_cost(self, checked: CheckedExpression, path: str, what: str, count: int) -> list[Cause]:
+        cost = min(estimate_max_cost(checked, self._declared.max_size_at) * count, UNBOUNDED)
         self._place.total.add(path, cost)
         if cost <= COST_MAX or self._place.is_known:
             return []
-        return [forbidden(path, _too_expensive(what, cost, COST_MAX))]
+        return [forbidden(path, _cost_exceeded_message(what, cost, COST_MAX))]
 
 
-def _too_expensive(what: str, cost: int, cost_max: int) -> str:
+def _cost_exceeded_message(what: str, cost: int, cost_max: int) -> str:
     factor = cost / cost_max
     shown = "more than 100x" if factor > 100 else f"{factor:f}x" if factor < 1.5 else f"{factor:.1f}x"
     hint = "try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings"

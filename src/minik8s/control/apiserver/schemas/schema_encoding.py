@@ -6,7 +6,7 @@ Pure.
 from collections.abc import Iterator
 
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.schemas.formats import is_known
+from minik8s.control.apiserver.schemas.formats import is_known_format
 
 # Keywords that Go omits if they are empty. For other keywords, an empty value has a meaning.
 _OMITTED = frozenset(
@@ -20,7 +20,7 @@ def canonicalize(schema: Document) -> None:
     """Normalizes a schema and its nested schemas in place."""
     for keyword in [name for name, value in schema.items() if value is None or (name in _OMITTED and not value)]:
         del schema[keyword]
-    for each in _below(schema):
+    for each in _nested_schemas(schema):
         canonicalize(each)
 
 
@@ -31,13 +31,13 @@ def unknown_formats(definition: Document) -> list[str]:
 
 
 def _unknown_formats(schema: Document) -> Iterator[str]:
-    if (name := schema.get("format")) and not is_known(name, schema.get("type", "")):
+    if (name := schema.get("format")) and not is_known_format(name, schema.get("type", "")):
         yield name
-    for each in _below(schema):
+    for each in _nested_schemas(schema):
         yield from _unknown_formats(each)
 
 
-def _below(schema: Document) -> Iterator[Document]:
+def _nested_schemas(schema: Document) -> Iterator[Document]:
     for keyword in ("properties", "patternProperties", "definitions"):
         yield from (each for each in schema.get(keyword, {}).values() if isinstance(each, dict))
     for keyword in ("allOf", "oneOf", "anyOf"):

@@ -7,15 +7,15 @@ Defaults are validated if the schema is structural, CEL rules if the defaults ar
 from typing import Any
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import forbidden, invalid
-from minik8s.control.apiserver.bodies.decoding import depth_exceeds
+from minik8s.control.apiserver.bodies.decoding import exceeds_max_depth
+from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas import structural
 from minik8s.control.apiserver.schemas.default_validation import check_defaults
-from minik8s.control.apiserver.schemas.internal_version import shown_schema
+from minik8s.control.apiserver.schemas.internal_version import schema_for_message
 from minik8s.control.apiserver.schemas.keyword_validation import check_keywords
 from minik8s.control.apiserver.schemas.rule_validation import RuleCost, RuleCostContext
-from minik8s.control.apiserver.schemas.structural_validation import check_structure, unsupported
+from minik8s.control.apiserver.schemas.structural_validation import check_structure, unsupported_keyword_error
 
 DEPTH_MAX = 60  # of schemas in schemas; real ones have about a dozen levels
 _ROOT_WITH_STATUS = {
@@ -48,24 +48,24 @@ def check_schema(schema: Any, path: str, *, has_status: bool, is_known: bool = F
     """Returns the errors in the schema of one version. `is_known`: it is already stored."""
     if not isinstance(schema, dict):
         return [Cause("FieldValueTypeInvalid", "Invalid value: must be a schema", path)]
-    if depth_exceeds(schema, DEPTH_MAX * 3):
+    if exceeds_max_depth(schema, DEPTH_MAX * 3):
         return [invalid(path, "", f"schemas may be nested {DEPTH_MAX} levels deep")]
-    causes = _root(schema, path) if has_status else []
+    causes = _root_keyword_errors(schema, path) if has_status else []
     if schema.get("nullable"):
         causes.append(forbidden(f"{path}.nullable", "nullable cannot be true at the root"))
-    why_not, rules = unsupported(schema), None
+    why_not, rules = unsupported_keyword_error(schema), None
     if not why_not:
-        wrong = check_structure(schema, path) or check_defaults(structural.build(schema), path)
+        wrong = check_structure(schema, path) or check_defaults(structural.build_schema_tree(schema), path)
         causes += wrong
         rules = None if wrong else RuleCostContext(schema, RuleCost(), is_known=is_known)
     keywords = check_keywords(schema, path, rules)
     causes += keywords.schema + keywords.rules
     if why_not and not causes:
         causes.append(invalid(path, "", why_not))
-    return causes + (rules.total.faults(path) if rules else [])
+    return causes + (rules.total.total_cost_errors(path) if rules else [])
 
 
-def _root(schema: Document, path: str) -> list[Cause]:
+def _root_keyword_errors(schema: Document, path: str) -> list[Cause]:
     """Returns errors for keywords that the root must not have if there is a status subresource."""
     if (type_ := schema.get("type")) not in (None, "", "object"):
         why = 'only "object" is allowed as the type at the root of the schema if the status subresource is enabled'
@@ -73,5 +73,5 @@ def _root(schema: Document, path: str) -> list[Cause]:
     if any(keyword not in _ROOT_WITH_STATUS for keyword, value in schema.items() if value not in (None, False, [], {})):
         where = "at the root of the schema if the status subresource is enabled"
         why = f"only [{' '.join(_ROOT_WITH_STATUS.values())}] fields are allowed {where}"
-        return [invalid(path, shown_schema(schema), why)]
+        return [invalid(path, schema_for_message(schema), why)]
     return []

@@ -1,7 +1,8 @@
 """The structural schema of a custom resource as a tree of nodes, to be traversed together with an object.
 
-Built once for each definition by `extensions/custom_kind`; used by `pruning`, `defaulting`, `validation` and `rules`.
-Building it does not fail, because `schema_validation` checked the schema when the definition was written.
+Built once for each definition by `extensions/custom_kind`; used by `pruning`, `defaulting`, `validation` and
+`cel_rule_evaluation`. Building it does not fail, because `schema_validation` checked the schema when the definition was
+written.
 """
 
 from collections.abc import Iterator, Mapping
@@ -38,7 +39,7 @@ class SchemaNode:
     holds_resources: bool = False
 
     @property
-    def default(self) -> Any:
+    def default_value(self) -> Any:
         """Returns the default value. Call it only if `has_default`."""
         return self.schema["default"]
 
@@ -46,20 +47,20 @@ class SchemaNode:
         """Returns the node of a property, or None if it has no schema."""
         return self.properties.get(name) or self.additional
 
-    def nodes(self) -> Iterator["SchemaNode"]:
+    def walk_nodes(self) -> Iterator["SchemaNode"]:
         """Yields this node and all nodes below it."""
         yield self
         for each in (*self.properties.values(), self.additional, self.items):
             if each is not None:
-                yield from each.nodes()
+                yield from each.walk_nodes()
 
 
-def build(schema: Document) -> SchemaNode:
+def build_schema_tree(schema: Document) -> SchemaNode:
     """Returns the tree for a structural schema."""
     more, each_item = schema.get("additionalProperties"), schema.get("items")
-    properties = {name: build(each) for name, each in (schema.get("properties") or {}).items()}
-    additional = build(more) if isinstance(more, dict) else None
-    items = build(each_item) if isinstance(each_item, dict) else None
+    properties = {name: build_schema_tree(each) for name, each in (schema.get("properties") or {}).items()}
+    additional = build_schema_tree(more) if isinstance(more, dict) else None
+    items = build_schema_tree(each_item) if isinstance(each_item, dict) else None
     below = [each for each in (*properties.values(), additional, items) if each]
     is_resource, list_type = bool(schema.get("x-kubernetes-embedded-resource")), schema.get("x-kubernetes-list-type")
     return SchemaNode(

@@ -7,9 +7,9 @@ k8s.io/apiextensions-apiserver/pkg/apiserver/schema.
 from collections.abc import Iterator
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import forbidden, invalid, required
+from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.schemas.patterns import compiled
+from minik8s.control.apiserver.schemas.patterns import compile_pattern
 
 _JUNCTORS = ("anyOf", "allOf", "oneOf")
 _UNSUPPORTED = ("id", "$schema", "$ref", "patternProperties", "dependencies", "additionalItems", "definitions")
@@ -38,7 +38,7 @@ _EMPTY_TYPE = {
 }
 
 
-def unsupported(schema: Document) -> str:
+def unsupported_keyword_error(schema: Document) -> str:
     """Returns the error for a keyword that structural schemas cannot have at all; empty if there is none."""
     for keyword in _UNSUPPORTED:
         if schema.get(keyword):
@@ -47,10 +47,10 @@ def unsupported(schema: Document) -> str:
         return "internal error: 'x-kubernetes-preserve-unknown-fields' must be true or undefined"
     if isinstance(schema.get("items"), list):
         return "OpenAPIV3Schema 'items' must be a schema, but is an array"
-    return next(filter(None, map(unsupported, _all_below(schema))), "")
+    return next(filter(None, map(unsupported_keyword_error, _all_nested_schemas(schema))), "")
 
 
-def _all_below(schema: Document) -> Iterator[Document]:
+def _all_nested_schemas(schema: Document) -> Iterator[Document]:
     yield from (schema.get("properties") or {}).values()
     for keyword in ("items", "additionalProperties", "not"):
         if isinstance(schema.get(keyword), dict):
@@ -61,11 +61,11 @@ def _all_below(schema: Document) -> Iterator[Document]:
 
 def check_structure(schema: Document, path: str) -> list[Cause]:
     """Returns the errors in a schema and its nested schemas, sorted by message."""
-    causes = _place(schema, path, "root") + _incomplete(schema, schema, path, path)
+    causes = _nested_schema_errors(schema, path, "root") + _completeness_errors(schema, schema, path, path)
     return sorted(causes, key=lambda cause: f"{cause.field}: {cause.message}")
 
 
-def _place(schema: Document, path: str, level: str) -> list[Cause]:
+def _nested_schema_errors(schema: Document, path: str, level: str) -> list[Cause]:
     """Returns the errors in a nested schema. `level` is `root`, `field` or `item`."""
     causes: list[Cause] = []
     type_ = schema.get("type", "")
@@ -73,17 +73,22 @@ def _place(schema: Document, path: str, level: str) -> list[Cause]:
     if type_ == "array" and items is None:
         causes.append(required(f"{path}.items", "must be specified"))
     if isinstance(items, dict):
-        causes += _place(items, f"{path}.items", "item")
+        causes += _nested_schema_errors(items, f"{path}.items", "item")
     for name, each in (schema.get("properties") or {}).items():
-        causes += _place(each, f"{path}.properties[{name}]", "field")
+        causes += _nested_schema_errors(each, f"{path}.properties[{name}]", "field")
     if more is not None and level == "root":
         causes.append(forbidden(f"{path}.additionalProperties", "must not be used at the root"))
     if isinstance(more, dict):
-        causes += _place(more, f"{path}.additionalProperties", "field")
-    return causes + _extensions(schema, path) + _values(schema, path) + _own(schema, path, level)
+        causes += _nested_schema_errors(more, f"{path}.additionalProperties", "field")
+    return (
+        causes
+        + _extension_errors(schema, path)
+        + _junctor_errors(schema, path)
+        + _type_and_metadata_errors(schema, path, level)
+    )
 
 
-def _extensions(schema: Document, path: str) -> list[Cause]:
+def _extension_errors(schema: Document, path: str) -> list[Cause]:
     if not schema.get("x-kubernetes-int-or-string"):
         return []
     why = "must be false if x-kubernetes-int-or-string is true"
@@ -91,7 +96,7 @@ def _extensions(schema: Document, path: str) -> list[Cause]:
     return [invalid(f"{path}.{keyword}", True, why) for keyword in keywords if schema.get(keyword)]
 
 
-def _own(schema: Document, path: str, level: str) -> list[Cause]:
+def _type_and_metadata_errors(schema: Document, path: str, level: str) -> list[Cause]:
     """Returns the errors in the type of a schema, and in its restrictions of apiVersion, kind and metadata."""
     causes: list[Cause] = []
     type_, properties = schema.get("type", ""), schema.get("properties") or {}
@@ -130,46 +135,48 @@ def _is_plain_metadata(metadata: Document) -> bool:
     }
 
 
-def _values(schema: Document, path: str) -> list[Cause]:
+def _junctor_errors(schema: Document, path: str) -> list[Cause]:
     """Returns errors for schemas in allOf, anyOf, oneOf and not, which may only restrict values."""
     causes = []
     all_of = schema.get("allOf") or []
     skips_first = bool(all_of) and all_of[0].get("anyOf") == _INT_OR_STRING
-    for here, junctor, index, each in nested(schema, path):
+    for here, junctor, index, each in junctor_schemas(schema, path):
         if junctor == "anyOf" and schema["anyOf"] == _INT_OR_STRING:
             continue
-        causes += _value(each, here, skips_any=skips_first and junctor == "allOf" and index == 0)
-    return causes + _pattern(schema, path)
+        causes += _junctor_schema_errors(each, here, skips_any=skips_first and junctor == "allOf" and index == 0)
+    return causes + _pattern_errors(schema, path)
 
 
-def _pattern(schema: Document, path: str) -> list[Cause]:
+def _pattern_errors(schema: Document, path: str) -> list[Cause]:
     if text := schema.get("pattern"):
         try:
-            compiled(text)
+            compile_pattern(text)
         except ValueError as error:
             return [invalid(f"{path}.pattern", text, f"must be a valid regular expression, but isn't: {error}")]
     return []
 
 
-def _value(schema: Document, path: str, *, skips_any: bool = False) -> list[Cause]:
-    causes = _pattern(schema, path)
-    for here, junctor, _, each in nested(schema, path):
+def _junctor_schema_errors(schema: Document, path: str, *, skips_any: bool = False) -> list[Cause]:
+    causes = _pattern_errors(schema, path)
+    for here, junctor, _, each in junctor_schemas(schema, path):
         if not (skips_any and junctor == "anyOf"):
-            causes += _value(each, here)
+            causes += _junctor_schema_errors(each, here)
     if isinstance(schema.get("items"), dict):
-        causes += _value(schema["items"], f"{path}.items")
+        causes += _junctor_schema_errors(schema["items"], f"{path}.items")
     properties = schema.get("properties") or {}
     for name, each in properties.items():
-        causes += _value(each, f"{path}.properties[{name}]")
+        causes += _junctor_schema_errors(each, f"{path}.properties[{name}]")
     causes += [
-        forbidden(f"{path}.{keyword}", why) for keyword, why in _OUTSIDE_ALONE.items() if _is_said(schema, keyword)
+        forbidden(f"{path}.{keyword}", why)
+        for keyword, why in _OUTSIDE_ALONE.items()
+        if _is_keyword_set(schema, keyword)
     ]
     if "metadata" in properties:
         causes.append(forbidden(f"{path}.properties[metadata]", "must not be specified in a nested context"))
     return causes
 
 
-def _is_said(schema: Document, keyword: str) -> bool:
+def _is_keyword_set(schema: Document, keyword: str) -> bool:
     value = schema.get(keyword)
     if keyword == "additionalProperties":
         return value is not None and value is not False
@@ -178,30 +185,30 @@ def _is_said(schema: Document, keyword: str) -> bool:
     )
 
 
-def _incomplete(schema: Document, outside: Document | None, path: str, outside_path: str) -> list[Cause]:
+def _completeness_errors(schema: Document, outside: Document | None, path: str, outside_path: str) -> list[Cause]:
     """Returns errors for fields that are restricted inside allOf, anyOf, oneOf or not, but not declared outside."""
     causes: list[Cause] = []
-    for here, _, _, each in nested(schema, path):
-        causes += _unspecified(each, outside, here, outside_path)
+    for here, _, _, each in junctor_schemas(schema, path):
+        causes += _undeclared_field_errors(each, outside, here, outside_path)
     return causes
 
 
-def _unspecified(schema: Document, outside: Document | None, path: str, outside_path: str) -> list[Cause]:
+def _undeclared_field_errors(schema: Document, outside: Document | None, path: str, outside_path: str) -> list[Cause]:
     if outside is None:
         return [required(outside_path, f"because it is defined in {path}")]
-    causes = _incomplete(schema, outside, path, outside_path)
+    causes = _completeness_errors(schema, outside, path, outside_path)
     if isinstance(schema.get("items"), dict):
         items = outside.get("items")
         inner = items if isinstance(items, dict) else None
-        causes += _unspecified(schema["items"], inner, f"{path}.items", f"{outside_path}.items")
+        causes += _undeclared_field_errors(schema["items"], inner, f"{path}.items", f"{outside_path}.items")
     properties = outside.get("properties") or {}
     for name, each in (schema.get("properties") or {}).items():
         step = f"properties[{name}]"
-        causes += _unspecified(each, properties.get(name), f"{path}.{step}", f"{outside_path}.{step}")
+        causes += _undeclared_field_errors(each, properties.get(name), f"{path}.{step}", f"{outside_path}.{step}")
     return causes
 
 
-def nested(schema: Document, path: str) -> Iterator[tuple[str, str, int, Document]]:
+def junctor_schemas(schema: Document, path: str) -> Iterator[tuple[str, str, int, Document]]:
     """Yields the schemas in allOf, anyOf, oneOf and not, as (path, keyword, index, schema)."""
     for junctor in _JUNCTORS:
         for index, each in enumerate(schema.get(junctor) or ()):

@@ -1,21 +1,28 @@
 """Validates custom objects against their schema: types, bounds, patterns, enums, unique list items. Pure.
 
 As k8s.io/kube-openapi/pkg/validation in apiextensions-apiserver, with the same order and messages. Metadata is
-validated as for every object (`writes/metadata`), CEL rules by `rules`.
+validated as for every object (`writes/metadata`), CEL rules by `cel_rule_evaluation`.
 """
 
 import json
 from typing import Any
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import duplicate, invalid, not_supported, required, too_long, too_many
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    invalid,
+    not_supported,
+    required,
+    too_long,
+    too_many,
+)
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.schemas.formats import has_format, is_known
-from minik8s.control.apiserver.schemas.numbers import as_go, is_whole, number_faults
-from minik8s.control.apiserver.schemas.patterns import compiled
+from minik8s.control.apiserver.schemas.formats import has_format, is_known_format
+from minik8s.control.apiserver.schemas.number_validation import add_number_errors, as_go_number, is_whole_number
+from minik8s.control.apiserver.schemas.patterns import compile_pattern
 from minik8s.control.apiserver.schemas.structural import SchemaNode
 from minik8s.control.apiserver.schemas.validation_result import ValidationResult
-from minik8s.kit.data.tree import is_same
+from minik8s.kit.data.json_tree import is_same_json
 
 _JUNCTORS = frozenset({"allOf", "anyOf", "oneOf", "not"})
 _TYPES = {bool: "boolean", int: "integer", float: "number", str: "string", list: "array", dict: "object"}
@@ -27,7 +34,7 @@ ABSENT = object()
 def validate(value: Any, node: SchemaNode, path: str = "", old: Any = ABSENT) -> list[Cause]:
     """Returns the errors in a value. Values that are equal to those in `old` are skipped (ratcheting)."""
     verdict = ValidationResult()
-    _schema(value, node.schema, path, old, verdict)
+    _validate_value(value, node.schema, path, old, verdict)
     return verdict.causes
 
 
@@ -39,17 +46,17 @@ def validate_lists(value: Any, node: SchemaNode, path: str = "") -> list[Cause]:
     if isinstance(value, dict):
         for name, item in value.items():
             if (child := node.child(name)) is not None:
-                causes += validate_lists(item, child, _joined(path, name))
+                causes += validate_lists(item, child, _join_path(path, name))
     elif isinstance(value, list):
         if node.list_type in ("set", "map"):
-            causes += _duplicates(value, node, path)
+            causes += _duplicate_item_errors(value, node, path)
         if node.items is not None:
             for index, item in enumerate(value):
                 causes += validate_lists(item, node.items, f"{path}[{index}]")
     return causes
 
 
-def _duplicates(items: list[Any], node: SchemaNode, path: str) -> list[Cause]:
+def _duplicate_item_errors(items: list[Any], node: SchemaNode, path: str) -> list[Cause]:
     if node.list_type == "map":
         for index, item in enumerate(items):
             if not isinstance(item, dict | None):
@@ -65,57 +72,57 @@ def _duplicates(items: list[Any], node: SchemaNode, path: str) -> list[Cause]:
     return causes
 
 
-def _schema(value: Any, schema: Document, path: str, old: Any, verdict: ValidationResult) -> None:
-    if old is not ABSENT and is_same(value, old):
+def _validate_value(value: Any, schema: Document, path: str, old: Any, verdict: ValidationResult) -> None:
+    if old is not ABSENT and is_same_json(value, old):
         return
     if value is None:
-        _null(schema, path, verdict)
+        _validate_null(schema, path, verdict)
         return
     if type(value) is int:
-        value = as_go(value)
-    kinds, form = _expected(schema)
+        value = as_go_number(value)
+    kinds, form = _allowed_types_and_format(schema)
     if kinds or form:
-        _type(value, kinds, form, path, verdict)
+        _validate_type(value, kinds, form, path, verdict)
     if not _JUNCTORS.isdisjoint(schema):
-        _junctors(value, schema, path, old, verdict)
+        _validate_junctors(value, schema, path, old, verdict)
     verdict.fitted += 4  # as upstream counts: combinations, choices, the value itself
     if isinstance(value, str):
-        _string(value, schema, form, path, verdict)
+        _validate_string(value, schema, form, path, verdict)
     elif isinstance(value, int | float) and not isinstance(value, bool):
-        number_faults(value, schema, kinds[0] if len(kinds) == 1 else "", form, path, verdict)
+        add_number_errors(value, schema, kinds[0] if len(kinds) == 1 else "", form, path, verdict)
     elif isinstance(value, list):
-        _list(value, schema, path, old, verdict)
-    if (choices := schema.get("enum")) and not any(_is_choice(value, each) for each in choices):
-        _refuse_choice(value, choices, path, verdict)
+        _validate_array(value, schema, path, old, verdict)
+    if (choices := schema.get("enum")) and not any(_equals_enum_value(value, each) for each in choices):
+        _add_enum_error(value, choices, path, verdict)
     if isinstance(value, dict):
-        _object(value, schema, path, old, verdict)
+        _validate_object(value, schema, path, old, verdict)
 
 
-def _expected(schema: Document) -> tuple[tuple[str, ...], str]:
+def _allowed_types_and_format(schema: Document) -> tuple[tuple[str, ...], str]:
     """Returns the allowed types, and the format if it applies to them."""
     kinds = ("integer", "string") if schema.get("x-kubernetes-int-or-string") else _as_tuple(schema.get("type"))
     form = schema.get("format") or ""
-    return kinds, form if form and is_known(form, kinds[0] if len(kinds) == 1 else "") else ""
+    return kinds, form if form and is_known_format(form, kinds[0] if len(kinds) == 1 else "") else ""
 
 
 def _as_tuple(name: str | None) -> tuple[str, ...]:
     return (name,) if name else ()
 
 
-def _null(schema: Document, path: str, verdict: ValidationResult) -> None:
-    kinds, _ = _expected(schema)
+def _validate_null(schema: Document, path: str, verdict: ValidationResult) -> None:
+    kinds, _ = _allowed_types_and_format(schema)
     if kinds and not schema.get("nullable"):
-        _refuse_type(path, ",".join(kinds), "null", verdict)
+        _add_type_error(path, ",".join(kinds), "null", verdict)
     if choices := schema.get("enum"):
-        _refuse_choice(None, choices, path, verdict)
+        _add_enum_error(None, choices, path, verdict)
 
 
-def _type(value: Any, kinds: tuple[str, ...], form: str, path: str, verdict: ValidationResult) -> None:
+def _validate_type(value: Any, kinds: tuple[str, ...], form: str, path: str, verdict: ValidationResult) -> None:
     value_type = _TYPES[type(value)]
     is_right = (
         value_type in kinds
         or (value_type == "integer" and "number" in kinds)
-        or (value_type == "number" and "integer" in kinds and is_whole(value))
+        or (value_type == "number" and "integer" in kinds and is_whole_number(value))
     )
     is_text = value_type in ("string", "array")  # String formats are not checked for lists.
     if is_right or (form and is_text and not ("integer" in kinds or "number" in kinds)):
@@ -123,25 +130,23 @@ def _type(value: Any, kinds: tuple[str, ...], form: str, path: str, verdict: Val
         return
     verdict.fitted += 1
     if form and not is_text:
-        _refuse_type(path, form, {"integer": "int64", "number": "float64"}.get(value_type, ""), verdict)
+        _add_type_error(path, form, {"integer": "int64", "number": "float64"}.get(value_type, ""), verdict)
     else:
-        _refuse_type(path, ",".join(kinds), value_type, verdict)
+        _add_type_error(path, ",".join(kinds), value_type, verdict)
 
 
-def _refuse_type(path: str, expected: str, actual: str, verdict: ValidationResult) -> None:
-    why = f"{path} in body must be of type {expected}: {_quoted(actual)}"
-    cause = Cause(
-        "FieldValueTypeInvalid", f"Invalid value: {_quoted(actual)}: {why}", path.removeprefix(".") or "<nil>"
-    )
+def _add_type_error(path: str, expected: str, actual: str, verdict: ValidationResult) -> None:
+    why = f"{path} in body must be of type {expected}: {_quote(actual)}"
+    cause = Cause("FieldValueTypeInvalid", f"Invalid value: {_quote(actual)}: {why}", path.removeprefix(".") or "<nil>")
     verdict.add(why, cause)
 
 
-def _junctors(value: Any, schema: Document, path: str, old: Any, verdict: ValidationResult) -> None:
-    name = _quoted(path)
+def _validate_junctors(value: Any, schema: Document, path: str, old: Any, verdict: ValidationResult) -> None:
+    name = _quote(path)
 
     def tried(choice: Document) -> ValidationResult:
         result = ValidationResult()
-        _schema(value, choice, path, old, result)
+        _validate_value(value, choice, path, old, result)
         return result
 
     if choices := schema.get("anyOf"):
@@ -151,59 +156,59 @@ def _junctors(value: Any, schema: Document, path: str, old: Any, verdict: Valida
             if tries[-1].is_valid:
                 break
         if not tries[-1].is_valid:
-            verdict.add_nowhere(f"{name} must validate at least one schema (anyOf)")
-        verdict.merge(_best(tries))
+            verdict.add_without_field(f"{name} must validate at least one schema (anyOf)")
+        verdict.merge(_best_alternative(tries))
     if choices := schema.get("oneOf"):
         tries = [tried(each) for each in choices]
         valid = sum(each.is_valid for each in tries)
         if valid != 1:
             how = f"Found {valid} valid alternatives" if valid else "Found none valid"
-            verdict.add_nowhere(f"{name} must validate one and only one schema (oneOf). {how}")
+            verdict.add_without_field(f"{name} must validate one and only one schema (oneOf). {how}")
         if valid < 2:
-            verdict.merge(_best(tries))
+            verdict.merge(_best_alternative(tries))
     if choices := schema.get("allOf"):
         tries = [tried(each) for each in choices]
         for each in tries:
             verdict.merge(each)
         if not all(each.is_valid for each in tries):
             why = "" if any(each.is_valid for each in tries) else ". None validated"
-            verdict.add_nowhere(f"{name} must validate all the schemas (allOf){why}")
+            verdict.add_without_field(f"{name} must validate all the schemas (allOf){why}")
     if isinstance(schema.get("not"), dict) and tried(schema["not"]).is_valid:
-        verdict.add_nowhere(f"{name} must not validate the schema (not)")
+        verdict.add_without_field(f"{name} must not validate the schema (not)")
 
 
-def _best(tries: list[ValidationResult]) -> ValidationResult:
+def _best_alternative(tries: list[ValidationResult]) -> ValidationResult:
     """Returns the result of a valid alternative, or else of the one that fits best."""
     return next((each for each in tries if each.is_valid), None) or max(tries, key=lambda each: each.fitted)
 
 
-def _string(value: str, schema: Document, form: str, path: str, verdict: ValidationResult) -> None:
+def _validate_string(value: str, schema: Document, form: str, path: str, verdict: ValidationResult) -> None:
     verdict.fitted += 1
     if (limit := schema.get("maxLength")) is not None and len(value) > limit:
         verdict.add(f"{path} too long", too_long(path, int(limit)))
     elif (limit := schema.get("minLength")) is not None and len(value) < limit:
-        verdict.refuse(path, value, f"{path} in body should be at least {int(limit)} chars long")
-    elif (pattern := schema.get("pattern")) and not compiled(pattern).search(value):
-        verdict.refuse(path, value, f"{path} in body should match '{pattern}'")
+        verdict.add_invalid_value(path, value, f"{path} in body should be at least {int(limit)} chars long")
+    elif (pattern := schema.get("pattern")) and not compile_pattern(pattern).search(value):
+        verdict.add_invalid_value(path, value, f"{path} in body should match '{pattern}'")
     if form:
         verdict.fitted += 1
         if not has_format(value, form):
-            _refuse_type(path, form, value, verdict)
+            _add_type_error(path, form, value, verdict)
 
 
-def _list(value: list[Any], schema: Document, path: str, old: Any, verdict: ValidationResult) -> None:
+def _validate_array(value: list[Any], schema: Document, path: str, old: Any, verdict: ValidationResult) -> None:
     verdict.fitted += 2
     if isinstance(items := schema.get("items"), dict):
         before = items_by_key(old, schema) if isinstance(old, list) else {}
         for index, item in enumerate(value):
-            _schema(item, items, f"{path}[{index}]", before.get(key_of(item, schema), ABSENT), verdict)
+            _validate_value(item, items, f"{path}[{index}]", before.get(list_item_key(item, schema), ABSENT), verdict)
     if (limit := schema.get("minItems")) is not None and len(value) < limit:
-        verdict.refuse(path, len(value), f"{path} in body should have at least {int(limit)} items")
+        verdict.add_invalid_value(path, len(value), f"{path} in body should have at least {int(limit)} items")
     if (limit := schema.get("maxItems")) is not None and len(value) > limit:
         verdict.add(f"{path} too many items", too_many(path, len(value), int(limit)))
 
 
-def key_of(item: Any, schema: Document) -> str | None:
+def list_item_key(item: Any, schema: Document) -> str | None:
     """Returns the key of an item in a list of type map; None for other lists."""
     if schema.get("x-kubernetes-list-type") != "map" or not isinstance(item, dict):
         return None
@@ -212,13 +217,13 @@ def key_of(item: Any, schema: Document) -> str | None:
 
 def items_by_key(items: list[Any], schema: Document) -> dict[str | None, Any]:
     """Returns the items of a list of type map by their keys."""
-    return {key: item for item in items if (key := key_of(item, schema)) is not None}
+    return {key: item for item in items if (key := list_item_key(item, schema)) is not None}
 
 
-def _object(value: Document, schema: Document, path: str, old: Any, verdict: ValidationResult) -> None:
+def _validate_object(value: Document, schema: Document, path: str, old: Any, verdict: ValidationResult) -> None:
     verdict.fitted += 1
     if (limit := schema.get("minProperties")) is not None and len(value) < limit:
-        verdict.refuse(path, len(value), f"{path} in body should have at least {int(limit)} properties")
+        verdict.add_invalid_value(path, len(value), f"{path} in body should have at least {int(limit)} properties")
     if (limit := schema.get("maxProperties")) is not None and len(value) > limit:
         verdict.add(f"{path} too many properties", too_many(path, len(value), int(limit)))
     properties, additional = schema.get("properties") or {}, schema.get("additionalProperties")
@@ -226,18 +231,18 @@ def _object(value: Document, schema: Document, path: str, old: Any, verdict: Val
     for name, item in value.items():
         schema_of_it = properties.get(name, additional)
         if isinstance(schema_of_it, dict):
-            _schema(item, schema_of_it, _joined(path, name), before.get(name, ABSENT), verdict)
+            _validate_value(item, schema_of_it, _join_path(path, name), before.get(name, ABSENT), verdict)
     for name in schema.get("required") or ():
         if name not in value:
-            verdict.add(f"{path}.{name} is required", required(_joined(path, name)))
+            verdict.add(f"{path}.{name} is required", required(_join_path(path, name)))
 
 
-def _refuse_choice(value: Any, choices: list[Any], path: str, verdict: ValidationResult) -> None:
+def _add_enum_error(value: Any, choices: list[Any], path: str, verdict: ValidationResult) -> None:
     shown = [each if isinstance(each, str) else json.dumps(each, separators=(",", ":")) for each in choices]
     verdict.add(f"{path} should be one of {shown}", not_supported(path, value, shown))
 
 
-def _is_choice(value: Any, choice: Any) -> bool:
+def _equals_enum_value(value: Any, choice: Any) -> bool:
     """Whether a value equals an enum value as JSON: true is not 1.
 
     A number is truncated if the enum value is an integer.
@@ -247,9 +252,9 @@ def _is_choice(value: Any, choice: Any) -> bool:
     return isinstance(value, bool) == isinstance(choice, bool) and value == choice
 
 
-def _joined(path: str, name: str) -> str:
+def _join_path(path: str, name: str) -> str:
     return f"{path}.{name}" if path else name
 
 
-def _quoted(text: str) -> str:
+def _quote(text: str) -> str:
     return json.dumps(text, ensure_ascii=False)

@@ -3,7 +3,7 @@
 from typing import Any
 
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import invalid
+from minik8s.control.apiserver.bodies.validation_causes import invalid
 
 
 class ValidationResult:
@@ -29,11 +29,11 @@ class ValidationResult:
         """Adds an error. `what` identifies it, to drop duplicates."""
         self._causes.setdefault(what, cause)
 
-    def refuse(self, path: str, value: Any, why: str) -> None:
+    def add_invalid_value(self, path: str, value: Any, why: str) -> None:
         """Adds an error for an invalid value."""
         self.add(why, invalid(path, value, why))
 
-    def add_nowhere(self, why: str) -> None:
+    def add_without_field(self, why: str) -> None:
         """Adds an error of a combination (allOf, anyOf, oneOf, not), which has no field."""
         self.add(why, invalid("<nil>", "", why))
 

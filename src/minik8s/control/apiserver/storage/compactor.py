@@ -30,11 +30,11 @@ class Compactor:
         while self._interval_s:
             await sleep(self._interval_s)
             try:
-                version, revision = await self._round(version, revision)
+                version, revision = await self._compact_once(version, revision)
             except StoreError as error:
                 log.warning("compaction failed", error=str(error))
 
-    async def _round(self, version: int, revision: int) -> tuple[int, int]:
+    async def _compact_once(self, version: int, revision: int) -> tuple[int, int]:
         """Compacts up to `revision`, that of the last round, unless another API server did.
 
         Returns the version and revision for the next round.

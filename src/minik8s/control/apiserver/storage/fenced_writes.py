@@ -28,7 +28,7 @@ FENCE_KEY = ROOT + b"write_fence"
 _READS_MAX = 128  # in one transaction, as etcd allows by default
 
 
-class FencedWrites:
+class ExactlyOnceWriter:
     """Sends the write transactions of one API server. `known_revision` returns any revision that the store has had."""
 
     def __init__(
@@ -60,32 +60,34 @@ class FencedWrites:
                     raise
                 loop = asyncio.get_running_loop()
                 if backoff is None:
-                    backoff, deadline_s = self._backoff(), loop.time() + self._settle_timeout_s
+                    backoff, deadline_s = self._make_backoff(), loop.time() + self._settle_timeout_s
                 else:
-                    await sleep(backoff.next_s())
-                if revision := await self._settle(txn, since, deadline_s, error):
+                    await sleep(backoff.next_delay_s())
+                if revision := await self._resolve_unknown_outcome(txn, since, deadline_s, error):
                     return rpc.TxnResponse(succeeded=True, header={"revision": revision})
                 if loop.time() >= deadline_s:
                     raise
                 continue
             if response.succeeded:
                 return response
-            self._fence = _revision_in(response.responses.pop())
+            self._fence = _key_revision(response.responses.pop())
             if self._fence == guard.mod_revision:
                 return response
 
-    async def _settle(self, txn: rpc.TxnRequest, since: int, deadline_s: float, cause: StoreError) -> int:
+    async def _resolve_unknown_outcome(
+        self, txn: rpc.TxnRequest, since: int, deadline_s: float, cause: StoreError
+    ) -> int:
         """Returns the revision of a transaction that was sent after revision `since`; 0 if it will never have one."""
-        backoff = self._backoff()
+        backoff = self._make_backoff()
         try:
             async with asyncio.timeout_at(deadline_s):
                 while True:
                     try:
-                        return await self._find(txn, since, await self._move_fence(txn.compare[-1]))
+                        return await self._find_commit_revision(txn, since, await self._move_fence(txn.compare[-1]))
                     except StoreError as error:
                         if error.was_sent and not error.is_outcome_unknown:
                             raise
-                    await sleep(backoff.next_s())
+                    await sleep(backoff.next_delay_s())
         except (TimeoutError, StoreError):
             raise errors.timeout(f"the store did not report if the write succeeded: {cause.text}") from cause
 
@@ -95,10 +97,10 @@ class FencedWrites:
         txn.success.add(request_put={"key": FENCE_KEY, "value": b"%d" % guard.mod_revision})
         txn.failure.add(request_range={"key": FENCE_KEY})
         response = await self._store.txn(txn)
-        self._fence = fence = response.header.revision if response.succeeded else _revision_in(response.responses[0])
+        self._fence = fence = response.header.revision if response.succeeded else _key_revision(response.responses[0])
         return fence or response.header.revision
 
-    async def _find(self, txn: rpc.TxnRequest, since: int, until: int) -> int:
+    async def _find_commit_revision(self, txn: rpc.TxnRequest, since: int, until: int) -> int:
         """Returns the revision between `since` and `until` at which a transaction was executed, or 0.
 
         Deletions leave no value, so one of another client that removed the same state of the object counts as well.
@@ -107,7 +109,7 @@ class FencedWrites:
         for first in range(max(since, 1), until, _READS_MAX - 1):
             revisions = range(first, min(first + _READS_MAX, until + 1))
             reads = [{"request_range": {"key": key, "revision": each, "keys_only": True}} for each in revisions]
-            states = map(_revision_in, (await self._store.txn(rpc.TxnRequest(success=reads))).responses)
+            states = map(_key_revision, (await self._store.txn(rpc.TxnRequest(success=reads))).responses)
             for revision, (before, after) in zip(revisions[1:], pairwise(states), strict=True):
                 if before != expected or after == expected:
                     continue
@@ -118,11 +120,11 @@ class FencedWrites:
                     return revision
         return 0
 
-    def _backoff(self) -> Backoff:
+    def _make_backoff(self) -> Backoff:
         return Backoff(self._rng, first_s=0.02, max_s=0.1)
 
 
-def _revision_in(response: rpc.ResponseOp) -> int:
+def _key_revision(response: rpc.ResponseOp) -> int:
     """Returns the revision of the key that an operation has read; 0 if it does not exist."""
     kvs = response.response_range.kvs
     return kvs[0].mod_revision if kvs else 0

@@ -17,7 +17,7 @@ _SLOW_S = 0.25  # minik8s's own store usually has a new leader sooner, and then 
 _SILENT_S = 3.0  # as long as one attempt of a read may take
 
 
-class LeaderChanges:
+class StalledCallDetector:
     """Watches over the calls of one client.
 
     `abandon(stuck, better, term)` ends the calls of a channel; `better` has reported a leader in `term`.
@@ -33,12 +33,12 @@ class LeaderChanges:
         self._task: asyncio.Task[None] | None = None
 
     @contextmanager
-    def waiting_for(self, channel: Channel) -> Iterator[None]:
+    def track_call(self, channel: Channel) -> Iterator[None]:
         """Marks the time of one call."""
         loop, token = asyncio.get_running_loop(), object()
         self._calls[token] = channel, self.term, loop.time()
         if self._task is None or self._task.done():
-            self._task = loop.create_task(self._watch())
+            self._task = loop.create_task(self._monitor_calls())
         try:
             yield
         finally:
@@ -50,7 +50,7 @@ class LeaderChanges:
             self._task.cancel()
             await asyncio.wait([self._task])
 
-    async def _watch(self) -> None:
+    async def _monitor_calls(self) -> None:
         """Runs as long as there are calls."""
         loop = asyncio.get_running_loop()
         questions: dict[Channel, asyncio.Task[None]] = {}
@@ -58,25 +58,25 @@ class LeaderChanges:
         async with asyncio.TaskGroup() as tasks:
             while self._calls or not all(question.done() for question in questions.values()):
                 await asyncio.sleep(_SLOW_S / 2)
-                if not (oldest := self._oldest()) or loop.time() - oldest[2] < _SLOW_S:
+                if not (oldest := self._oldest_call()) or loop.time() - oldest[2] < _SLOW_S:
                     continue
                 for channel in self._channels():
                     if channel not in questions or questions[channel].done():
-                        questions[channel] = tasks.create_task(self._ask(channel, responded_s))
+                        questions[channel] = tasks.create_task(self._probe_member(channel, responded_s))
 
-    async def _ask(self, channel: Channel, responded_s: dict[Channel, float]) -> None:
+    async def _probe_member(self, channel: Channel, responded_s: dict[Channel, float]) -> None:
         try:
             response = await channel.call("/etcdserverpb.Maintenance/Status", b"", timeout_s=_SILENT_S)
         except RpcError:
             return
         status, now_s = rpc.StatusResponse.FromString(response), asyncio.get_running_loop().time()
         responded_s[channel] = now_s
-        if not status.leader or not (oldest := self._oldest()):
+        if not status.leader or not (oldest := self._oldest_call()):
             return
         stuck, term, started_s = oldest
         is_silent = now_s - max(started_s, responded_s.get(stuck, 0.0)) > _SILENT_S
         if 0 < term < status.raftTerm or is_silent:
             await self._abandon(stuck, channel, status.raftTerm)
 
-    def _oldest(self) -> tuple[Channel, int, float] | None:
+    def _oldest_call(self) -> tuple[Channel, int, float] | None:
         return next(iter(self._calls.values()), None)

@@ -7,7 +7,7 @@ each. They live up to a minute longer than their TTL.
 import math
 
 from minik8s.control.apiserver.resource import Resource
-from minik8s.control.apiserver.storage.registry import status_error
+from minik8s.control.apiserver.storage.registry import to_status_error
 from minik8s.control.apiserver.storage.store import Store, StoreError
 from minik8s.kit.time.clock import Clock
 from minik8s.wire.etcd import rpc_pb2 as rpc
@@ -36,7 +36,7 @@ class EventLeases:
             try:
                 response = await self._store.lease_grant(rpc.LeaseGrantRequest(TTL=ttl_s))
             except StoreError as error:
-                raise status_error(error) from error
+                raise to_status_error(error) from error
             self._lease = response.ID
             self._renew_at_s = self._clock.monotonic_s() + _SHARED_S
             self._objects = 0

@@ -23,7 +23,7 @@ class MeteredStore:
 
     async def range(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
         operation = "list" if request.range_end else "get"
-        return await self._measured(operation, request.key, self._store.range, request)
+        return await self._measure_call(operation, request.key, self._store.range, request)
 
     async def txn(self, request: rpc.TxnRequest) -> rpc.TxnResponse:
         operation, key = "get", b""
@@ -34,16 +34,18 @@ class MeteredStore:
                 operation = "create" if is_create else "update"
             else:
                 operation = "delete"
-        return await self._measured(operation, key, self._store.txn, request)
+        return await self._measure_call(operation, key, self._store.txn, request)
 
     async def compact(self, request: rpc.CompactionRequest) -> rpc.CompactionResponse:
-        return await self._measured("compact", b"", self._store.compact, request)
+        return await self._measure_call("compact", b"", self._store.compact, request)
 
     def watch(self, request: rpc.WatchCreateRequest) -> StoreWatch:
         return self._store.watch(request)
 
-    async def _measured(self, operation: str, key: bytes, call: Callable[[Any], Awaitable[Any]], request: Any) -> Any:
-        labels = (operation, _type(key))
+    async def _measure_call(
+        self, operation: str, key: bytes, call: Callable[[Any], Awaitable[Any]], request: Any
+    ) -> Any:
+        labels = (operation, _resource_of_key(key))
         started_s = self._clock.monotonic_s()
         try:
             return await call(request)
@@ -54,6 +56,6 @@ class MeteredStore:
             self._metrics.store_seconds.observe(labels, self._clock.monotonic_s() - started_s)
 
 
-def _type(key: bytes) -> str:
+def _resource_of_key(key: bytes) -> str:
     """Returns the first segment of a key below the root: the resource. There are few different ones."""
     return key[len(ROOT) :].partition(b"/")[0].decode(errors="replace") if key.startswith(ROOT) else ""

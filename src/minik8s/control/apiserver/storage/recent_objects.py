@@ -13,7 +13,7 @@ from minik8s.kit.data.bounded_cache import BoundedCache
 _WRITES_MAX = 256
 
 
-class RecentObjects:
+class RecentObjectCache:
     """The recent state of objects, as known to one API server without reading the store."""
 
     def __init__(self, cached: Callable[[bytes], StoredObject | None] = lambda key: None) -> None:
@@ -26,11 +26,11 @@ class RecentObjects:
         revision, written = self._written.get(key, (0, None))
         return cached if cached and cached.revision > revision else written
 
-    def written(self, stored: StoredObject) -> StoredObject:
+    def record_write(self, stored: StoredObject) -> StoredObject:
         """Records an object that was just written, and returns it."""
         self._written.put(stored.key, (stored.revision, stored))
         return stored
 
-    def deleted(self, key: bytes, revision: int) -> None:
+    def record_deletion(self, key: bytes, revision: int) -> None:
         """Records that an object was deleted at `revision`."""
         self._written.put(key, (revision, None))

@@ -19,7 +19,7 @@ from typing import Any, Protocol
 import msgspec
 from google.protobuf.message import Message
 
-from minik8s.control.apiserver.storage.leader_changes import LeaderChanges
+from minik8s.control.apiserver.storage.leader_changes import StalledCallDetector
 from minik8s.kit.crypto import tls
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.log import get_logger
@@ -28,7 +28,7 @@ from minik8s.kit.rpc.client_call import ClientCall
 from minik8s.kit.rpc.frames import WINDOW_MAX
 from minik8s.kit.rpc.limits import RpcLimits
 from minik8s.kit.rpc.status import CallNotProcessed, RpcError, StatusCode
-from minik8s.kit.time.shared_ticks import until_tick_s
+from minik8s.kit.time.aligned_ticks import until_tick_s
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 log = get_logger(__name__)
@@ -109,34 +109,34 @@ class InProcessStore:
         self._failure = failure
 
     async def range(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
-        with self._mapped():
+        with self._map_errors():
             return await self._store.range(request)
 
     async def txn(self, request: rpc.TxnRequest) -> rpc.TxnResponse:
-        with self._mapped():
+        with self._map_errors():
             return await self._store.txn(request)
 
     async def compact(self, request: rpc.CompactionRequest) -> rpc.CompactionResponse:
-        with self._mapped():
+        with self._map_errors():
             return await self._store.compact(request)
 
     async def lease_grant(self, request: rpc.LeaseGrantRequest) -> rpc.LeaseGrantResponse:
-        with self._mapped():
+        with self._map_errors():
             return await self._store.lease_grant(request)
 
     async def status(self) -> rpc.StatusResponse:
-        with self._mapped():
+        with self._map_errors():
             return await self._store.status()
 
     def watch(self, request: rpc.WatchCreateRequest) -> StoreWatch:
-        with self._mapped():
+        with self._map_errors():
             return self._store.watch(request)
 
     async def close(self) -> None:
         """Does nothing: the store belongs to the caller."""
 
     @contextlib.contextmanager
-    def _mapped(self) -> Iterator[None]:
+    def _map_errors(self) -> Iterator[None]:
         try:
             yield
         except self._failure as error:
@@ -160,38 +160,38 @@ class EtcdStore:
     def __init__(self, config: EtcdConfig) -> None:
         assert config.endpoints
         self._config = config
-        self._channels = list(map(self._channel, config.endpoints))
+        self._channels = list(map(self._make_channel, config.endpoints))
         self._current = 0
         self._answering: Channel | None = None
         """The endpoint that responded last."""
         self._left: list[Channel] = []
         """Connections to removed members, which may still have running requests."""
         self._following: asyncio.Task[None] | None = None
-        self._leader_changes = LeaderChanges(lambda: self._channels, self._abandon)
+        self._leader_changes = StalledCallDetector(lambda: self._channels, self._abandon_channel)
 
     async def range(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
-        response = rpc.RangeResponse.FromString(await self._read("KV/Range", request))
-        await self._note_term(response.header.raft_term)
+        response = rpc.RangeResponse.FromString(await self._call_read("KV/Range", request))
+        await self._record_raft_term(response.header.raft_term)
         return response
 
     async def txn(self, request: rpc.TxnRequest) -> rpc.TxnResponse:
-        response = rpc.TxnResponse.FromString(await self._write("KV/Txn", request))
-        await self._note_term(response.header.raft_term)
+        response = rpc.TxnResponse.FromString(await self._call_write("KV/Txn", request))
+        await self._record_raft_term(response.header.raft_term)
         return response
 
     async def compact(self, request: rpc.CompactionRequest) -> rpc.CompactionResponse:
-        return rpc.CompactionResponse.FromString(await self._write("KV/Compact", request))
+        return rpc.CompactionResponse.FromString(await self._call_write("KV/Compact", request))
 
     async def lease_grant(self, request: rpc.LeaseGrantRequest) -> rpc.LeaseGrantResponse:
         # A lease granted twice by a retry is one unused lease that expires.
-        return rpc.LeaseGrantResponse.FromString(await self._read("Lease/LeaseGrant", request))
+        return rpc.LeaseGrantResponse.FromString(await self._call_read("Lease/LeaseGrant", request))
 
     async def status(self) -> rpc.StatusResponse:
-        return rpc.StatusResponse.FromString(await self._read("Maintenance/Status", rpc.StatusRequest()))
+        return rpc.StatusResponse.FromString(await self._call_read("Maintenance/Status", rpc.StatusRequest()))
 
     def watch(self, request: rpc.WatchCreateRequest) -> StoreWatch:
         channel = self._channels[self._current]
-        return _EtcdWatch(channel, request, on_failure=lambda: self._leave(channel))
+        return _EtcdWatch(channel, request, on_failure=lambda: self._switch_endpoint(channel))
 
     async def close(self) -> None:
         if self._following:
@@ -206,37 +206,39 @@ class EtcdStore:
         """The endpoints in use, as HOST:PORT."""
         return tuple(channel.address for channel in self._channels)
 
-    def _channel(self, address: str) -> Channel:
+    def _make_channel(self, address: str) -> Channel:
         return Channel(address, _LIMITS, identity=self._config.identity)
 
-    async def _follow(self) -> None:
+    async def _follow_member_list(self) -> None:
         while True:
             await sleep(until_tick_s(asyncio.get_running_loop().time(), self._config.follow_every_s))
             with contextlib.suppress(StoreError):
-                data = await self._read("Cluster/MemberList", rpc.MemberListRequest())
+                data = await self._call_read("Cluster/MemberList", rpc.MemberListRequest())
                 response = rpc.MemberListResponse.FromString(data)
-                await self._note_term(response.header.raft_term)
-                self._go_by(endpoints_of(response.members, self._config.endpoints))
+                await self._record_raft_term(response.header.raft_term)
+                self._update_endpoints(member_endpoints(response.members, self._config.endpoints))
             if self._current and await is_healthy(self._channels[0]):
                 self._current = 0  # Prefer the first endpoint: others may be on machines that disappear without notice.
 
-    def _go_by(self, addresses: Sequence[str]) -> None:
+    def _update_endpoints(self, addresses: Sequence[str]) -> None:
         if not addresses or set(addresses) == set(self.endpoints):
             return
         current = self._channels[self._current]
         by_address = {channel.address: channel for channel in self._channels}
         self._left += [channel for address, channel in by_address.items() if address not in addresses]
-        self._channels = [by_address.get(address) or self._channel(address) for address in addresses]
+        self._channels = [by_address.get(address) or self._make_channel(address) for address in addresses]
         self._current = self._channels.index(current) if current in self._channels else 0
         log.info("store members changed", endpoints=",".join(self.endpoints))
 
-    async def _read(self, method: str, request: Message) -> bytes:
-        return await self._call(method, request, self._config.attempt_timeout_s, is_repeatable=True)
+    async def _call_read(self, method: str, request: Message) -> bytes:
+        return await self._call_with_failover(method, request, self._config.attempt_timeout_s, is_repeatable=True)
 
-    async def _write(self, method: str, request: Message) -> bytes:
-        return await self._call(method, request, self._config.request_timeout_s, is_repeatable=False)
+    async def _call_write(self, method: str, request: Message) -> bytes:
+        return await self._call_with_failover(method, request, self._config.request_timeout_s, is_repeatable=False)
 
-    async def _call(self, method: str, request: Message, attempt_timeout_s: float, *, is_repeatable: bool) -> bytes:
+    async def _call_with_failover(
+        self, method: str, request: Message, attempt_timeout_s: float, *, is_repeatable: bool
+    ) -> bytes:
         """Tries one endpoint after another.
 
         Only reads, and writes that certainly reached no member, are sent more than once.
@@ -244,54 +246,54 @@ class EtcdStore:
         path, data = f"/etcdserverpb.{method}", request.SerializeToString()
         loop = asyncio.get_running_loop()
         if self._config.follows_members and self._following is None:
-            self._following = loop.create_task(self._follow())
+            self._following = loop.create_task(self._follow_member_list())
         deadline_s = loop.time() + self._config.request_timeout_s
         timeout_s = attempt_timeout_s
         failures = 0
         while True:
             channel = self._channels[self._current]
             try:
-                with self._leader_changes.waiting_for(channel):
+                with self._leader_changes.track_call(channel):
                     response = await channel.call(path, data, timeout_s=timeout_s)
             except RpcError as error:
                 left_s = deadline_s - loop.time()
                 has_failed = error.code in _ENDPOINT_FAILED
                 if has_failed:
-                    self._leave(channel)
+                    self._switch_endpoint(channel)
                 may_repeat = isinstance(error, CallNotProcessed) or (is_repeatable and has_failed)
                 if not may_repeat or left_s <= 2 * _PAUSE_S:
                     raise _store_error(error) from error
             else:
                 if channel is not self._answering:
-                    self._answered(channel)
+                    self._log_endpoint_change(channel)
                 return response
             failures += 1
             # No pause before the next endpoint, a short one after all have failed.
             await sleep(0.0 if failures % len(self._channels) else _PAUSE_S)
             timeout_s = min(left_s, attempt_timeout_s)
 
-    def _leave(self, channel: Channel) -> None:
+    def _switch_endpoint(self, channel: Channel) -> None:
         """Switches to the next endpoint, unless another request has already done so."""
         if self._channels[self._current] is channel and len(self._channels) > 1:
             self._current = (self._current + 1) % len(self._channels)
 
-    async def _note_term(self, term: int) -> None:
+    async def _record_raft_term(self, term: int) -> None:
         """Records the term of a response. After an election, watches at other members end: one may be frozen."""
         before, self._leader_changes.term = self._leader_changes.term, term
         if 0 < before < term:
             for channel in [each for each in self._channels if each is not self._channels[self._current]]:
                 await channel.close()
 
-    async def _abandon(self, stuck: Channel, better: Channel, term: int) -> None:
+    async def _abandon_channel(self, stuck: Channel, better: Channel, term: int) -> None:
         """Ends the calls and watches of a channel, and continues at the endpoint of `better`, which may be the same."""
         if stuck in self._channels and better in self._channels:
             self._current = self._channels.index(better)
-            # A new channel, so that the failures of the old one do not make `_leave` switch again.
-            self._channels[self._channels.index(stuck)] = self._channel(stuck.address)
+            # A new channel, so that the failures of the old one do not make `_switch_endpoint` switch again.
+            self._channels[self._channels.index(stuck)] = self._make_channel(stuck.address)
         await stuck.close()
-        await self._note_term(term)
+        await self._record_raft_term(term)
 
-    def _answered(self, channel: Channel) -> None:
+    def _log_endpoint_change(self, channel: Channel) -> None:
         """Logs a change of the endpoint, only after a response: failing endpoints change several times a second."""
         if channel is self._channels[self._current]:
             if self._answering and self._answering.address != channel.address:
@@ -346,21 +348,21 @@ def _store_error(error: RpcError) -> StoreError:
     return StoreError(error.code.name, error.text, was_sent=not isinstance(error, CallNotProcessed))
 
 
-def endpoints_of(members: Iterable[rpc.Member], named: Sequence[str]) -> Sequence[str]:
+def member_endpoints(members: Iterable[rpc.Member], named: Sequence[str]) -> Sequence[str]:
     """Returns the endpoint (HOST:PORT) of each member that serves clients; learners do not.
 
     The first endpoint that the user configured is usually on the local machine. It may be a learner for a while, or be
     replaced by another member there. So members on that host come first, then other configured endpoints in their
     order.
     """
-    own = _host(named[0])
+    own = _address_host(named[0])
     urls = [member.clientURLs[0] for member in members if member.clientURLs and not member.isLearner]
     addresses = [url.partition("://")[2].rstrip("/") for url in urls]
     places = {address: place for place, address in enumerate(named)}
-    return sorted(addresses, key=lambda address: (_host(address) != own, places.get(address, len(named))))
+    return sorted(addresses, key=lambda address: (_address_host(address) != own, places.get(address, len(named))))
 
 
-def _host(address: str) -> str:
+def _address_host(address: str) -> str:
     return address.rpartition(":")[0]
 
 

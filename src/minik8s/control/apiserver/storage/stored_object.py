@@ -27,13 +27,13 @@ _encode_json = msgspec.json.Encoder().encode
 _decode_json = msgspec.json.Decoder().decode
 
 
-def key_of(resource: Resource, namespace: str, name: str) -> bytes:
+def object_key(resource: Resource, namespace: str, name: str) -> bytes:
     """Returns the key of an object in the store."""
     path = f"{namespace}/{name}" if resource.namespaced else name
     return ROOT + f"{resource.storage_prefix}/{path}".encode()
 
 
-def prefix_of(resource: Resource, namespace: str = "") -> bytes:
+def key_prefix(resource: Resource, namespace: str = "") -> bytes:
     """Returns the key prefix of a kind, or of a kind in one namespace."""
     return ROOT + f"{resource.storage_prefix}/{namespace}{'/' if namespace else ''}".encode()
 
@@ -46,11 +46,11 @@ def prefix_end(prefix: bytes) -> bytes:
 def encode(document: Document, write_id: str) -> bytes:
     """Encodes a document for the store, with `write_id` in place of the resourceVersion."""
     metadata = dict(document["metadata"]) | {"resourceVersion": write_id}
-    metadata = _first(metadata, _METADATA_FIRST)
-    return _encode_json(_first(dict(document) | {"metadata": metadata}, _ROOT_FIRST))
+    metadata = _move_keys_first(metadata, _METADATA_FIRST)
+    return _encode_json(_move_keys_first(dict(document) | {"metadata": metadata}, _ROOT_FIRST))
 
 
-def splice(value: bytes, revision: int) -> bytes:
+def insert_resource_version(value: bytes, revision: int) -> bytes:
     """Returns `value` with `revision` as its metadata.resourceVersion.
 
     Raises ValueError if it was not written by `encode`. The first occurrence is the right one: in a string before it,
@@ -60,7 +60,7 @@ def splice(value: bytes, revision: int) -> bytes:
     return b"%b%d%b" % (value[:start], revision, value[value.index(b'"', start) :])
 
 
-def _first(mapping: dict[str, Any], names: Sequence[str]) -> dict[str, Any]:
+def _move_keys_first(mapping: dict[str, Any], names: Sequence[str]) -> dict[str, Any]:
     return {name: mapping[name] for name in names if name in mapping} | mapping
 
 
@@ -77,18 +77,18 @@ class StoredObject(msgspec.Struct, frozen=True):
     @property
     def body(self) -> bytes:
         """Its JSON, with resourceVersion."""
-        return splice(self.value, self.revision)
+        return insert_resource_version(self.value, self.revision)
 
     def document(self) -> Document:
         """Returns a new decoded copy, with resourceVersion."""
         return _decode_json(self.body)
 
 
-def stored_as(kv: Any) -> StoredObject:
+def stored_from_key_value(kv: Any) -> StoredObject:
     """Returns the object for a key-value pair of the store."""
-    return stored_at(kv.key, kv.value, kv.mod_revision, kv.create_revision, kv.version)
+    return stored_from_fields(kv.key, kv.value, kv.mod_revision, kv.create_revision, kv.version)
 
 
-def stored_at(key: bytes, value: bytes, revision: int, created: int, version: int) -> StoredObject:
+def stored_from_fields(key: bytes, value: bytes, revision: int, created: int, version: int) -> StoredObject:
     """Returns the object for the fields of a key-value pair."""
     return StoredObject(key, value, revision, created, version, is_current=not value.endswith(STALE_MARK))

@@ -1,7 +1,7 @@
 """exec and attach over WebSocket channels: translates stdin, stdout, stderr, errors and terminal size to SPDY streams.
 
-Called by `gateway`. The result of the command is sent last, after all output. Only one chunk is buffered for each
-stream: if the client reads slowly, the command waits.
+Called by `kubelet_stream_proxy`. The result of the command is sent last, after all output. Only one chunk is buffered
+for each stream: if the client reads slowly, the command waits.
 """
 
 import asyncio
@@ -12,11 +12,11 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver.streams.relay import until_either
+from minik8s.control.apiserver.streams.relay import run_until_first_ends
 from minik8s.control.apiserver.streams.stream_options import StreamCallOptions
 from minik8s.control.apiserver.streams.subprotocols import CLOSE_CHANNEL, Subprotocol
 from minik8s.kit.net.bytestream import ByteStream
-from minik8s.kit.spdy.connection import Connection
+from minik8s.kit.spdy.connection import SpdyConnection
 from minik8s.kit.spdy.stream import SpdyStream
 
 STDIN, STDOUT, STDERR, ERROR, RESIZE = range(5)
@@ -25,7 +25,7 @@ RESULT_BYTES_MAX = 1024 * 1024
 _encode = msgspec.json.Encoder().encode
 
 
-def channels_of(options: StreamCallOptions) -> list[int]:
+def expected_channels(options: StreamCallOptions) -> list[int]:
     """Returns the channels for which the kubelet expects a stream. A terminal has no separate stderr."""
     is_there = {
         ERROR: True,
@@ -37,27 +37,29 @@ def channels_of(options: StreamCallOptions) -> list[int]:
     return [channel for channel in _NAMES if is_there[channel]]
 
 
-async def carry(client: ByteStream, spoken: Subprotocol, node: Connection, options: StreamCallOptions) -> None:
+async def relay_exec_streams(
+    client: ByteStream, spoken: Subprotocol, node: SpdyConnection, options: StreamCallOptions
+) -> None:
     """Relays data until the command has ended and its result was sent, or the client has disconnected."""
-    channels = channels_of(options)
+    channels = expected_channels(options)
     with contextlib.suppress(OSError):
         first = next((channel for channel in (STDOUT, STDERR) if channel in channels), ERROR)
         await client.write(spoken.pack(first, b""))  # As upstream: some clients wait for it.
         try:
-            streams = {channel: await node.open({"streamtype": _NAMES[channel]}) for channel in channels}
+            streams = {channel: await node.open_stream({"streamtype": _NAMES[channel]}) for channel in channels}
         except ConnectionError as error:
-            await break_off(client, spoken, errors.internal(str(error)))
+            await send_error_result(client, spoken, errors.internal(str(error)))
         else:
-            await until_either(_pass_input(client, spoken, streams), _pass_output(client, spoken, streams))
+            await run_until_first_ends(_relay_input(client, spoken, streams), _relay_output(client, spoken, streams))
 
 
-async def break_off(client: ByteStream, spoken: Subprotocol, why: StatusError) -> None:
+async def send_error_result(client: ByteStream, spoken: Subprotocol, why: StatusError) -> None:
     """Sends an error in place of the result of a command."""
     with contextlib.suppress(OSError):
-        await client.write(spoken.pack(ERROR, _result(spoken, _encode(why.status()))))
+        await client.write(spoken.pack(ERROR, _encode_result(spoken, _encode(why.status()))))
 
 
-async def _pass_input(client: ByteStream, spoken: Subprotocol, streams: Mapping[int, SpdyStream]) -> None:
+async def _relay_input(client: ByteStream, spoken: Subprotocol, streams: Mapping[int, SpdyStream]) -> None:
     """Relays data from the client, until it disconnects or violates the protocol.
 
     As upstream, unknown channels are ignored.
@@ -68,7 +70,7 @@ async def _pass_input(client: ByteStream, spoken: Subprotocol, streams: Mapping[
             channel, data = spoken.unpack(message)
             if channel == CLOSE_CHANNEL and spoken.version >= 5 and len(data) == 1:
                 if stream := inputs.pop(data[0], None):
-                    await stream.finish()
+                    await stream.half_close()
             elif stream := inputs.get(channel):
                 try:
                     await stream.write(data)
@@ -76,18 +78,20 @@ async def _pass_input(client: ByteStream, spoken: Subprotocol, streams: Mapping[
                     del inputs[channel]
 
 
-async def _pass_output(client: ByteStream, spoken: Subprotocol, streams: Mapping[int, SpdyStream]) -> None:
+async def _relay_output(client: ByteStream, spoken: Subprotocol, streams: Mapping[int, SpdyStream]) -> None:
     """Relays the output of the command until it ends, and then its result."""
     outputs = [channel for channel in (STDOUT, STDERR) if channel in streams]
-    await asyncio.gather(*(_pass_channel(client, spoken, channel, streams[channel]) for channel in outputs))
+    await asyncio.gather(*(_relay_channel(client, spoken, channel, streams[channel]) for channel in outputs))
     if status := await _read_result(streams[ERROR]):
         with contextlib.suppress(OSError):
-            await client.write(spoken.pack(ERROR, _result(spoken, status)))
+            await client.write(spoken.pack(ERROR, _encode_result(spoken, status)))
     else:
-        await break_off(client, spoken, errors.internal("the node disconnected before the command had a result"))
+        await send_error_result(
+            client, spoken, errors.internal("the node disconnected before the command had a result")
+        )
 
 
-async def _pass_channel(client: ByteStream, spoken: Subprotocol, channel: int, stream: SpdyStream) -> None:
+async def _relay_channel(client: ByteStream, spoken: Subprotocol, channel: int, stream: SpdyStream) -> None:
     with contextlib.suppress(OSError):  # Some nodes end a stream by a reset.
         while data := await stream.read():
             await client.write(spoken.pack(channel, data))
@@ -101,7 +105,7 @@ async def _read_result(stream: SpdyStream) -> bytes:
     return result
 
 
-def _result(spoken: Subprotocol, status: bytes) -> bytes:
+def _encode_result(spoken: Subprotocol, status: bytes) -> bytes:
     """Encodes the result: a Status document; in old protocols its message, which is empty for success."""
     if spoken.version >= 4:
         return status

@@ -5,7 +5,7 @@ from collections.abc import Coroutine
 from typing import Any
 
 
-async def until_either(*ways: Coroutine[Any, Any, object]) -> None:
+async def run_until_first_ends(*ways: Coroutine[Any, Any, object]) -> None:
     """Runs coroutines until the first one ends, and cancels the others."""
     async with asyncio.TaskGroup() as group:
         tasks = [group.create_task(way) for way in ways]

@@ -30,7 +30,7 @@ class StreamCallOptions(msgspec.Struct, frozen=True):
     tty: bool = False
     ports: Sequence[int] = ()
 
-    def document(self) -> Document:
+    def admission_document(self) -> Document:
         """Returns the options as the document that admission receives."""
         document: Document = {"kind": _KINDS[self.subresource], "apiVersion": "v1"}
         document |= {name: True for name in _KUBELET_NAMES if getattr(self, name)}
@@ -42,7 +42,7 @@ class StreamCallOptions(msgspec.Struct, frozen=True):
             document["ports"] = list(self.ports)
         return document
 
-    def for_kubelet(self) -> list[tuple[str, str]]:
+    def kubelet_query(self) -> list[tuple[str, str]]:
         """Returns the options as query parameters for the kubelet."""
         parameters = [("command", each) for each in self.command]
         parameters += [(parameter, "1") for name, parameter in _KUBELET_NAMES.items() if getattr(self, name)]
@@ -50,18 +50,18 @@ class StreamCallOptions(msgspec.Struct, frozen=True):
 
 
 def parse(subresource: str, query: MultiMapping[str]) -> StreamCallOptions:
-    """Parses the query parameters. Raises StatusError BadRequest for invalid ports."""
+    """Parses the query parameters. Raises StatusError InvalidCsr for invalid ports."""
     if subresource == "portforward":
         ports = [port for value in query.getall("ports", ()) for port in value.split(",") if port]
         if len(ports) > PORTS_MAX:
             raise errors.bad_request(f"at most {PORTS_MAX} ports can be forwarded at once")
-        return StreamCallOptions(subresource, ports=tuple(map(_port, ports)))
+        return StreamCallOptions(subresource, ports=tuple(map(_parse_port, ports)))
     command = tuple(query.getall("command", ())) if subresource == "exec" else ()
     stdin, stdout, stderr, tty = (name in query and is_true(query[name]) for name in _KUBELET_NAMES)
     return StreamCallOptions(subresource, query.get("container", ""), command, stdin, stdout, stderr, tty)
 
 
-def _port(text: str) -> int:
+def _parse_port(text: str) -> int:
     if not (text.isascii() and text.isdigit() and 0 < int(text[:6]) < 65536):
         raise errors.bad_request(f'port "{text}" must be between 1 and 65535')
     return int(text)

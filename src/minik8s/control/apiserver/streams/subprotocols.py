@@ -55,7 +55,7 @@ OF_TERMINALS = (
 )
 
 
-def upgrade_of(headers: MultiMapping[str]) -> str:
+def upgrade_protocol(headers: MultiMapping[str]) -> str:
     """Returns the protocol that a request upgrades to, in lower case: `websocket`, `spdy/3.1`; empty if there is none.
 
     `h2c` is ignored: Java's client offers it with every request, and expects a normal response.
@@ -65,13 +65,13 @@ def upgrade_of(headers: MultiMapping[str]) -> str:
     return "" if protocol == "h2c" else protocol
 
 
-def offered(headers: MultiMapping[str]) -> list[str]:
+def offered_subprotocols(headers: MultiMapping[str]) -> list[str]:
     """Returns the subprotocols that a WebSocket client offers, without the one that contains its bearer token."""
     values = [each.strip() for value in headers.getall("Sec-WebSocket-Protocol", ()) for each in value.split(",")]
     return [each for each in values if each and not is_bearer_protocol(each)]
 
 
-def choose(offers: Sequence[str], supported: Sequence[Subprotocol]) -> Subprotocol:
+def choose_subprotocol(offers: Sequence[str], supported: Sequence[Subprotocol]) -> Subprotocol:
     """Returns the first supported subprotocol. As upstream, raises StatusError Forbidden if there is none."""
     by_name = {each.name: each for each in supported}
     for name in offers or [""]:

@@ -9,20 +9,20 @@ import contextlib
 from aiohttp import WSMsgType, web
 
 from minik8s.api import errors
-from minik8s.kit.net.bytestream import notice_loss
+from minik8s.kit.net.bytestream import enable_tcp_keepalive
 
 MESSAGE_BYTES_MAX = 32 * 1024 * 1024
 _CLOSE_TIMEOUT_S = 2.0  # for the client's close message
 
 
-class ClientSocket:
+class WebSocketStream:
     """The WebSocket connection to one client.
 
     `open` completes the handshake; before that, an HTTP error can be sent.
     """
 
     def __init__(self, http: web.Request, subprotocol: str, *, is_text: bool = False) -> None:
-        """Raises StatusError BadRequest if the request is not a valid WebSocket handshake."""
+        """Raises StatusError InvalidCsr if the request is not a valid WebSocket handshake."""
         self.answer = web.WebSocketResponse(
             timeout=_CLOSE_TIMEOUT_S,
             protocols=(subprotocol,) if subprotocol else (),
@@ -40,7 +40,7 @@ class ClientSocket:
         with contextlib.suppress(ConnectionError):
             await self.answer.prepare(self._http)
         if self._http.transport:
-            notice_loss(self._http.transport)
+            enable_tcp_keepalive(self._http.transport)
 
     async def read(self) -> bytes:
         """Returns the next non-empty message; b"" if the client closed the connection or violated the protocol."""

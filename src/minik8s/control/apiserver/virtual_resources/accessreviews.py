@@ -14,7 +14,7 @@ from minik8s.api import rbac_rules as rules
 from minik8s.api.request import Response
 from minik8s.control.apiserver.authz.chain import AuthorizerChain
 from minik8s.control.apiserver.bodies import decoding
-from minik8s.control.apiserver.bodies.causes import invalid
+from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.request.authorization import Attributes, Decision
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.resource import Document
@@ -24,26 +24,26 @@ _encode = msgspec.json.Encoder().encode
 _RESOURCE = ("verb", "group", "version", "resource", "subresource", "namespace", "name")
 
 
-class AccessReviews(msgspec.Struct, frozen=True):
+class AccessReviewHandler(msgspec.Struct, frozen=True):
     """Handles create requests for the four kinds of access reviews."""
 
     authorizer: AuthorizerChain
 
-    async def oneself(self, call: WriteCall) -> Response:
-        """Handles POST selfsubjectaccessreviews. Raises StatusError BadRequest, Invalid."""
-        review, warnings = _decoded(call)
-        _check(call, review, [])
-        return await self._answer(review, call.user, warnings)
+    async def review_self_access(self, call: WriteCall) -> Response:
+        """Handles POST selfsubjectaccessreviews. Raises StatusError InvalidCsr, Invalid."""
+        review, warnings = _decode_review(call)
+        _raise_if_invalid(call, review, [])
+        return await self._authorize_review(review, call.user, warnings)
 
-    async def subject(self, call: WriteCall) -> Response:
-        """Handles POST subjectaccessreviews. Raises StatusError BadRequest, Invalid."""
-        review, warnings = _decoded(call)
-        _check(call, review, _subject_causes(review))
-        return await self._answer(review, _subject(review), warnings)
+    async def review_subject_access(self, call: WriteCall) -> Response:
+        """Handles POST subjectaccessreviews. Raises StatusError InvalidCsr, Invalid."""
+        review, warnings = _decode_review(call)
+        _raise_if_invalid(call, review, _subject_errors(review))
+        return await self._authorize_review(review, _reviewed_user(review), warnings)
 
-    async def local(self, call: WriteCall) -> Response:
-        """Handles POST localsubjectaccessreviews. Raises StatusError BadRequest, Invalid."""
-        review, warnings = _decoded(call)
+    async def review_local_access(self, call: WriteCall) -> Response:
+        """Handles POST localsubjectaccessreviews. Raises StatusError InvalidCsr, Invalid."""
+        review, warnings = _decode_review(call)
         spec, own = review["spec"], call.request.namespace
         if review.get("metadata", {}).get("namespace", own) != own:
             raise errors.bad_request(
@@ -55,19 +55,19 @@ class AccessReviews(msgspec.Struct, frozen=True):
             causes.append(invalid("spec.resourceAttributes.namespace", attributes.get("namespace", ""), why))
         if (path := spec.get("nonResourceAttributes")) is not None:
             causes.append(invalid("spec.nonResourceAttributes", path, "disallowed on this kind of request"))
-        _check(call, review, _subject_causes(review), causes)
-        return await self._answer(review, _subject(review), warnings)
+        _raise_if_invalid(call, review, _subject_errors(review), causes)
+        return await self._authorize_review(review, _reviewed_user(review), warnings)
 
-    async def rules(self, call: WriteCall) -> Response:
-        """Handles POST selfsubjectrulesreviews. Raises StatusError BadRequest."""
-        review, warnings = _decoded(call)
+    async def review_self_rules(self, call: WriteCall) -> Response:
+        """Handles POST selfsubjectrulesreviews. Raises StatusError InvalidCsr."""
+        review, warnings = _decode_review(call)
         namespace = review.get("spec", {}).get("namespace", "")
         if not namespace:
             raise errors.bad_request("no namespace on request")
         granted, problems, is_complete = await self.authorizer.rules_for(call.user, namespace)
         status: Document = {
-            "resourceRules": [rules.document(rule) for rule in granted if rule.resources],
-            "nonResourceRules": [rules.document(rule) for rule in granted if rule.urls],
+            "resourceRules": [rules.rule_to_document(rule) for rule in granted if rule.resources],
+            "nonResourceRules": [rules.rule_to_document(rule) for rule in granted if rule.urls],
             "incomplete": not is_complete,
         }
         if problems:
@@ -76,8 +76,8 @@ class AccessReviews(msgspec.Struct, frozen=True):
         response = {key: review[key] for key in ("kind", "apiVersion")} | {"metadata": {}, "spec": {}, "status": status}
         return Response(_encode(response), code=201, warnings=tuple(warnings))
 
-    async def _answer(self, review: Document, user: User, warnings: list[str]) -> Response:
-        verdict = await self.authorizer.authorize(_intent(user, review["spec"]))
+    async def _authorize_review(self, review: Document, user: User, warnings: list[str]) -> Response:
+        verdict = await self.authorizer.authorize(_authorization_attributes(user, review["spec"]))
         status: Document = {"allowed": verdict.is_allowed}
         if verdict.decision is Decision.DENY:
             status["denied"] = True
@@ -89,22 +89,24 @@ class AccessReviews(msgspec.Struct, frozen=True):
         return Response(_encode(review), code=201, warnings=tuple(warnings))
 
 
-def _decoded(call: WriteCall) -> tuple[Document, list[str]]:
-    review, warnings = decoding.decode(
+def _decode_review(call: WriteCall) -> tuple[Document, list[str]]:
+    review, warnings = decoding.decode_body(
         call.request.body, call.request.content_type, call.resource, call.field_validation
     )
     review.setdefault("spec", {})
     return review, warnings
 
 
-def _subject_causes(review: Document) -> list[errors.Cause]:
+def _subject_errors(review: Document) -> list[errors.Cause]:
     spec = review["spec"]
     if spec.get("user") or spec.get("groups"):
         return []
     return [invalid("spec.user", spec.get("user", ""), "at least one of user or group must be specified")]
 
 
-def _check(call: WriteCall, review: Document, causes: list[errors.Cause], more: Sequence[errors.Cause] = ()) -> None:
+def _raise_if_invalid(
+    call: WriteCall, review: Document, causes: list[errors.Cause], more: Sequence[errors.Cause] = ()
+) -> None:
     """Raises StatusError Invalid if there are errors; those in `more` come last."""
     spec = review["spec"]
     resource, path = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
@@ -122,23 +124,23 @@ def _check(call: WriteCall, review: Document, causes: list[errors.Cause], more: 
         raise errors.invalid("", call.resource.group, "", causes)  # As upstream, without the kind.
 
 
-def _subject(review: Document) -> User:
+def _reviewed_user(review: Document) -> User:
     spec = review["spec"]
     extra = {key.lower(): tuple(values or ()) for key, values in (spec.get("extra") or {}).items()}
     return User(spec.get("user", ""), tuple(spec.get("groups") or ()), spec.get("uid", ""), extra)
 
 
-def _intent(user: User, spec: Document) -> Attributes:
+def _authorization_attributes(user: User, spec: Document) -> Attributes:
     if path := spec.get("nonResourceAttributes"):
         return Attributes(user, path.get("verb", ""), path=path.get("path", ""))
     attributes = spec.get("resourceAttributes") or {}
     fields = {name: attributes.get(name, "") for name in _RESOURCE}
-    selectors = {"field_selector": _selector(attributes.get("fieldSelector"))}
-    selectors["label_selector"] = _selector(attributes.get("labelSelector"))
+    selectors = {"field_selector": _selector_string(attributes.get("fieldSelector"))}
+    selectors["label_selector"] = _selector_string(attributes.get("labelSelector"))
     return Attributes(user, **fields, **selectors)
 
 
-def _selector(selector: dict[str, Any] | None) -> str:
+def _selector_string(selector: dict[str, Any] | None) -> str:
     """Returns a selector as in a URL.
 
     Requirements that cannot be expressed there are omitted, which selects more objects.

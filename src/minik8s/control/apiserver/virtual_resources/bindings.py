@@ -5,32 +5,32 @@ from msgspec.structs import replace
 
 from minik8s.api import errors
 from minik8s.api.request import Response
-from minik8s.control.apiserver.request.call import WriteCall
+from minik8s.control.apiserver.request.write_call import WriteCall
 from minik8s.control.apiserver.resources.pod import PODS
-from minik8s.control.apiserver.writes.pipeline import Pipeline
+from minik8s.control.apiserver.writes.pipeline import WritePipeline
 
 
-class _Meta(msgspec.Struct):
+class _BindingMetadata(msgspec.Struct):
     """The metadata of a Binding, of which only the name of the pod is read."""
 
     name: str = ""
 
 
-class _Named(msgspec.Struct):
+class _NameOnlyBinding(msgspec.Struct):
     """A Binding, of which only the name of the pod is read."""
 
-    metadata: _Meta = msgspec.field(default_factory=_Meta)
+    metadata: _BindingMetadata = msgspec.field(default_factory=_BindingMetadata)
 
 
-class Bindings(msgspec.Struct, frozen=True):
+class BindingHandler(msgspec.Struct, frozen=True):
     """Handles create requests for Bindings: binds a pod to a node."""
 
-    pipeline: Pipeline
+    pipeline: WritePipeline
 
-    async def answer(self, call: WriteCall) -> Response:
-        """Binds the pod. Raises StatusError BadRequest, NotFound, Conflict."""
+    async def bind_pod(self, call: WriteCall) -> Response:
+        """Binds the pod. Raises StatusError InvalidCsr, NotFound, Conflict."""
         try:
-            name = msgspec.json.decode(call.request.body, type=_Named).metadata.name
+            name = msgspec.json.decode(call.request.body, type=_NameOnlyBinding).metadata.name
         except msgspec.DecodeError as error:
             raise errors.bad_request(f"the object provided is unrecognized: {error}") from None
         if not name:

@@ -1,4 +1,4 @@
-"""Handles reads of ComponentStatuses: the health of the store, the scheduler and the controller manager.
+"""Handles reads of ComponentStatusHandler: the health of the store, the scheduler and the controller manager.
 
 The store is checked by a request. The scheduler and controllers may run on any machine, so their health is judged by
 the Lease that the leader renews. (Upstream checks health ports on its own machine.) The renewal time is compared with
@@ -13,7 +13,7 @@ import msgspec
 from minik8s.api import errors
 from minik8s.api.request import Response
 from minik8s.control.apiserver.request.admission import AdmissionReader
-from minik8s.control.apiserver.request.call import WriteCall
+from minik8s.control.apiserver.request.write_call import WriteCall
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.storage.store import Store, StoreError
 from minik8s.kit.time.clock import Clock
@@ -22,39 +22,41 @@ _LEASES = {"controller-manager": "kube-controller-manager", "scheduler": "kube-s
 _CLOCKS_DIFFER_S = 1.0
 
 
-class ComponentStatuses(msgspec.Struct, frozen=True):
-    """Handles get and list requests for ComponentStatuses."""
+class ComponentStatusHandler(msgspec.Struct, frozen=True):
+    """Handles get and list requests for ComponentStatusHandler."""
 
     store: Store
     reader: AdmissionReader
     clock: Clock
 
-    async def answer(self, call: WriteCall) -> Response:
+    async def get_or_list(self, call: WriteCall) -> Response:
         """Returns the list, or one ComponentStatus. Raises StatusError NotFound."""
-        statuses = [_status(name, await self._fault_of_holder(lease)) for name, lease in _LEASES.items()]
-        statuses.append(_status("etcd-0", await self._fault_of_store()))
+        statuses = [_component_status(name, await self._lease_holder_error(lease)) for name, lease in _LEASES.items()]
+        statuses.append(_component_status("etcd-0", await self._store_health_error()))
         if call.request.verb == "list":
             if call.request.has_bare_items:
                 statuses = [{name: each[name] for name in ("metadata", "conditions")} for each in statuses]
-            return _answer({"kind": "ComponentStatusList", "apiVersion": "v1", "metadata": {}, "items": statuses})
+            return _json_response(
+                {"kind": "ComponentStatusList", "apiVersion": "v1", "metadata": {}, "items": statuses}
+            )
         for each in statuses:
             if each["metadata"]["name"] == call.request.name:
-                return _answer(each)
+                return _json_response(each)
         raise errors.not_found(call.resource.plural, "", call.request.name)
 
-    async def _fault_of_store(self) -> str:
+    async def _store_health_error(self) -> str:
         try:
             await self.store.status()
         except StoreError as error:
             return str(error)
         return ""
 
-    async def _fault_of_holder(self, name: str) -> str:
+    async def _lease_holder_error(self, name: str) -> str:
         lease = await self.reader.cached("leases", "kube-system", name)
-        return fault_of_lease(name, lease, self.clock.now_s())
+        return lease_health_error(name, lease, self.clock.now_s())
 
 
-def fault_of_lease(name: str, lease: Document | None, now_s: float) -> str:
+def lease_health_error(name: str, lease: Document | None, now_s: float) -> str:
     """Returns why the component with this Lease seems unhealthy; empty if it is healthy."""
     spec: dict[str, Any] = (lease or {}).get("spec", {})
     if not spec.get("holderIdentity") or not spec.get("renewTime"):
@@ -65,7 +67,7 @@ def fault_of_lease(name: str, lease: Document | None, now_s: float) -> str:
     return ""
 
 
-def _status(name: str, error: str) -> Document:
+def _component_status(name: str, error: str) -> Document:
     condition = {"type": "Healthy", "status": "False", "error": error} if error else _HEALTHY
     return {
         "kind": "ComponentStatus",
@@ -75,7 +77,7 @@ def _status(name: str, error: str) -> Document:
     }
 
 
-def _answer(document: Document) -> Response:
+def _json_response(document: Document) -> Response:
     return Response(msgspec.json.encode(document))
 
 

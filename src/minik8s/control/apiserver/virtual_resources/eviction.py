@@ -24,15 +24,15 @@ from minik8s.api.syntax.selectors import label_selector_matches
 from minik8s.control.apiserver.admission.node_restriction import check_eviction
 from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.request.admission import AdmissionReader
-from minik8s.control.apiserver.request.call import WriteCall
 from minik8s.control.apiserver.request.delete_options import DeleteOptions, Preconditions
+from minik8s.control.apiserver.request.write_call import WriteCall
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.poddisruptionbudget import PODDISRUPTIONBUDGETS
-from minik8s.control.apiserver.storage.registry import Registry, Superseded
-from minik8s.control.apiserver.storage.stored_object import StoredObject, key_of
+from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead, Registry
+from minik8s.control.apiserver.storage.stored_object import StoredObject, object_key
 from minik8s.control.apiserver.writes import deletion
-from minik8s.control.apiserver.writes.admission_pipeline import WriteChecks
-from minik8s.control.apiserver.writes.pipeline import Pipeline, success
+from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
+from minik8s.control.apiserver.writes.pipeline import WritePipeline, success_status
 from minik8s.kit.time.clock import Clock, timestamp
 
 _ATTEMPTS = 20  # if the budget or pod keeps changing; as upstream
@@ -41,7 +41,7 @@ _DISRUPTED_MAX = 2000  # evicted pods that still exist
 _REFUSAL = "Cannot evict pod as it would violate the pod's disruption budget."
 
 
-class _Meta(msgspec.Struct):
+class _EvictionMetadata(msgspec.Struct):
     """The metadata of an Eviction: the name and namespace of the pod."""
 
     name: str = ""
@@ -53,15 +53,21 @@ class Eviction(msgspec.Struct):
 
     kind: str = "Eviction"
     apiVersion: str = ""
-    metadata: _Meta = msgspec.field(default_factory=_Meta)
+    metadata: _EvictionMetadata = msgspec.field(default_factory=_EvictionMetadata)
     deleteOptions: DeleteOptions | None = None
 
 
-class Evictions:
+class EvictionHandler:
     """Handles evictions: deletes a pod if its PodDisruptionBudget allows it."""
 
     def __init__(
-        self, pipeline: Pipeline, gate: WriteChecks, registry: Registry, reader: AdmissionReader, *, clock: Clock
+        self,
+        pipeline: WritePipeline,
+        gate: AdmissionPipeline,
+        registry: Registry,
+        reader: AdmissionReader,
+        *,
+        clock: Clock,
     ) -> None:
         self._pipeline = pipeline
         self._gate = gate
@@ -69,39 +75,39 @@ class Evictions:
         self._reader = reader
         self._clock = clock
 
-    async def answer(self, call: WriteCall) -> Response:
-        """Evicts a pod. Raises StatusError TooManyRequests, NotFound, Conflict, BadRequest."""
-        eviction = _parse(call.request)
-        options = _dry_run(call, eviction.deleteOptions or DeleteOptions())
+    async def evict_pod(self, call: WriteCall) -> Response:
+        """Evicts a pod. Raises StatusError TooManyRequests, NotFound, Conflict, InvalidCsr."""
+        eviction = _parse_eviction(call.request)
+        options = _merge_dry_run(call, eviction.deleteOptions or DeleteOptions())
         if options.dryRun:
             call = replace(call, request=replace(call.request, query={**call.request.query, "dryRun": "All"}))
-        warnings = await self._gate.admit_other(
-            call, decoding.parse(call.request.body, call.request.content_type, "Eviction")
+        warnings = await self._gate.admit_without_validation(
+            call, decoding.parse_body_unchecked(call.request.body, call.request.content_type, "Eviction")
         )
         is_guarded = bool(options.preconditions and options.preconditions.resourceVersion)
         for _ in range(_ATTEMPTS):
-            pod = await self._pod(call)
+            pod = await self._get_pod(call)
             check_eviction(call.user, pod.document())
-            guard = await self._clearance(call, pod, is_guarded=is_guarded)
+            guard = await self._approve_eviction(call, pod, is_guarded=is_guarded)
             deletion.check_preconditions(call.resource, pod.document(), options)
             try:
-                await self._delete(call, pod, options, guard)
+                await self._delete_pod(call, pod, options, guard)
             except StatusError as error:
                 if error.reason != "Conflict" or is_guarded or not guard:
                     raise
                 # The pod may have become ready meanwhile; then the budget applies.
                 await sleep(_PAUSE_S)
                 continue
-            return Response(msgspec.json.encode(success(code=201)), code=201, warnings=tuple(warnings))
-        raise _too_many("", "", retry_after_s=10)
+            return Response(msgspec.json.encode(success_status(code=201)), code=201, warnings=tuple(warnings))
+        raise _too_many_requests_error("", "", retry_after_s=10)
 
-    async def _pod(self, call: WriteCall) -> StoredObject:
-        stored = await self._registry.get(key_of(call.resource, call.request.namespace, call.request.name))
+    async def _get_pod(self, call: WriteCall) -> StoredObject:
+        stored = await self._registry.get(object_key(call.resource, call.request.namespace, call.request.name))
         if stored is None:
-            raise call.not_found()
+            raise call.not_found_error()
         return stored
 
-    async def _clearance(self, call: WriteCall, stored: StoredObject, *, is_guarded: bool) -> str:
+    async def _approve_eviction(self, call: WriteCall, stored: StoredObject, *, is_guarded: bool) -> str:
         """Returns the resourceVersion at which the pod may be deleted; "" for any.
 
         Raises StatusError if it may not be.
@@ -127,29 +133,29 @@ class Evictions:
 
     async def _check_budget(self, call: WriteCall, pod: Document, name: str, here: str) -> str:
         """Does the same for a pod with a PodDisruptionBudget."""
-        key = key_of(PODDISRUPTIONBUDGETS, call.request.namespace, name)
+        key = object_key(PODDISRUPTIONBUDGETS, call.request.namespace, name)
         for _ in range(_ATTEMPTS):
             stored = await self._registry.get(key)
             if stored is None:
                 return ""
             budget = stored.document()
-            if not _is_ready(pod) and _lets_unready_go(budget):
+            if not _is_pod_ready(pod) and _lets_unready_go(budget):
                 return here
-            spent = spend(budget, call.request.name, timestamp(self._clock))
+            spent = decrement_budget(budget, call.request.name, timestamp(self._clock))
             if call.is_dry_run:
                 return ""
             try:
                 await self._registry.update(stored, spent)
                 return ""
-            except Superseded:
+            except ObjectChangedSinceRead:
                 await sleep(_PAUSE_S)
         raise errors.timeout(f'couldn\'t update PodDisruptionBudget "{name}" due to conflicts', retry_after_s=10)
 
-    async def _delete(self, call: WriteCall, stored: StoredObject, options: DeleteOptions, guard: str) -> None:
+    async def _delete_pod(self, call: WriteCall, stored: StoredObject, options: DeleteOptions, guard: str) -> None:
         preconditions = options.preconditions or Preconditions()
         revision = preconditions.resourceVersion or guard  # at which the pod must be
         if not call.is_dry_run and "deletionTimestamp" not in stored.document()["metadata"]:
-            stored = await self._mark(call, stored, is_guarded=bool(revision))
+            stored = await self._mark_disruption_target(call, stored, is_guarded=bool(revision))
             revision = revision and str(stored.revision)
         if revision:
             preconditions = Preconditions(preconditions.uid, revision)
@@ -157,23 +163,23 @@ class Evictions:
         request = replace(call.request, verb="delete", subresource="", body=body, query={})
         await self._pipeline.delete(replace(call, request=request), is_admitted=True)
 
-    async def _mark(self, call: WriteCall, stored: StoredObject, *, is_guarded: bool) -> StoredObject:
+    async def _mark_disruption_target(self, call: WriteCall, stored: StoredObject, *, is_guarded: bool) -> StoredObject:
         """Adds the condition DisruptionTarget to the pod, and returns it.
 
         Raises StatusError NotFound, or Conflict if the pod was replaced. `is_guarded`: also if it has changed.
         """
         while True:
             try:
-                return await self._registry.update(stored, self._marked(stored.document()))
-            except Superseded as superseded:
+                return await self._registry.update(stored, self._with_disruption_target(stored.document()))
+            except ObjectChangedSinceRead as superseded:
                 current = superseded.current
                 if current is None:
-                    raise call.not_found() from None
+                    raise call.not_found_error() from None
                 if is_guarded or current.created != stored.created:
                     raise errors.conflict(call.resource.plural, call.resource.group, call.request.name) from None
                 stored = current
 
-    def _marked(self, pod: Document) -> Document:
+    def _with_disruption_target(self, pod: Document) -> Document:
         """Returns the pod with the condition DisruptionTarget."""
         condition = {
             "type": "DisruptionTarget",
@@ -188,12 +194,14 @@ class Evictions:
         return pod
 
 
-def spend(budget: Document, pod_name: str, now: str) -> Document:
+def decrement_budget(budget: Document, pod_name: str, now: str) -> Document:
     """Returns the budget after the eviction of one pod. Pure. Raises StatusError TooManyRequests, Forbidden."""
     name, status = budget["metadata"]["name"], budget.get("status", {})
     allowed = status.get("disruptionsAllowed", 0)
     if status.get("observedGeneration", 0) < budget["metadata"].get("generation", 0):
-        raise _too_many(name, f"The disruption budget {name} is still being processed by the server.", retry_after_s=10)
+        raise _too_many_requests_error(
+            name, f"The disruption budget {name} is still being processed by the server.", retry_after_s=10
+        )
     if allowed < 0:
         raise errors.forbidden("poddisruptionbudget", "policy", name, "pdb disruptions allowed is negative")
     if len(status.get("disruptedPods", {})) > _DISRUPTED_MAX:
@@ -207,7 +215,7 @@ def spend(budget: Document, pod_name: str, now: str) -> Document:
         else:
             desired, healthy = status.get("desiredHealthy", 0), status.get("currentHealthy", 0)
             why = f"needs {desired} healthy pods and has {healthy} currently"
-        raise _too_many(name, f"The disruption budget {name} {why}")
+        raise _too_many_requests_error(name, f"The disruption budget {name} {why}")
     new = copy.deepcopy(budget)
     status = new["status"]
     status["disruptionsAllowed"] = allowed - 1
@@ -219,7 +227,7 @@ def spend(budget: Document, pod_name: str, now: str) -> Document:
     return new
 
 
-def _is_ready(pod: Document) -> bool:
+def _is_pod_ready(pod: Document) -> bool:
     conditions = pod.get("status", {}).get("conditions", ())
     return any(each["type"] == "Ready" and each["status"] == "True" for each in conditions)
 
@@ -232,14 +240,16 @@ def _lets_unready_go(budget: Document) -> bool:
     return status.get("currentHealthy", 0) >= status.get("desiredHealthy", 0) > 0
 
 
-def _too_many(name: str, why: str, *, retry_after_s: int = 0) -> StatusError:
+def _too_many_requests_error(name: str, why: str, *, retry_after_s: int = 0) -> StatusError:
     causes = [Cause("DisruptionBudget", why)] if why else []
     return StatusError("TooManyRequests", _REFUSAL, causes=causes, retry_after_s=retry_after_s)
 
 
-def _parse(request: Request) -> Eviction:
+def _parse_eviction(request: Request) -> Eviction:
     try:
-        eviction = msgspec.convert(decoding.parse(request.body, request.content_type, "Eviction"), Eviction)
+        eviction = msgspec.convert(
+            decoding.parse_body_unchecked(request.body, request.content_type, "Eviction"), Eviction
+        )
     except msgspec.ValidationError as error:
         raise errors.bad_request(f"the object provided is unrecognized (must be of type Eviction): {error}") from None
     if eviction.kind != "Eviction" or eviction.apiVersion not in ("", "policy/v1", "policy/v1beta1"):
@@ -253,8 +263,8 @@ def _parse(request: Request) -> Eviction:
     return eviction
 
 
-def _dry_run(call: WriteCall, options: DeleteOptions) -> DeleteOptions:
-    """Returns the options with the dry run setting of the request. Raises StatusError BadRequest if they differ."""
+def _merge_dry_run(call: WriteCall, options: DeleteOptions) -> DeleteOptions:
+    """Returns the options with the dry run setting of the request. Raises StatusError InvalidCsr if they differ."""
     dry_run: list[Any] = ["All"] if call.is_dry_run else []
     if options.dryRun and dry_run and options.dryRun != dry_run:
         raise errors.bad_request(f"Non-matching dry-run options in request and content: {dry_run} and {options.dryRun}")

@@ -13,10 +13,14 @@ import msgspec
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Response
-from minik8s.control.apiserver.admission.node_restriction import check_token
-from minik8s.control.apiserver.authn.service_account_tokens import AccountConfig, Objects, bound_claims
+from minik8s.control.apiserver.admission.node_restriction import check_token_request
+from minik8s.control.apiserver.authn.service_account_tokens import (
+    ObjectGetter,
+    ServiceAccountTokenConfig,
+    bound_token_claims,
+)
 from minik8s.control.apiserver.bodies import decoding
-from minik8s.control.apiserver.bodies.causes import invalid
+from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.tokenrequest import TOKENREQUESTS
 from minik8s.control.apiserver.writes.pipeline import WriteCall
@@ -33,43 +37,45 @@ _encode = msgspec.json.Encoder().encode
 _Bound = dict[str, Mapping[str, str]]
 
 
-class TokenRequests(msgspec.Struct, frozen=True):
-    """Handles TokenRequests: issues tokens for ServiceAccounts."""
+class TokenRequestHandler(msgspec.Struct, frozen=True):
+    """Handles TokenRequestHandler: issues tokens for ServiceAccounts."""
 
-    config: AccountConfig
-    objects: Objects
+    config: ServiceAccountTokenConfig
+    objects: ObjectGetter
     clock: Clock
     rng: random.Random
 
     async def create(self, call: WriteCall) -> Response:
-        """Issues a token. Raises StatusError BadRequest, NotFound, Conflict, Invalid."""
+        """Issues a token. Raises StatusError InvalidCsr, NotFound, Conflict, Invalid."""
         if self.config.signing_key is None:
             why = "tokens are not issued: the apiserver runs without --service-account-signing-key-file"
             raise StatusError("ServiceUnavailable", why)
         request = call.request
-        token_request, warnings = decoding.decode(
+        token_request, warnings = decoding.decode_body(
             request.body, request.content_type, TOKENREQUESTS, call.field_validation
         )
         spec: dict[str, Any] = token_request.get("spec") or {}
         expiration_s = spec.get("expirationSeconds", _DEFAULT_S)
-        if error := _fault(expiration_s):
+        if error := _expiration_error(expiration_s):
             field = "spec.expirationSeconds"
             raise errors.invalid("TokenRequest", TOKENREQUESTS.group, "", [invalid(field, expiration_s, error)])
         reference = spec.get("boundObjectRef")
         requested = spec.get("audiences") or ()
-        await check_token(call.user, request.namespace, request.name, reference, self.objects, audiences=requested)
+        await check_token_request(
+            call.user, request.namespace, request.name, reference, self.objects, audiences=requested
+        )
         account = await self.objects.get("serviceaccounts", request.namespace, request.name)
         if account is None:
-            raise call.not_found()
+            raise call.not_found_error()
         if self.config.expiration_s_max and expiration_s > self.config.expiration_s_max:
             warnings.append(
                 f"requested expiration of {expiration_s} seconds shortened to {self.config.expiration_s_max} seconds"
             )
             expiration_s = self.config.expiration_s_max
-        bound = await self._bound(account, reference)
+        bound = await self._bound_objects(account, reference)
         audiences = spec.get("audiences") or list(self.config.api_audiences)
         now_s = self.clock.now_s()
-        claims = bound_claims(
+        claims = bound_token_claims(
             self.config,
             account,
             audiences=audiences,
@@ -81,10 +87,12 @@ class TokenRequests(msgspec.Struct, frozen=True):
         token = "" if call.is_dry_run else self.config.signing_key.sign(claims)
         request.annotations["authentication.kubernetes.io/issued-credential-id"] = f"JTI={claims['jti']}"
         return Response(
-            _encode(self._answer(account, spec, audiences, claims, token)), code=201, warnings=tuple(warnings)
+            _encode(self._response_document(account, spec, audiences, claims, token)),
+            code=201,
+            warnings=tuple(warnings),
         )
 
-    def _answer(
+    def _response_document(
         self, account: Document, spec: Document, audiences: list[str], claims: Mapping[str, Any], token: str
     ) -> Document:
         meta = account["metadata"]
@@ -105,7 +113,7 @@ class TokenRequests(msgspec.Struct, frozen=True):
             },
         }
 
-    async def _bound(self, account: Document, reference: Document | None) -> _Bound:
+    async def _bound_objects(self, account: Document, reference: Document | None) -> _Bound:
         """Returns the objects that the token is bound to (pod, secret or node; for a pod, also its node)."""
         if not reference:
             return {}
@@ -138,7 +146,7 @@ class TokenRequests(msgspec.Struct, frozen=True):
         return bound
 
 
-def _fault(expiration_s: int) -> str:
+def _expiration_error(expiration_s: int) -> str:
     if expiration_s < _MIN_S:
         return "may not specify a duration less than 10 minutes"
     return "may not specify a duration larger than 2^32 seconds" if expiration_s > _MAX_S else ""

@@ -17,9 +17,9 @@ import msgspec
 from yarl import URL
 
 from minik8s.control.apiserver.webhooks.webhook_credentials import NOBODY, Credential
-from minik8s.kit.crypto.tls import machine_trust
+from minik8s.kit.crypto.tls import system_trust_context
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
-from minik8s.kit.net.http_client import open_session, post, proxy_url, read_whole
+from minik8s.kit.net.http_client import open_session, post, proxy_url, read_whole_body
 
 _ANSWER_BYTES_MAX = 1024 * 1024
 _ATTEMPTS = 5
@@ -52,11 +52,11 @@ class KubeconfigWebhook:
         self._rng = rng
         self._session: aiohttp.ClientSession | None = None
 
-    async def ask(self, question: bytes) -> Any:
+    async def post_review(self, question: bytes) -> Any:
         """Posts a review and returns the decoded response. Raises WebhookUnavailable."""
         return await self._post_with_retries(question, msgspec.json.decode)
 
-    async def notify(self, document: bytes) -> None:
+    async def post_document(self, document: bytes) -> None:
         """Posts a document, and ignores the body of the response. Raises WebhookUnavailable."""
         await self._post_with_retries(document, bytes)
 
@@ -82,9 +82,13 @@ class KubeconfigWebhook:
         if self._session is None:
             self._session = open_session()
         headers = {"Content-Type": "application/json", "Accept": "application/json"}
-        if authorization := f"Bearer {self._config.token}" if self._config.token else self._config.credential.header():
+        if (
+            authorization := f"Bearer {self._config.token}"
+            if self._config.token
+            else self._config.credential.authorization_header()
+        ):
             headers["Authorization"] = authorization
-        tls = self._config.tls or machine_trust()
+        tls = self._config.tls or system_trust_context()
         url = self._config.url
         try:
             async with (
@@ -99,7 +103,7 @@ class KubeconfigWebhook:
                     proxy=proxy_url(self._config.proxy),
                 ) as response,
             ):
-                body = await read_whole(response, _ANSWER_BYTES_MAX)
+                body = await read_whole_body(response, _ANSWER_BYTES_MAX)
                 if not 200 <= response.status < 300:
                     raise WebhookUnavailable(f'Post "{url}": the webhook returned status {response.status}')
                 return decode(body)

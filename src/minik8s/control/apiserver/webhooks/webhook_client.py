@@ -23,9 +23,9 @@ from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.clusterips import in_primary_family
 from minik8s.control.apiserver.webhooks.webhook_credentials import Credential, credential_for
 from minik8s.kit.crypto.pem import use_in_memory_certificate
-from minik8s.kit.crypto.tls import trusting
-from minik8s.kit.net.connection_errors import message_of
-from minik8s.kit.net.http_client import BodyTooLarge, open_session, post, proxy_for, read_whole
+from minik8s.kit.crypto.tls import context_trusting_ca
+from minik8s.kit.net.connection_errors import go_error_message
+from minik8s.kit.net.http_client import BodyTooLarge, open_session, post, proxy_for, read_whole_body
 from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
 
 ANSWER_BYTES_MAX = 3 * 1024 * 1024
@@ -42,7 +42,7 @@ class PodsNotRunning(WebhookFailed):
     """The Service's pods run no programs (`up --engine fake`), so the webhook can never respond."""
 
 
-class _Unreachable(WebhookFailed):
+class _ServiceUnreachable(WebhookFailed):
     """A Service is missing, or has no endpoints."""
 
 
@@ -80,18 +80,18 @@ class WebhookClient:
         self, config: Document, body: bytes, *, timeout_s: float, credentials: Mapping[str, Credential] = NO_CREDENTIALS
     ) -> bytes:
         """Posts `body` to the webhook of a WebhookClientConfig and returns the response. Raises WebhookFailed."""
-        url = url_of(config).update_query(timeout=f"{timeout_s:g}s")
+        url = webhook_url(config).update_query(timeout=f"{timeout_s:g}s")
         # As upstream, errors always have the port of a Service.
         shown = f"https://{url.host}:{url.port}{url.raw_path_qs}" if config.get("service") else str(url)
         try:
             async with asyncio.timeout(timeout_s), self._slots:
                 return await self._post(config, url, body, credentials)
-        except _Unreachable as error:
+        except _ServiceUnreachable as error:
             raise WebhookFailed(f'Post "{shown}": {error}') from None
         except TimeoutError:
             raise WebhookFailed(f'Post "{shown}": context deadline exceeded') from None
         except (aiohttp.ClientError, OSError, ValueError) as error:
-            raise WebhookFailed(f'Post "{shown}": {message_of(error)}') from None
+            raise WebhookFailed(f'Post "{shown}": {go_error_message(error)}') from None
 
     async def close(self) -> None:
         """Closes the connections."""
@@ -103,11 +103,11 @@ class WebhookClient:
         if self._session is None:
             self._session = open_session(aiohttp.TCPConnector(limit=CALLS_MAX))
         own = credential_for(credentials, url.host or "", url.port or 443)
-        context = _context(config.get("caBundle") or "", own.pem)
+        context = _build_tls_context(config.get("caBundle") or "", own.pem)
         target, name = url, None
         proxy = None if config.get("service") else proxy_for(self._proxies, url)
         if service := config.get("service"):
-            host, port = await endpoint_of(
+            host, port = await resolve_service_endpoint(
                 self._looks, service, self._rng.choice, has_running_pods=self._has_running_pods
             )
             target, name = url.with_host(host).with_port(port), str(url.host)
@@ -116,13 +116,13 @@ class WebhookClient:
             "Accept": "application/json",
             "User-Agent": "kube-apiserver-admission",
         }
-        if authorization := own.header():
+        if authorization := own.authorization_header():
             headers["Authorization"] = authorization
         if name:
             headers["Host"] = name if url.port == 443 else f"{name}:{url.port}"
         options = {"data": body, "headers": headers, "ssl": context, "server_hostname": name, "proxy": proxy}
         async with post(self._session, target, allow_redirects=False, **options) as response:
-            content = await bounded(response)
+            content = await read_bounded_body(response)
             if response.status == 404:
                 raise WebhookFailed("the server could not find the requested resource")
             if not 200 <= response.status < 300:
@@ -131,7 +131,7 @@ class WebhookClient:
             return content
 
 
-async def endpoint_of(
+async def resolve_service_endpoint(
     looks: ServiceReader,
     reference: Document,
     choose: Callable[[list[tuple[str, int]]], tuple[str, int]],
@@ -142,7 +142,7 @@ async def endpoint_of(
     namespace, name, number = reference["namespace"], reference["name"], reference.get("port", 443)
     service = await looks.cached("services", namespace, name)
     if service is None:
-        raise _Unreachable(f'service "{name}" not found')
+        raise _ServiceUnreachable(f'service "{name}" not found')
     spec = service.get("spec", {})
     if spec.get("type") == "ExternalName":
         return spec["externalName"], number
@@ -150,7 +150,7 @@ async def endpoint_of(
         raise PodsNotRunning(f'the pods of service "{namespace}/{name}" run no containers')
     port = next((each for each in spec.get("ports", ()) if each["port"] == number), None)
     if port is None:
-        raise _Unreachable(f'no service port {number} found for service "{name}"')
+        raise _ServiceUnreachable(f'no service port {number} found for service "{name}"')
     endpoints = []
     for piece in await looks.list("endpointslices", namespace):
         if piece["metadata"].get("labels", {}).get(_SERVICE_LABEL) != name:
@@ -159,57 +159,57 @@ async def endpoint_of(
         ready = [each for each in piece.get("endpoints", ()) if each.get("conditions", {}).get("ready", True)]
         endpoints += [(address, at) for each in ready for address in each["addresses"] for at in ports if at]
     if not endpoints:
-        raise _Unreachable(f'no endpoints available for service "{name}"')
+        raise _ServiceUnreachable(f'no endpoints available for service "{name}"')
     return choose(in_primary_family(endpoints, service))
 
 
-def url_of(config: Document) -> URL:
+def webhook_url(config: Document) -> URL:
     """Returns the URL of a webhook, as error messages show it. Raises WebhookFailed."""
     service = config.get("service")
     try:
         if not service:
             url = URL(config.get("url") or "")
-            return url.with_path(_clean(url.raw_path), encoded=True)
+            return url.with_path(_normalize_path(url.raw_path), encoded=True)
         path = service.get("path") or "/"
         path, _, query = path.partition("?")
         host = f"{service['name']}.{service['namespace']}.svc"
         return URL.build(
-            scheme="https", host=host, port=service.get("port", 443), path=_clean(path), query_string=query
+            scheme="https", host=host, port=service.get("port", 443), path=_normalize_path(path), query_string=query
         )
     except (ValueError, KeyError) as error:
         raise WebhookFailed(f"invalid clientConfig: {error}") from None
 
 
-def _clean(path: str) -> str:
+def _normalize_path(path: str) -> str:
     """Normalizes a path as Go's clients do: no repeated slashes, and none at the end."""
     return posixpath.normpath("/" + path.lstrip("/"))
 
 
-def trust(ca_bundle: str) -> ssl.SSLContext:
+def tls_context_for_bundle(ca_bundle: str) -> ssl.SSLContext:
     """Returns a TLS context that trusts a base64-encoded PEM bundle, or without one the CAs of this machine.
 
     Raises WebhookFailed if the bundle is invalid.
     """
     if not ca_bundle:
-        return trusting()
+        return context_trusting_ca()
     try:
-        return trusting(cadata=base64.b64decode(ca_bundle, validate=True).decode("ascii"))
+        return context_trusting_ca(cadata=base64.b64decode(ca_bundle, validate=True).decode("ascii"))
     except (binascii.Error, UnicodeDecodeError, ssl.SSLError, ValueError):
         why = "unable to load root certificates: unable to parse bytes as PEM block"
         raise WebhookFailed(why) from None
 
 
 @lru_cache(maxsize=64)
-def _context(ca_bundle: str, pem: bytes) -> ssl.SSLContext:
-    context = trust(ca_bundle)
+def _build_tls_context(ca_bundle: str, pem: bytes) -> ssl.SSLContext:
+    context = tls_context_for_bundle(ca_bundle)
     if pem:
         use_in_memory_certificate(context, pem)
     return context
 
 
-async def bounded(answer: aiohttp.ClientResponse) -> bytes:
+async def read_bounded_body(answer: aiohttp.ClientResponse) -> bytes:
     """Reads the response body. Raises WebhookFailed if it is too large."""
     try:
-        return await read_whole(answer, ANSWER_BYTES_MAX)
+        return await read_whole_body(answer, ANSWER_BYTES_MAX)
     except BodyTooLarge as error:
         raise WebhookFailed(str(error)) from None

@@ -17,7 +17,7 @@ class Credential(msgspec.Struct, frozen=True):
     pem: bytes = b""  # a certificate and its key
     token_file: str = ""
 
-    def header(self) -> str:
+    def authorization_header(self) -> str:
         """Returns the Authorization header. A token file is read each time, because tokens in files are renewed."""
         with contextlib.suppress(OSError, ValueError):
             if self.token_file and (token := Path(self.token_file).read_text().strip()):
@@ -30,11 +30,11 @@ NOBODY = Credential()
 
 def credential_for(credentials: Mapping[str, Credential], host: str, port: int) -> Credential:
     """Returns the credentials with the most specific name that matches the server."""
-    names = [*_names(f"{host}:{port}"), *(_names(host) if port == 443 else ()), "*"]
+    names = [*_host_name_patterns(f"{host}:{port}"), *(_host_name_patterns(host) if port == 443 else ()), "*"]
     return next((credentials[name] for name in names if name in credentials), NOBODY)
 
 
-def _names(place: str) -> Iterator[str]:
+def _host_name_patterns(place: str) -> Iterator[str]:
     yield place
     while "." in place:
         place = place.partition(".")[2]

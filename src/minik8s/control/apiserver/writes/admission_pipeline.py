@@ -14,16 +14,16 @@ from minik8s.api.validation_causes import stop_when_full
 from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.admission.chain import AdmissionChain
 from minik8s.control.apiserver.admission.resource_quota import ResourceQuota
-from minik8s.control.apiserver.bodies.background_processing import offload
-from minik8s.control.apiserver.bodies.canonical import canonicalize
+from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
+from minik8s.control.apiserver.bodies.normalization import canonicalize
 from minik8s.control.apiserver.fields import managed_fields
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionReader
-from minik8s.control.apiserver.request.call import WriteCall
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
+from minik8s.control.apiserver.request.write_call import WriteCall
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.storage.registry import Rewrite
+from minik8s.control.apiserver.storage.registry import RelatedObjectWrite
 from minik8s.control.apiserver.writes import metadata
-from minik8s.kit.data.tree import copied
+from minik8s.kit.data.json_tree import deep_copy
 
 _SPOILT = (
     ".metadata.managedFields was in an invalid state after admission; this could be caused by an outdated mutating "
@@ -45,34 +45,38 @@ SPEC_ALONE = frozenset(
 """Kinds whose validation depends only on the spec."""
 
 
-def is_judged(resource: Resource, document: Document, old: Document | None) -> bool:
+def can_skip_validation(resource: Resource, document: Document, old: Document | None) -> bool:
     """Whether validation can be skipped, because only the status has changed."""
     return old is not None and resource.kind in SPEC_ALONE and document.get("spec") == old.get("spec")
 
 
-def _settle(resource: Resource, document: Document) -> Sequence[str]:
+def _complete_after_admission(resource: Resource, document: Document) -> Sequence[str]:
     """Completes a new object after admission. Returns warnings for the client."""
     resource.prepare_create(document)  # Again: the QoS class depends on the changed spec.
     return resource.settle(document)
 
 
-def _judge(call: WriteCall, document: Document, old: Document | None, view: SubresourceView) -> list[Cause]:
+def _validate_document(call: WriteCall, document: Document, old: Document | None, view: SubresourceView) -> list[Cause]:
     """Returns the errors in a document; for a custom object, only those in its metadata."""
-    causes = stop_when_full(partial(metadata.faults, call.resource, document, old))
-    if not call.resource.custom and (problems := stop_when_full(partial(_faults, call, document, old, view))):
+    causes = stop_when_full(partial(metadata.metadata_errors, call.resource, document, old))
+    if not call.resource.custom and (
+        problems := stop_when_full(partial(_builtin_kind_errors, call, document, old, view))
+    ):
         if old:
-            respelled = _respelled(old, call.resource)
-            problems = stop_when_full(partial(_faults, call, document, respelled, view))
+            respelled = _normalize_stored_object(old, call.resource)
+            problems = stop_when_full(partial(_builtin_kind_errors, call, document, respelled, view))
         causes += problems
     return causes
 
 
-def _faults(call: WriteCall, document: Document, old: Document | None, view: SubresourceView) -> list[Cause]:
+def _builtin_kind_errors(
+    call: WriteCall, document: Document, old: Document | None, view: SubresourceView
+) -> list[Cause]:
     """Returns the errors that the validation of a built-in kind finds."""
     if old is not None and call.resource.validate_status and call.request.subresource == "status":
         return call.resource.validate_status(document, old)
-    spoken = call.spoken  # Some versions are stricter than the stored one.
-    causes = [] if is_judged(call.resource, document, old) else spoken.validate(document)
+    spoken = call.requested_resource  # Some versions are stricter than the stored one.
+    causes = [] if can_skip_validation(call.resource, document, old) else spoken.validate(document)
     if old is None:
         return causes + spoken.validate_create(document)
     if call.request.subresource == "binding":  # A binding may change immutable fields.
@@ -80,19 +84,21 @@ def _faults(call: WriteCall, document: Document, old: Document | None, view: Sub
     return causes + (view.validate_update or spoken.validate_update)(document, old)
 
 
-def _respelled(old: Document, resource: Resource) -> Document:
+def _normalize_stored_object(old: Document, resource: Resource) -> Document:
     """Returns an object as it would be stored by this release.
 
     The first release stored empty values (`nodeSelector: {}`), and had fewer defaults. When a write corrects this, that
     must not count as a change of an immutable field: otherwise such a pod could never lose a finalizer.
     """
-    document = copied(old)
+    document = deep_copy(old)
     canonicalize(document, resource.model, is_complete=True)
     resource.default(document)
     return document
 
 
-def _warn(call: WriteCall, document: Document, old: Document | None, attributes: AdmissionAttributes) -> None:
+def _collect_warnings(
+    call: WriteCall, document: Document, old: Document | None, attributes: AdmissionAttributes
+) -> None:
     """Collects the warnings for an accepted object."""
     if not call.request.subresource:
         attributes.warnings.add(call.resource.warn(document, old))
@@ -100,7 +106,7 @@ def _warn(call: WriteCall, document: Document, old: Document | None, attributes:
         attributes.warnings.add(call.resource.warn_status(document, old))
 
 
-class WriteChecks:
+class AdmissionPipeline:
     """Runs admission plugins, validation and quota checks for the writes of one API server."""
 
     def __init__(self, chain: AdmissionChain, reader: AdmissionReader, *, quota: ResourceQuota | None = None) -> None:
@@ -123,57 +129,67 @@ class WriteChecks:
         Returns the attributes, with warnings. Raises StatusError Forbidden, Invalid, … `warnings` are sent to the
         client, even if the write fails. `size_bytes` is the approximate size of the document.
         """
-        attributes = self._attributes(call, document["metadata"].get("name", ""), old, view, size_bytes)
+        attributes = self._admission_attributes(call, document["metadata"].get("name", ""), old, view, size_bytes)
         attributes.warnings.add(warnings)
         owned = document["metadata"].get("managedFields")
-        with attributes.telling():
+        with attributes.attach_warnings_to_errors():
             await self._chain.mutate(document, attributes)
             if document["metadata"].get("managedFields") != owned:
-                self._keep_owned(document, owned, attributes)
-            metadata.drop_empty(document)
+                self._restore_managed_fields(document, owned, attributes)
+            metadata.drop_empty_fields(document)
             resource = call.resource
             if old is None:
-                attributes.warnings.add(await offload(resource, size_bytes, partial(_settle, resource, document)))
-            causes = await offload(resource, size_bytes, partial(_judge, call, document, old, view))
+                attributes.warnings.add(
+                    await run_in_thread_if_large(
+                        resource, size_bytes, partial(_complete_after_admission, resource, document)
+                    )
+                )
+            causes = await run_in_thread_if_large(
+                resource, size_bytes, partial(_validate_document, call, document, old, view)
+            )
             if resource.custom:
                 causes += await resource.custom.validate(document, old, causes)
             if causes:
                 raise errors.invalid(resource.kind, resource.group, document["metadata"].get("name", ""), causes)
-            await offload(resource, size_bytes, partial(_warn, call, document, old, attributes))
+            await run_in_thread_if_large(
+                resource, size_bytes, partial(_collect_warnings, call, document, old, attributes)
+            )
             await self._chain.validate(document, attributes)
         return attributes
 
-    def _keep_owned(self, document: Document, owned: Any, attributes: AdmissionAttributes) -> None:
+    def _restore_managed_fields(self, document: Document, owned: Any, attributes: AdmissionAttributes) -> None:
         """Restores managedFields that an admission plugin removed."""
-        if managed_fields.read(document["metadata"].get("managedFields")) is None:
+        if managed_fields.parse_entries(document["metadata"].get("managedFields")) is None:
             document["metadata"].pop("managedFields", None)
             if owned:
                 document["metadata"]["managedFields"] = owned
             attributes.warn(_SPOILT)
 
-    def charge(
+    def charge_quota(
         self, document: Document, admitted: AdmissionAttributes
-    ) -> contextlib.AbstractAsyncContextManager[Sequence[Rewrite]]:
+    ) -> contextlib.AbstractAsyncContextManager[Sequence[RelatedObjectWrite]]:
         """A context in which the write is charged to resource quotas.
 
         Raises StatusError Forbidden if a quota is exceeded.
         """
-        return contextlib.nullcontext(()) if self._quota is None else self._quota.charge(document, admitted)
+        return contextlib.nullcontext(()) if self._quota is None else self._quota.reserve_quota(document, admitted)
 
-    async def admit_other(self, call: WriteCall, document: Document, old: Document | None = None) -> list[str]:
+    async def admit_without_validation(
+        self, call: WriteCall, document: Document, old: Document | None = None
+    ) -> list[str]:
         """Runs admission without validation. Returns warnings for the client. Raises StatusError Forbidden, …
 
         For requests without an object to validate: evictions, connections to pods, and deletions, whose document is
         empty.
         """
-        view = version_conversion.shown_as(call.spoken, OBJECT)
-        attributes = self._attributes(call, call.request.name, old, view)
-        with attributes.telling():
+        view = version_conversion.view_in_version(call.requested_resource, OBJECT)
+        attributes = self._admission_attributes(call, call.request.name, old, view)
+        with attributes.attach_warnings_to_errors():
             await self._chain.mutate(document, attributes)
             await self._chain.validate(document, attributes)
         return list(attributes.warnings)
 
-    def _attributes(
+    def _admission_attributes(
         self, call: WriteCall, name: str, old: Document | None, view: SubresourceView, size_bytes: int = 0
     ) -> AdmissionAttributes:
         request = call.request

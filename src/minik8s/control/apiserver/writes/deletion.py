@@ -14,7 +14,7 @@ import msgspec
 from minik8s.api import errors
 from minik8s.control.apiserver.request.delete_options import FOREGROUND, ORPHAN, POLICIES, DeleteOptions
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.kit.data.tree import copied
+from minik8s.kit.data.json_tree import deep_copy
 
 # Kinds that orphan their dependents by default, because they are older than the garbage collector.
 _ORPHANING = frozenset(("Job", "ReplicationController"))
@@ -32,7 +32,7 @@ class DeletionDecision(msgspec.Struct, frozen=True):
     is_changed: bool = False
 
 
-def warnings_of(resource: Resource, options: DeleteOptions) -> list[str]:
+def delete_option_warnings(resource: Resource, options: DeleteOptions) -> list[str]:
     """Returns warnings about options that the client may not have intended."""
     is_silent = options.propagationPolicy is None and options.orphanDependents is None
     return [_JOB_WARNING] if resource.kind == "Job" and is_silent else []
@@ -62,36 +62,36 @@ def check_preconditions(resource: Resource, document: Document, options: DeleteO
         raise errors.conflict(resource.kind, resource.group, metadata["name"], why)
 
 
-def delete(resource: Resource, document: Document, options: DeleteOptions, now_s: float) -> DeletionDecision:
+def decide_deletion(resource: Resource, document: Document, options: DeleteOptions, now_s: float) -> DeletionDecision:
     """Returns the effect of a delete request on an object."""
     if "deletionTimestamp" not in document["metadata"]:
-        document = copied(document)
+        document = deep_copy(document)
         resource.prepare_delete(document)
     metadata = document["metadata"]
-    grace_s = _grace_s(resource, document, options)
-    finalizers = _finalizers_after(resource.kind, metadata.get("finalizers") or [], options)
+    grace_s = _grace_period_s(resource, document, options)
+    finalizers = _finalizers_for_policy(resource.kind, metadata.get("finalizers") or [], options)
     is_deleting = "deletionTimestamp" in metadata
     if not finalizers and not _spec_finalizers(resource, document):
         if grace_s == 0:
-            return DeletionDecision(_last_state(resource, document, now_s), is_gone=True)
+            return DeletionDecision(_final_object_state(resource, document, now_s), is_gone=True)
         if is_deleting and grace_s >= metadata.get("deletionGracePeriodSeconds", 0):
             return DeletionDecision(document)
-    marked = copied(document)
+    marked = deep_copy(document)
     marked["metadata"]["finalizers"] = finalizers
     if not finalizers:
         del marked["metadata"]["finalizers"]
     if not is_deleting:
-        _mark(marked, now_s, grace_s)
+        _mark_for_deletion(marked, now_s, grace_s)
         if resource.kind == "Namespace":
             del marked["metadata"]["deletionGracePeriodSeconds"]  # As upstream: namespaces have no grace period.
     elif grace_s < metadata.get("deletionGracePeriodSeconds", 0):
-        _hasten(marked["metadata"], grace_s)
+        _shorten_grace_period(marked["metadata"], grace_s)
     if resource.kind == "Namespace":
         marked.setdefault("status", {})["phase"] = "Terminating"
     return DeletionDecision(marked, is_changed=not is_deleting or marked != document)
 
 
-def is_finished(resource: Resource, document: Document) -> bool:
+def is_ready_for_removal(resource: Resource, document: Document) -> bool:
     """Whether an object that is being deleted has no finalizers or grace period left, so that this write removes it."""
     metadata = document["metadata"]
     return (
@@ -102,37 +102,37 @@ def is_finished(resource: Resource, document: Document) -> bool:
     )
 
 
-def _last_state(resource: Resource, document: Document, now_s: float) -> Document:
+def _final_object_state(resource: Resource, document: Document, now_s: float) -> Document:
     """Returns the object for the response if it is removed at once.
 
     As upstream, a pod has a deletionTimestamp even then.
     """
     if resource.kind != "Pod":
         return document
-    gone = copied(document)
+    gone = deep_copy(document)
     if "deletionTimestamp" not in gone["metadata"]:
-        _mark(gone, now_s, 0)
+        _mark_for_deletion(gone, now_s, 0)
     else:
-        _hasten(gone["metadata"], 0)
+        _shorten_grace_period(gone["metadata"], 0)
     return gone
 
 
-def _mark(document: Document, now_s: float, grace_s: int) -> None:
+def _mark_for_deletion(document: Document, now_s: float, grace_s: int) -> None:
     metadata = document["metadata"]
-    metadata["deletionTimestamp"] = _timestamp(now_s + grace_s)
+    metadata["deletionTimestamp"] = _format_timestamp(now_s + grace_s)
     metadata["deletionGracePeriodSeconds"] = grace_s
     if "generation" in metadata:
         metadata["generation"] += 1
 
 
-def _hasten(metadata: Document, grace_s: int) -> None:
+def _shorten_grace_period(metadata: Document, grace_s: int) -> None:
     """Shortens the grace period of an object that is being deleted. It can never be extended."""
-    marked_s = _seconds(metadata["deletionTimestamp"]) - metadata.get("deletionGracePeriodSeconds", 0)
-    metadata["deletionTimestamp"] = _timestamp(marked_s + grace_s)
+    marked_s = _parse_timestamp_s(metadata["deletionTimestamp"]) - metadata.get("deletionGracePeriodSeconds", 0)
+    metadata["deletionTimestamp"] = _format_timestamp(marked_s + grace_s)
     metadata["deletionGracePeriodSeconds"] = grace_s
 
 
-def _grace_s(resource: Resource, document: Document, options: DeleteOptions) -> int:
+def _grace_period_s(resource: Resource, document: Document, options: DeleteOptions) -> int:
     """Returns the grace period: 0 except for pods that may be running."""
     if resource.kind != "Pod":
         return 0
@@ -144,7 +144,7 @@ def _grace_s(resource: Resource, document: Document, options: DeleteOptions) -> 
     return 1 if grace_s < 0 else grace_s  # as upstream: a negative grace is the shortest one
 
 
-def _finalizers_after(kind: str, finalizers: list[str], options: DeleteOptions) -> list[str]:
+def _finalizers_for_policy(kind: str, finalizers: list[str], options: DeleteOptions) -> list[str]:
     """Returns the finalizers of the object after applying the propagation policy."""
     if options.orphanDependents is not None:
         policy = "Orphan" if options.orphanDependents else "Background"
@@ -163,9 +163,9 @@ def _spec_finalizers(resource: Resource, document: Document) -> list[str]:
     return document.get("spec", {}).get("finalizers") or [] if resource.kind == "Namespace" else []
 
 
-def _timestamp(at_s: float) -> str:
+def _format_timestamp(at_s: float) -> str:
     return datetime.fromtimestamp(at_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def _seconds(text: Any) -> float:
+def _parse_timestamp_s(text: Any) -> float:
     return datetime.fromisoformat(text).timestamp()

@@ -8,14 +8,14 @@ from collections.abc import Awaitable, Callable
 from typing import Generic, TypeVar
 
 from minik8s.api.errors import StatusError
-from minik8s.api.fault_injection.request_filter import UNCHANGED, add_revision
+from minik8s.api.fault_injection.request_filter import UNCHANGED, annotate_revision
 from minik8s.api.request import Response
 from minik8s.control.apiserver import version_conversion
-from minik8s.control.apiserver.request.call import WriteCall
+from minik8s.control.apiserver.request.write_call import WriteCall
 from minik8s.control.apiserver.resource import Resource
-from minik8s.control.apiserver.storage.registry import GuardFailed, Registry, Superseded
-from minik8s.control.apiserver.storage.stored_object import StoredObject, key_of
-from minik8s.control.apiserver.writes.ip_address_records import keys_of
+from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead, Registry, RelatedObjectChanged
+from minik8s.control.apiserver.storage.stored_object import StoredObject, object_key
+from minik8s.control.apiserver.writes.ip_address_records import record_keys_to_delete
 from minik8s.control.apiserver.writes.write_queue import QueuedWriter, WriteQueues
 
 T = TypeVar("T")
@@ -28,53 +28,55 @@ class GuaranteedUpdate:
         self._registry = registry
         self._turns = WriteQueues()
 
-    def at(self, resource: Resource) -> Registry | version_conversion.CustomRegistry:
+    def registry_for_resource(self, resource: Resource) -> Registry | version_conversion.VersionConvertingRegistry:
         """Returns the registry for objects of a kind, which converts custom objects to the version of `resource`."""
         return version_conversion.registry_for(self._registry, resource)
 
-    async def repeat(self, call: WriteCall, attempt: Callable[[StoredObject], Awaitable[Response]]) -> Response:
+    async def retry_on_conflict(
+        self, call: WriteCall, attempt: Callable[[StoredObject], Awaitable[Response]]
+    ) -> Response:
         """Runs `attempt` until it does not conflict, and returns its response.
 
         Raises StatusError NotFound, or what it raises. Only the timeout of the request limits the number of attempts.
         """
         if call.is_dry_run:  # A dry run does not conflict with other writers.
-            return await self._repeat(call, attempt, None)
-        async with self._turns.of(_key(call)) as turn:
-            return await self._repeat(call, attempt, turn)
+            return await self._run_attempts(call, attempt, None)
+        async with self._turns.writer_for_key(_object_key(call)) as turn:
+            return await self._run_attempts(call, attempt, turn)
 
-    async def _repeat(
+    async def _run_attempts(
         self, call: WriteCall, attempt: Callable[[StoredObject], Awaitable[Response]], turn: QueuedWriter | None
     ) -> Response:
-        registry, key = self.at(call.resource), _key(call)
-        stored = _there(call, await (registry.recent(key) if turn else registry.get(key)))
+        registry, key = self.registry_for_resource(call.resource), _object_key(call)
+        stored = _require_object(call, await (registry.get_recent(key) if turn else registry.get(key)))
         is_newest = turn is None  # whether the object was read from the store during this request
         while True:
             try:
                 return await attempt(stored)
-            except Superseded as superseded:
-                stored = _there(call, superseded.current)
-            except GuardFailed:
+            except ObjectChangedSinceRead as superseded:
+                stored = _require_object(call, superseded.current)
+            except RelatedObjectChanged:
                 pass
             except StatusError as error:
                 if error.code >= 500 or is_newest:
                     raise  # The write may have succeeded, so only the client can decide to retry.
-                newest = _there(call, await registry.get(key))
+                newest = _require_object(call, await registry.get(key))
                 if newest.revision == stored.revision:
                     raise
                 stored = newest
             is_newest = True
             if turn and turn.is_over:
-                await turn.begin()
-                stored = _there(call, await registry.get(key))
+                await turn.wait_for_turn()
+                stored = _require_object(call, await registry.get(key))
 
-    async def unchanged(self, call: WriteCall, stored: StoredObject) -> Response:
+    async def confirm_unchanged(self, call: WriteCall, stored: StoredObject) -> Response:
         """Returns the object for a write that changes nothing, after checking that it is the newest.
 
         Raises Superseded.
         """
-        newest = await self.at(call.resource).get(_key(call))
+        newest = await self.registry_for_resource(call.resource).get(_object_key(call))
         if newest is None or newest.revision != stored.revision:
-            raise Superseded(newest)
+            raise ObjectChangedSinceRead(newest)
         call.request.annotations[UNCHANGED] = "true"
         return Response(stored.body, stored.revision)
 
@@ -83,12 +85,14 @@ class GuaranteedUpdate:
         resource = call.resource
         claims = resource.claims(stored.document())
         names = [claim.name for claim in claims]
-        revision = await self.at(resource).delete(stored, release=names, also_delete=keys_of(claims))
-        add_revision(call.request.annotations, revision)
+        revision = await self.registry_for_resource(resource).delete(
+            stored, release=names, also_delete=record_keys_to_delete(claims)
+        )
+        annotate_revision(call.request.annotations, revision)
         return revision
 
 
-class FreshCopies(Generic[T]):
+class DocumentCopyPerAttempt(Generic[T]):
     """Creates a separate copy of a document for each attempt at a write. The first one is created in advance."""
 
     def __init__(self, make: Callable[[], T]) -> None:
@@ -102,12 +106,12 @@ class FreshCopies(Generic[T]):
         return self._make() if copy is None else copy
 
 
-def _key(call: WriteCall) -> bytes:
-    return key_of(call.resource, call.request.namespace, call.request.name)
+def _object_key(call: WriteCall) -> bytes:
+    return object_key(call.resource, call.request.namespace, call.request.name)
 
 
-def _there(call: WriteCall, stored: StoredObject | None) -> StoredObject:
+def _require_object(call: WriteCall, stored: StoredObject | None) -> StoredObject:
     """Returns the object. Raises StatusError NotFound if there is none."""
     if stored is None:
-        raise call.not_found() from None
+        raise call.not_found_error() from None
     return stored

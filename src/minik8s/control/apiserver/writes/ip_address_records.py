@@ -7,24 +7,26 @@ these objects are unique, so no value can be recorded twice. Called by `pipeline
 import random
 from collections.abc import Iterable
 
-from minik8s.control.apiserver.resource import UniqueValue
-from minik8s.control.apiserver.storage.registry import Rewrite
-from minik8s.control.apiserver.storage.stored_object import key_of
+from minik8s.control.apiserver.resource import ClusterUniqueValue
+from minik8s.control.apiserver.storage.registry import RelatedObjectWrite
+from minik8s.control.apiserver.storage.stored_object import object_key
 from minik8s.control.apiserver.writes import metadata
-from minik8s.kit.data.tree import copied
+from minik8s.kit.data.json_tree import deep_copy
 
 
-def records_of(claims: Iterable[UniqueValue], *, now: str, rng: random.Random) -> list[Rewrite]:
+def records_to_create(
+    claims: Iterable[ClusterUniqueValue], *, now: str, rng: random.Random
+) -> list[RelatedObjectWrite]:
     """Returns the objects to create for new unique values."""
     rewrites = []
     for claim in claims:
         if claim.record:
-            resource, document = claim.record[0], copied(claim.record[1])
-            metadata.stamp(resource, document, now=now, rng=rng)
-            rewrites.append(Rewrite(key_of(resource, "", document["metadata"]["name"]), 0, document))
+            resource, document = claim.record[0], deep_copy(claim.record[1])
+            metadata.set_creation_metadata(resource, document, now=now, rng=rng)
+            rewrites.append(RelatedObjectWrite(object_key(resource, "", document["metadata"]["name"]), 0, document))
     return rewrites
 
 
-def keys_of(claims: Iterable[UniqueValue]) -> list[bytes]:
+def record_keys_to_delete(claims: Iterable[ClusterUniqueValue]) -> list[bytes]:
     """Returns the keys of the objects to delete for unique values that are freed."""
-    return [key_of(claim.record[0], "", claim.record[1]["metadata"]["name"]) for claim in claims if claim.record]
+    return [object_key(claim.record[0], "", claim.record[1]["metadata"]["name"]) for claim in claims if claim.record]

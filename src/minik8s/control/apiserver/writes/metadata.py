@@ -8,12 +8,12 @@ import random
 
 from minik8s.api import errors
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import invalid, repeated
+from minik8s.control.apiserver.bodies.validation_causes import duplicate_indices, invalid
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.objectmeta import validate_metadata
-from minik8s.control.apiserver.storage.stored_object import key_of
+from minik8s.control.apiserver.storage.stored_object import object_key
 from minik8s.kit.data import ids
-from minik8s.kit.data.tree import is_same
+from minik8s.kit.data.json_tree import is_same_json
 
 # Kinds whose generation upstream leaves unset.
 _WITHOUT_GENERATION = frozenset(
@@ -59,10 +59,10 @@ _COLLECTIONS = ("labels", "annotations", "finalizers", "ownerReferences")
 _SERVER_OWNED = ("uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "generation")
 
 
-def place(resource: Resource, document: Document, *, namespace: str, name: str) -> None:
+def check_name_and_namespace(resource: Resource, document: Document, *, namespace: str, name: str) -> None:
     """Checks that name and namespace match the URL.
 
-    Raises StatusError BadRequest; only the namespace may be missing.
+    Raises StatusError InvalidCsr; only the namespace may be missing.
     """
     metadata = document["metadata"]
     if name and metadata.get("name") != name:
@@ -71,7 +71,7 @@ def place(resource: Resource, document: Document, *, namespace: str, name: str) 
             why = f"the name of the object ({name} based on URL) was undeterminable: name must be provided"
             raise errors.bad_request(why)
         raise errors.bad_request(f"the name of the object ({sent_name}) does not match the name on the URL ({name})")
-    if revision_of(document) == 0:  # "0" means none.
+    if parse_resource_version(document) == 0:  # "0" means none.
         metadata.pop("resourceVersion", None)
     if not resource.namespaced:
         metadata.pop("namespace", None)
@@ -81,13 +81,13 @@ def place(resource: Resource, document: Document, *, namespace: str, name: str) 
         )
 
 
-def revision_of(document: Document) -> int | None:
+def parse_resource_version(document: Document) -> int | None:
     """Returns the resourceVersion in a document, 0 if there is none; None if it is not a number."""
     text = document["metadata"].get("resourceVersion") or "0"
     return int(text) if text.isascii() and text.isdecimal() else None
 
 
-def stamp(resource: Resource, document: Document, *, now: str, rng: random.Random) -> None:
+def set_creation_metadata(resource: Resource, document: Document, *, now: str, rng: random.Random) -> None:
     """Sets the metadata of a new object: uid, creationTimestamp, and a generated name if requested."""
     metadata = document["metadata"]
     for name in (*_SERVER_OWNED, "resourceVersion", "selfLink"):
@@ -100,7 +100,7 @@ def stamp(resource: Resource, document: Document, *, now: str, rng: random.Rando
         metadata["generation"] = 1
 
 
-def carry_over(resource: Resource, new: Document, old: Document, *, is_patch: bool = False) -> None:
+def keep_immutable_metadata(resource: Resource, new: Document, old: Document, *, is_patch: bool = False) -> None:
     """Keeps the metadata that clients cannot change. Raises StatusError Conflict if the resourceVersion is outdated.
 
     A replacement with another uid is a conflict; a patch that changes the uid is invalid.
@@ -108,8 +108,8 @@ def carry_over(resource: Resource, new: Document, old: Document, *, is_patch: bo
     new_metadata, kept = new["metadata"], old["metadata"]
     if new_metadata.get("uid") and new_metadata["uid"] != kept["uid"]:
         if is_patch:
-            raise _changed(resource, kept["name"], "uid", new_metadata["uid"])
-        key = key_of(resource, kept.get("namespace", ""), kept["name"]).decode()
+            raise _immutable_field_error(resource, kept["name"], "uid", new_metadata["uid"])
+        key = object_key(resource, kept.get("namespace", ""), kept["name"]).decode()
         why = (
             f"StorageError: invalid object, Code: 4, Key: {key}, ResourceVersion: 0, AdditionalErrorMsg: Precondition "
             f"failed: UID in precondition: {new_metadata['uid']}, UID in object meta: {kept['uid']}"
@@ -118,7 +118,7 @@ def carry_over(resource: Resource, new: Document, old: Document, *, is_patch: bo
     if new_metadata.get("resourceVersion") not in (None, "", kept["resourceVersion"]):
         raise errors.conflict(resource.plural, resource.group, kept["name"])
     if new_metadata.get("deletionTimestamp") and "deletionTimestamp" not in kept:
-        raise _changed(resource, kept["name"], "deletionTimestamp", new_metadata["deletionTimestamp"])
+        raise _immutable_field_error(resource, kept["name"], "deletionTimestamp", new_metadata["deletionTimestamp"])
     new_metadata.pop("selfLink", None)
     for name in (*_SERVER_OWNED, "resourceVersion", "generateName"):
         if name in kept:
@@ -132,7 +132,7 @@ def drop_repeated_owners(document: Document) -> str:
     owners = document["metadata"].get("ownerReferences")
     if not owners or len(owners) == 1:
         return ""
-    again = repeated(owners)
+    again = duplicate_indices(owners)
     if not again:
         return ""
     document["metadata"]["ownerReferences"] = [owner for place, owner in enumerate(owners) if place not in again]
@@ -149,7 +149,7 @@ def no_such_uid(resource: Resource, name: str, uid: str) -> errors.StatusError:
     return errors.conflict(resource.plural, resource.group, name, why)
 
 
-def _changed(resource: Resource, name: str, field: str, value: str) -> errors.StatusError:
+def _immutable_field_error(resource: Resource, name: str, field: str, value: str) -> errors.StatusError:
     cause = invalid(f"metadata.{field}", value, "field is immutable")
     return errors.invalid(resource.kind, resource.group, name, [cause, cause])  # Twice, as upstream.
 
@@ -184,7 +184,7 @@ def no_name_left(resource: Resource, prefix: str) -> errors.StatusError:
     )
 
 
-def drop_empty(document: Document) -> None:
+def drop_empty_fields(document: Document) -> None:
     """Removes empty fields, as upstream's encoder does."""
     metadata = document["metadata"]
     for name in [name for name in _COLLECTIONS if name in metadata and not metadata[name]]:
@@ -195,13 +195,13 @@ def bump_generation(new: Document, old: Document, *, is_custom: bool = False) ->
     """Increments the generation if anything except metadata and status has changed."""
     if "generation" not in old["metadata"] or new.get("kind") in _UNCOUNTED:
         return
-    before, after = _content_of(old), _content_of(new)
+    before, after = _without_metadata_and_status(old), _without_metadata_and_status(new)
     # A field of a custom object may change its type, from 1 to true.
-    if before != after or (is_custom and not is_same(before, after)):
+    if before != after or (is_custom and not is_same_json(before, after)):
         new["metadata"]["generation"] = old["metadata"]["generation"] + 1
 
 
-def faults(resource: Resource, document: Document, old: Document | None) -> list[Cause]:
+def metadata_errors(resource: Resource, document: Document, old: Document | None) -> list[Cause]:
     """Returns the errors in metadata: syntax, name, and new finalizers on an object that is being deleted."""
     metadata = document["metadata"]
     name = metadata.get("name")
@@ -211,7 +211,7 @@ def faults(resource: Resource, document: Document, old: Document | None) -> list
     causes = validate_metadata(metadata, is_builtin=not is_extension)
     if old is None:
         prefix = metadata.get("generateName")
-        if prefix and (why := resource.validate_name(_begun(prefix))):
+        if prefix and (why := resource.validate_name(_prefix_as_name(prefix))):
             causes.append(invalid("metadata.generateName", prefix, why))
         if why := resource.validate_name(name):
             causes.append(invalid("metadata.name", name, why))
@@ -225,10 +225,10 @@ def faults(resource: Resource, document: Document, old: Document | None) -> list
     return causes
 
 
-def _begun(prefix: str) -> str:
+def _prefix_as_name(prefix: str) -> str:
     """Returns a generateName prefix as a name to validate. As upstream, it may end with a hyphen."""
     return prefix[:-2] + "a" if len(prefix) > 1 and prefix.endswith("-") else prefix
 
 
-def _content_of(document: Document) -> Document:
+def _without_metadata_and_status(document: Document) -> Document:
     return {key: value for key, value in document.items() if key not in ("metadata", "status")}

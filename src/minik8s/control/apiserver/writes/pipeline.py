@@ -17,26 +17,32 @@ from msgspec.structs import replace
 
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
-from minik8s.api.fault_injection.request_filter import add_revision
+from minik8s.api.fault_injection.request_filter import annotate_revision
 from minik8s.api.request import Response
 from minik8s.control.apiserver import version_conversion
-from minik8s.control.apiserver.bodies.background_processing import offload
+from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
 from minik8s.control.apiserver.fields import managed_fields, ownership
 from minik8s.control.apiserver.fields.managed_fields import Entry
 from minik8s.control.apiserver.request import delete_options, options
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
-from minik8s.control.apiserver.request.call import WriteCall
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
-from minik8s.control.apiserver.resource import Document, Resource, UniqueValue
+from minik8s.control.apiserver.request.write_call import WriteCall
+from minik8s.control.apiserver.resource import ClusterUniqueValue, Document, Resource
 from minik8s.control.apiserver.storage.leases import EventLeases
-from minik8s.control.apiserver.storage.registry import GuardFailed, Registry, Rewrite, Superseded, UniqueValueTaken
-from minik8s.control.apiserver.storage.stored_object import StoredObject, key_of
-from minik8s.control.apiserver.writes import changes, deletion, metadata
-from minik8s.control.apiserver.writes.admission_pipeline import WriteChecks
-from minik8s.control.apiserver.writes.changes import Change, ChangedObject
+from minik8s.control.apiserver.storage.registry import (
+    ObjectChangedSinceRead,
+    Registry,
+    RelatedObjectChanged,
+    RelatedObjectWrite,
+    UniqueValueTaken,
+)
+from minik8s.control.apiserver.storage.stored_object import StoredObject, object_key
+from minik8s.control.apiserver.writes import deletion, metadata, object_updates
+from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
 from minik8s.control.apiserver.writes.guaranteed_update import GuaranteedUpdate
-from minik8s.control.apiserver.writes.ip_address_records import keys_of, records_of
-from minik8s.kit.data.tree import is_same
+from minik8s.control.apiserver.writes.ip_address_records import record_keys_to_delete, records_to_create
+from minik8s.control.apiserver.writes.object_updates import Change, ChangedObject
+from minik8s.kit.data.json_tree import is_same_json
 from minik8s.kit.time.clock import Clock, timestamp
 
 _NAME_GUESSES = 8  # attempts to find a free generated name, as upstream
@@ -64,14 +70,14 @@ _encode = msgspec.json.Encoder().encode
 T = TypeVar("T")
 
 
-class Pipeline:
+class WritePipeline:
     """Handles the write requests of one API server."""
 
     def __init__(
         self,
         registry: Registry,
         leases: EventLeases,
-        gate: WriteChecks,
+        gate: AdmissionPipeline,
         *,
         clock: Clock,
         rng: random.Random,
@@ -83,10 +89,10 @@ class Pipeline:
         self._rng = rng
 
     async def create(self, call: WriteCall, view: SubresourceView = OBJECT) -> Response:
-        """Handles a POST to a collection. Raises StatusError AlreadyExists, Invalid, Forbidden, BadRequest."""
-        return await self._make(call, view, partial(changes.creation, call, view), is_post=True)
+        """Handles a POST to a collection. Raises StatusError AlreadyExists, Invalid, Forbidden, InvalidCsr."""
+        return await self._create_object(call, view, partial(object_updates.object_to_create, call, view), is_post=True)
 
-    async def _make(
+    async def _create_object(
         self, call: WriteCall, view: SubresourceView, ask: Callable[[], ChangedObject], *, is_post: bool = False
     ) -> Response:
         """Creates an object. Calls `ask` for a new copy of it before each attempt, because attempts modify it."""
@@ -94,34 +100,36 @@ class Pipeline:
         name_guesses = value_guesses = 0
         while value_guesses < _VALUE_GUESSES:
             size_bytes = len(request.body)
-            changed, is_named, has_revision = await offload(resource, size_bytes, partial(self._begin, call, ask))
+            changed, is_named, has_revision = await run_in_thread_if_large(
+                resource, size_bytes, partial(self._prepare_new_object, call, ask)
+            )
             document = changed.document
             admitted = await self._gate.admit(call, document, None, view, changed.warnings, size_bytes=size_bytes)
             warnings = tuple(admitted.warnings)
             name = document["metadata"]["name"]
             claims = resource.claims(document)
-            key = key_of(resource, request.namespace, name)
+            key = object_key(resource, request.namespace, name)
             try:
-                async with self._gate.charge(document, admitted) as also_write:
+                async with self._gate.charge_quota(document, admitted) as also_write:
                     if call.is_dry_run:
-                        if there := await self._attempts.at(resource).get(key):
-                            raise Superseded(there)
+                        if there := await self._attempts.registry_for_resource(resource).get(key):
+                            raise ObjectChangedSinceRead(there)
                         foreseen = await version_conversion.as_read_after_write(resource, document)
                         return Response(_encode(view.read(foreseen)), code=201, warnings=warnings)
                     if is_post and has_revision:
                         raise metadata.is_not_new()
-                    stored = await self._attempts.at(resource).create(
+                    stored = await self._attempts.registry_for_resource(resource).create(
                         key,
                         document,
                         lease=await self._leases.lease_for(resource),
                         acquire=[claim.name for claim in claims],
-                        also_write=[*also_write, *self._records(claims)],
+                        also_write=[*also_write, *self._ip_address_records(claims)],
                         guards=admitted.upon,
                     )
-                add_revision(request.annotations, stored.revision)
-                body = stored.body if view.is_whole else _encode(view.read(stored.document()))
+                annotate_revision(request.annotations, stored.revision)
+                body = stored.body if view.shows_whole_object else _encode(view.read(stored.document()))
                 return Response(body, stored.revision, 201, warnings)
-            except Superseded as superseded:
+            except ObjectChangedSinceRead as superseded:
                 if is_named:
                     current = superseded.current.document() if superseded.current else {"metadata": {}}
                     is_going = "deletionTimestamp" in current["metadata"]
@@ -130,44 +138,50 @@ class Pipeline:
                 if name_guesses == _NAME_GUESSES:
                     raise metadata.no_name_left(resource, document["metadata"]["generateName"]) from None
             except UniqueValueTaken as taken:
-                _refuse_asked(resource, document, resource.claims(ask().document), claims, taken)
+                _reject_taken_value(resource, document, resource.claims(ask().document), claims, taken)
                 value_guesses += 1
-            except GuardFailed:
+            except RelatedObjectChanged:
                 pass  # A quota or the namespace has changed: run admission again.
         raise errors.internal(_NONE_FREE)
 
-    def _begin(self, call: WriteCall, ask: Callable[[], ChangedObject]) -> tuple[ChangedObject, bool, bool]:
+    def _prepare_new_object(
+        self, call: WriteCall, ask: Callable[[], ChangedObject]
+    ) -> tuple[ChangedObject, bool, bool]:
         """Returns the new object, whether the client set its name, and whether the client set a resourceVersion."""
         changed = ask()
         document = changed.document
-        is_named, has_revision = bool(document["metadata"].get("name")), bool(metadata.revision_of(document))
-        metadata.stamp(call.resource, document, now=timestamp(self._clock), rng=self._rng)
+        is_named, has_revision = bool(document["metadata"].get("name")), bool(metadata.parse_resource_version(document))
+        metadata.set_creation_metadata(call.resource, document, now=timestamp(self._clock), rng=self._rng)
         call.resource.prepare_create(document)
         call.resource.stamp(document, timestamp(self._clock))
         call.resource.default(document)
-        self._own(call, None, [], document, changed)
+        self._update_managed_fields(call, None, [], document, changed)
         return changed, is_named, has_revision
 
     async def update(self, call: WriteCall, view: SubresourceView) -> Response:
         """Handles a PUT of an object or subresource. For some kinds it creates a missing object."""
-        change = await _read(call, partial(changes.replacement, call, view))
+        change = await _decode_request_body(call, partial(object_updates.make_replace_change, call, view))
         if call.request.subresource or call.resource.kind not in _MADE_BY_REPLACING:
-            return await self._rewrite(call, view, change)
+            return await self._update_with_retries(call, view, change)
         creating = replace(call, request=replace(call.request, verb="create"))
-        ask = partial(changes.creation, creating, view, is_replacement=True)
+        ask = partial(object_updates.object_to_create, creating, view, is_replacement=True)
         return await self._rewrite_or_make(call, view, change, ask)
 
     async def patch(self, call: WriteCall, view: SubresourceView) -> Response:
         """Handles a PATCH of an object or subresource."""
         if options.is_apply(call.request):
-            return await self._apply(call, view)
-        return await self._rewrite(call, view, await _read(call, partial(changes.patching, call, view)))
+            return await self._server_side_apply(call, view)
+        return await self._update_with_retries(
+            call, view, await _decode_request_body(call, partial(object_updates.make_patch_change, call, view))
+        )
 
-    async def _apply(self, call: WriteCall, view: SubresourceView) -> Response:
+    async def _server_side_apply(self, call: WriteCall, view: SubresourceView) -> Response:
         """Handles a server-side apply, which creates a missing object."""
-        change = await _read(call, partial(changes.Applying, call, view, timestamp(self._clock)))
+        change = await _decode_request_body(
+            call, partial(object_updates.ApplyChange, call, view, timestamp(self._clock))
+        )
         if call.request.subresource:
-            return await self._rewrite(call, view, change)
+            return await self._update_with_retries(call, view, change)
         return await self._rewrite_or_make(call, view, change, partial(change, None, []))
 
     async def _rewrite_or_make(
@@ -178,28 +192,30 @@ class Pipeline:
         creating = replace(call, request=replace(call.request, verb="create"))
         while True:
             try:
-                return await self._rewrite(call, view, change)
+                return await self._update_with_retries(call, view, change)
             except StatusError as error:
                 if error.reason != "NotFound" or error.name != name:
                     raise
             await call.may_create()
             try:
-                return await self._make(creating, view, ask)
+                return await self._create_object(creating, view, ask)
             except StatusError as error:
                 if error.reason != "AlreadyExists" or error.name != name:
                     raise
 
     async def bind(self, call: WriteCall) -> Response:
         """Handles a POST to pods/binding. Raises StatusError Conflict if the pod is already bound."""
-        done = await self._rewrite(call, OBJECT, changes.binding(call, timestamp(self._clock)))
-        return Response(_encode(success(code=201)), done.revision, 201)
+        done = await self._update_with_retries(
+            call, OBJECT, object_updates.make_binding_change(call, timestamp(self._clock))
+        )
+        return Response(_encode(success_status(code=201)), done.revision, 201)
 
-    async def connect(self, call: WriteCall, options: Document) -> list[str]:
+    async def admit_connect(self, call: WriteCall, options: Document) -> list[str]:
         """Runs admission for a request that is proxied to a pod, Service or node.
 
         Returns warnings. Raises StatusError Forbidden.
         """
-        return await self._gate.admit_other(call, options)
+        return await self._gate.admit_without_validation(call, options)
 
     async def delete(self, call: WriteCall, *, is_admitted: bool = False) -> Response:
         """Handles a DELETE: removes the object, or sets its deletionTimestamp.
@@ -213,71 +229,75 @@ class Pipeline:
         async def attempt(stored: StoredObject) -> Response:
             old = stored.document()
             deletion.check_preconditions(call.resource, old, delete_request)
-            warnings = [] if is_admitted else await self._gate.admit_other(call, {}, old)
-            verdict = deletion.delete(call.resource, old, delete_request, self._clock.now_s())
-            response = await self._carry_out(call, stored, verdict)
+            warnings = [] if is_admitted else await self._gate.admit_without_validation(call, {}, old)
+            verdict = deletion.decide_deletion(call.resource, old, delete_request, self._clock.now_s())
+            response = await self._execute_deletion(call, stored, verdict)
             code = 200 if verdict.is_gone or not deletion.is_only_accepted(delete_request) else 202
             return replace(
-                response, code=code, warnings=(*deletion.warnings_of(call.resource, delete_request), *warnings)
+                response,
+                code=code,
+                warnings=(*deletion.delete_option_warnings(call.resource, delete_request), *warnings),
             )
 
-        return await self._attempts.repeat(call, attempt)
+        return await self._attempts.retry_on_conflict(call, attempt)
 
-    async def _carry_out(self, call: WriteCall, stored: StoredObject, verdict: deletion.DeletionDecision) -> Response:
+    async def _execute_deletion(
+        self, call: WriteCall, stored: StoredObject, verdict: deletion.DeletionDecision
+    ) -> Response:
         if verdict.is_gone:
             revision = stored.revision if call.is_dry_run else await self._attempts.remove(call, stored)
             if call.resource.returns_deleted:
                 verdict.document["metadata"]["resourceVersion"] = str(revision)
                 return Response(_encode(verdict.document), revision)
-            return Response(_encode(success(call.resource, stored.document())), revision)
+            return Response(_encode(success_status(call.resource, stored.document())), revision)
         if not verdict.is_changed:
-            return await self._attempts.unchanged(call, stored)
+            return await self._attempts.confirm_unchanged(call, stored)
         if call.is_dry_run:
             return Response(_encode(verdict.document), stored.revision)
-        marked = await self._attempts.at(call.resource).update(stored, verdict.document)
-        add_revision(call.request.annotations, marked.revision)
+        marked = await self._attempts.registry_for_resource(call.resource).update(stored, verdict.document)
+        annotate_revision(call.request.annotations, marked.revision)
         return Response(marked.body, marked.revision)
 
-    async def _rewrite(self, call: WriteCall, view: SubresourceView, change: Change) -> Response:
+    async def _update_with_retries(self, call: WriteCall, view: SubresourceView, change: Change) -> Response:
         """Computes the new object from the stored one, and replaces it."""
         guesses = iter(range(1, _VALUE_GUESSES))
-        return await self._attempts.repeat(call, partial(self._attempt, call, view, change, guesses))
+        return await self._attempts.retry_on_conflict(call, partial(self._attempt_change, call, view, change, guesses))
 
-    async def _attempt(
+    async def _attempt_change(
         self, call: WriteCall, view: SubresourceView, change: Change, guesses: Iterator[int], stored: StoredObject
     ) -> Response:
         """Makes one attempt at a change. `guesses` yields as often as admission may pick another unique value.
 
-        Raises Superseded, GuardFailed; StatusError if the change or the object is invalid.
+        Raises Superseded, RelatedObjectChanged; StatusError if the change or the object is invalid.
         """
         resource = call.resource
         size_bytes = max(len(call.request.body), len(stored.value))
-        old, new, requested, warnings = await offload(
-            resource, size_bytes, partial(self._changed, call, change, stored)
+        old, new, requested, warnings = await run_in_thread_if_large(
+            resource, size_bytes, partial(self._compute_change, call, change, stored)
         )
         admitted = await self._gate.admit(call, new, old, view, warnings, size_bytes=size_bytes)
         if call.request.subresource != "binding":  # as upstream
             metadata.bump_generation(new, old, is_custom=resource.custom is not None)
         try:
-            response = await self._replace(call, stored, old, new, admitted)
+            response = await self._replace_if_changed(call, stored, old, new, admitted)
         except UniqueValueTaken as taken:
-            _refuse_asked(resource, new, requested, resource.claims(new), taken)
+            _reject_taken_value(resource, new, requested, resource.claims(new), taken)
             if next(guesses, None) is None:
                 raise errors.internal(_NONE_FREE) from None
-            raise GuardFailed from None  # Admission will pick another value.
-        body = response.body if view.is_whole else _encode(view.read(msgspec.json.decode(response.body)))
+            raise RelatedObjectChanged from None  # Admission will pick another value.
+        body = response.body if view.shows_whole_object else _encode(view.read(msgspec.json.decode(response.body)))
         return replace(response, body=body, warnings=tuple(admitted.warnings))
 
-    def _changed(
+    def _compute_change(
         self, call: WriteCall, change: Change, stored: StoredObject
-    ) -> tuple[Document, Document, Sequence[UniqueValue], Sequence[str]]:
+    ) -> tuple[Document, Document, Sequence[ClusterUniqueValue], Sequence[str]]:
         """Returns the object before and after a change, the unique values that the client requests, and warnings."""
         resource = call.resource
         old = stored.document()
         entries = old["metadata"].pop("managedFields", [])
         changed = change(old, entries)
         new = changed.document
-        metadata.carry_over(resource, new, old, is_patch=call.request.verb == "patch")
+        metadata.keep_immutable_metadata(resource, new, old, is_patch=call.request.verb == "patch")
         requested = resource.claims(new)
         if not call.request.subresource:
             resource.stamp(new, timestamp(self._clock))
@@ -287,50 +307,55 @@ class Pipeline:
             resource.prepare_status(new, old)
         if call.request.subresource in ("status", "approval"):
             resource.stamp_status(new, old, timestamp(self._clock))
-        self._own(call, old, entries, new, changed)
+        self._update_managed_fields(call, old, entries, new, changed)
         return old, new, requested, changed.warnings
 
-    async def _replace(
+    async def _replace_if_changed(
         self, call: WriteCall, stored: StoredObject, old: Document, new: Document, admitted: AdmissionAttributes
     ) -> Response:
         """Replaces `stored` by `new`; does not write if they are equal."""
         managed_fields.keep_times_if_unchanged(new, old)
-        if stored.is_current and is_same(new, old):
-            return await self._attempts.unchanged(call, stored)
-        async with self._gate.charge(new, admitted) as also_write:
+        if stored.is_current and is_same_json(new, old):
+            return await self._attempts.confirm_unchanged(call, stored)
+        async with self._gate.charge_quota(new, admitted) as also_write:
             if call.is_dry_run:
                 return Response(
                     _encode(await version_conversion.as_read_after_write(call.resource, new)), stored.revision
                 )
-            return await self._commit(call, stored, old, new, also_write)
+            return await self._commit_update(call, stored, old, new, also_write)
 
-    async def _commit(
-        self, call: WriteCall, stored: StoredObject, old: Document, new: Document, also_write: Sequence[Rewrite]
+    async def _commit_update(
+        self,
+        call: WriteCall,
+        stored: StoredObject,
+        old: Document,
+        new: Document,
+        also_write: Sequence[RelatedObjectWrite],
     ) -> Response:
         resource = call.resource
-        if deletion.is_finished(resource, new):
+        if deletion.is_ready_for_removal(resource, new):
             revision = await self._attempts.remove(call, stored)
             new["metadata"]["resourceVersion"] = str(revision)
             return Response(_encode(new), revision)
         before = {claim.name: claim for claim in resource.claims(old)}
         after = {claim.name: claim for claim in resource.claims(new)}
         acquired, given_back = sorted(after.keys() - before.keys()), sorted(before.keys() - after.keys())
-        written = await self._attempts.at(resource).update(
+        written = await self._attempts.registry_for_resource(resource).update(
             stored,
             new,
             lease=await self._leases.lease_for(resource),
             acquire=acquired,
             release=given_back,
-            also_write=[*also_write, *self._records(after[name] for name in acquired)],
-            also_delete=keys_of(before[name] for name in given_back),
+            also_write=[*also_write, *self._ip_address_records(after[name] for name in acquired)],
+            also_delete=record_keys_to_delete(before[name] for name in given_back),
         )
-        add_revision(call.request.annotations, written.revision)
+        annotate_revision(call.request.annotations, written.revision)
         return Response(written.body, written.revision)
 
-    def _records(self, claims: Iterable[UniqueValue]) -> list[Rewrite]:
-        return records_of(claims, now=timestamp(self._clock), rng=self._rng)
+    def _ip_address_records(self, claims: Iterable[ClusterUniqueValue]) -> list[RelatedObjectWrite]:
+        return records_to_create(claims, now=timestamp(self._clock), rng=self._rng)
 
-    def _own(
+    def _update_managed_fields(
         self, call: WriteCall, old: Document | None, entries: list[Entry], new: Document, changed: ChangedObject
     ) -> None:
         """Updates the managedFields for this write, and puts them back into the object."""
@@ -339,9 +364,9 @@ class Pipeline:
         elif call.request.subresource == "binding":  # as upstream
             owned = entries
         else:
-            owned = ownership.after_write(
+            owned = ownership.entries_after_write(
                 call.resource,
-                call.spoken,
+                call.requested_resource,
                 call.request,
                 old,
                 entries,
@@ -356,12 +381,12 @@ class Pipeline:
             old["metadata"]["managedFields"] = entries
 
 
-async def _read(call: WriteCall, read: Callable[[], T]) -> T:
+async def _decode_request_body(call: WriteCall, read: Callable[[], T]) -> T:
     """Decodes the body of a request with `read`."""
-    return await offload(call.resource, len(call.request.body), read)
+    return await run_in_thread_if_large(call.resource, len(call.request.body), read)
 
 
-def success(resource: Resource | None = None, document: Document | None = None, *, code: int = 0) -> Document:
+def success_status(resource: Resource | None = None, document: Document | None = None, *, code: int = 0) -> Document:
     """Returns the Status for a successful request without an object in its response."""
     status: Document = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success"}
     if code:
@@ -378,11 +403,11 @@ def success(resource: Resource | None = None, document: Document | None = None, 
     return status
 
 
-def _refuse_asked(
+def _reject_taken_value(
     resource: Resource,
     document: Document,
-    requested: Sequence[UniqueValue],
-    claims: Sequence[UniqueValue],
+    requested: Sequence[ClusterUniqueValue],
+    claims: Sequence[ClusterUniqueValue],
     taken: UniqueValueTaken,
 ) -> None:
     """Raises 422 if the client requested a value that is taken. Values that admission picked are picked again."""

@@ -7,18 +7,18 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.bodies.causes import one_of, required
+from minik8s.control.apiserver.bodies.validation_causes import required, validate_one_of
 from minik8s.control.apiserver.request.subresource_views import SubresourceView
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.namespace import NAME_LABEL
 from minik8s.control.apiserver.resources.scale import SCALES, read_scale, write_scale
-from minik8s.control.apiserver.rules.approval import validate_approval
+from minik8s.control.apiserver.rules.csr_status import validate_approval
 from minik8s.control.apiserver.rules.ephemeralcontainers import (
     validate_ephemeral_update,
     write_ephemeral_containers,
 )
 from minik8s.control.apiserver.rules.podresize import validate_resize, write_resize
-from minik8s.kit.data.tree import copied
+from minik8s.kit.data.json_tree import deep_copy
 
 # Metadata that a status update does not change. Other metadata does change: kubelets set node labels this way.
 _ALL = frozenset({"annotations", "finalizers", "labels", "ownerReferences"})
@@ -38,32 +38,32 @@ _LEFT_ALONE: dict[str, frozenset[str]] = {
 
 def _write_status(old: Document, update: Document) -> Document:
     """Returns the object with the given status and metadata. As upstream; the rest is shared with the old object."""
-    new = old | {"metadata": _described(old, update, _LEFT_ALONE.get(old["kind"], frozenset()))}
-    _take(new, update, "status")
+    new = old | {"metadata": _merge_metadata(old, update, _LEFT_ALONE.get(old["kind"], frozenset()))}
+    _copy_field(new, update, "status")
     return new
 
 
 def _write_approval(old: Document, update: Document) -> Document:
     """Returns a CertificateSigningRequest with the given status conditions and metadata."""
-    new = copied(old)
-    new["metadata"] = _described(new, update)
-    _take(new.setdefault("status", {}), update.get("status", {}), "conditions")
+    new = deep_copy(old)
+    new["metadata"] = _merge_metadata(new, update)
+    _copy_field(new.setdefault("status", {}), update.get("status", {}), "conditions")
     return new
 
 
 def _write_finalizers(old: Document, update: Document) -> Document:
     """Returns a Namespace with the given spec.finalizers and metadata."""
-    new = copied(old)
-    new["metadata"] = _described(new, update)
+    new = deep_copy(old)
+    new["metadata"] = _merge_metadata(new, update)
     new.setdefault("spec", {})["finalizers"] = update.get("spec", {}).get("finalizers") or []
     return new
 
 
-def _described(old: Document, update: Document, left_alone: frozenset[str] = frozenset()) -> Document:
+def _merge_metadata(old: Document, update: Document, left_alone: frozenset[str] = frozenset()) -> Document:
     """Returns the old metadata with the given changes, and the given resourceVersion and uid."""
     metadata = dict(old["metadata"])
     for name in _ALL - left_alone:
-        _take(metadata, update["metadata"], name)
+        _copy_field(metadata, update["metadata"], name)
     for name in ("uid", "resourceVersion"):
         if update["metadata"].get(name):
             metadata[name] = update["metadata"][name]
@@ -72,7 +72,7 @@ def _described(old: Document, update: Document, left_alone: frozenset[str] = fro
     return metadata
 
 
-def _take(new: Document, update: Document, name: str) -> None:
+def _copy_field(new: Document, update: Document, name: str) -> None:
     new.pop(name, None)
     if name in update:
         new[name] = update[name]
@@ -109,11 +109,11 @@ class PodBinding(msgspec.Struct):
     target: BindingTarget = msgspec.field(default_factory=BindingTarget)
 
 
-def bind(pod: Document, binding: PodBinding, now: str) -> Document:
+def bind_pod_to_node(pod: Document, binding: PodBinding, now: str) -> Document:
     """Returns the pod with the node of a Binding. Raises StatusError Conflict if it already has a node."""
     node = binding.target.name
     name = pod["metadata"]["name"]
-    causes = one_of("target.kind", binding.target.kind, ("Node", ""))
+    causes = validate_one_of("target.kind", binding.target.kind, ("Node", ""))
     causes = [Cause(each.reason, each.message.replace('""', '"<empty>"'), each.field) for each in causes]
     if not node:
         causes.append(required("target.name"))
@@ -130,7 +130,7 @@ def bind(pod: Document, binding: PodBinding, now: str) -> Document:
         raise errors.conflict("pods/binding", "", name, f"pod {name} has non-empty .spec.schedulingGates")
     if bound := pod.get("spec", {}).get("nodeName"):
         raise errors.conflict("pods/binding", "", name, f'pod {name} is already assigned to node "{bound}"')
-    new = copied(pod)
+    new = deep_copy(pod)
     new["spec"]["nodeName"] = node
     for field, more in (("labels", binding.metadata.labels), ("annotations", binding.metadata.annotations)):
         if more:

@@ -19,7 +19,7 @@ class WriteQueues:
     def __init__(self) -> None:
         self._locks: WeakValueDictionary[bytes, asyncio.Lock] = WeakValueDictionary()
 
-    def of(self, key: bytes) -> "QueuedWriter":
+    def writer_for_key(self, key: bytes) -> "QueuedWriter":
         """Returns a context manager that waits for the turn to write the object at `key`."""
         return QueuedWriter(self._locks.setdefault(key, asyncio.Lock()))
 
@@ -34,22 +34,22 @@ class QueuedWriter:
         self.is_over = True
 
     async def __aenter__(self) -> "QueuedWriter":
-        await self.begin()
+        await self.wait_for_turn()
         return self
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        self._end()
+        self._end_turn()
 
-    async def begin(self) -> None:
+    async def wait_for_turn(self) -> None:
         """Waits for the turn. After a turn that timed out, the next one is longer."""
         await self._lock.acquire()
         self.is_over = False
-        self._timer = asyncio.get_running_loop().call_later(self._limit_s, self._end)
+        self._timer = asyncio.get_running_loop().call_later(self._limit_s, self._end_turn)
         self._limit_s *= _LONGER
 
-    def _end(self) -> None:
+    def _end_turn(self) -> None:
         if not self.is_over:
             self.is_over = True
             assert self._timer

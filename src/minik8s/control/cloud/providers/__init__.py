@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 
 from minik8s.control.cloud.context import Context
 from minik8s.control.cloud.provider import Provider
-from minik8s.control.cloud.providers.local import local_provider
+from minik8s.control.cloud.providers.local import make_local_provider
 
 GROUP = "minik8s.cloud.providers"
-PROVIDERS: Mapping[str, Callable[[Context], Provider]] = {"local": local_provider}
+PROVIDERS: Mapping[str, Callable[[Context], Provider]] = {"local": make_local_provider}

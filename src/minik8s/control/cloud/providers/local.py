@@ -21,7 +21,7 @@ _ANSWER_TIMEOUT_S = 2.0
 _ZONES = "abc"  # for trying topology spread constraints; the zones have no other meaning
 
 
-def local_provider(context: Context) -> Provider:
+def make_local_provider(context: Context) -> Provider:
     """Creates the cloud provider `local`."""
     routes = LocalRoutes(context) if context.config.has_local_routes else None
     return Provider("local", LocalInstances(context.config.instances), LocalLoadBalancer(context), routes)
@@ -90,18 +90,20 @@ class LocalLoadBalancer:
         self._assigned: dict[str, tuple[str, ...]] = {}
 
     async def get_load_balancer(self, service: Service) -> Ingress | None:
-        addresses = self._addresses(service)
-        return _ingress(addresses) if addresses else None
+        addresses = self._assigned_addresses(service)
+        return _ingress_entries(addresses) if addresses else None
 
     async def ensure_load_balancer(self, service: Service, nodes: Sequence[Node]) -> Ingress:
         families = (service.spec and service.spec.ipFamilies) or ["IPv4"]
-        requested, before = _requested_address(service, families), self._addresses(service)
-        addresses = tuple(filter(None, (self._address(service, family, before, requested) for family in families)))
+        requested, before = _requested_address(service, families), self._assigned_addresses(service)
+        addresses = tuple(
+            filter(None, (self._address_for_family(service, family, before, requested) for family in families))
+        )
         if not addresses:
             raise CloudError("the provider local has no addresses for load balancers: set --load-balancer-cidr")
         if addresses != before:
             self._assigned[key_of(service)] = addresses
-        return _ingress(addresses)
+        return _ingress_entries(addresses)
 
     async def update_load_balancer(self, service: Service, nodes: Sequence[Node]) -> None:
         """Does nothing: the service proxy follows the endpoints by itself."""
@@ -109,23 +111,23 @@ class LocalLoadBalancer:
     async def ensure_load_balancer_deleted(self, service: Service) -> None:
         self._assigned.pop(key_of(service), None)
 
-    def _addresses(self, service: Service) -> tuple[str, ...]:
+    def _assigned_addresses(self, service: Service) -> tuple[str, ...]:
         return self._assigned.get(key_of(service)) or _status_addresses(service)
 
-    def _address(self, service: Service, family: str, before: Sequence[str], requested: str) -> str:
+    def _address_for_family(self, service: Service, family: str, before: Sequence[str], requested: str) -> str:
         """Returns the address in one IP family: the requested one, that which the Service has, or a free one. "" if the
         provider has none in this family."""
-        if requested and _family_of(requested) != family:
+        if requested and _ip_family(requested) != family:
             requested = ""  # It is the address in the other family.
-        kept = next((address for address in before if _family_of(address) == family), "")
+        kept = next((address for address in before if _ip_family(address) == family), "")
         if kept and requested in ("", kept):
             return kept
         network = self._networks.get(family)
-        return self._choose(service, network, requested) if network else ""
+        return self._allocate_address(service, network, requested) if network else ""
 
-    def _choose(self, service: Service, network: Network, requested: str) -> str:
+    def _allocate_address(self, service: Service, network: Network, requested: str) -> str:
         others = {key: other for key, other in self._services.items.items() if key != key_of(service)}
-        in_use = {address: key for key, other in others.items() for address in self._addresses(other)}
+        in_use = {address: key for key, other in others.items() for address in self._assigned_addresses(other)}
         in_use |= {
             address: key for key, addresses in self._assigned.items() for address in addresses if key != key_of(service)
         }
@@ -149,12 +151,12 @@ def _requested_address(service: Service, families: Sequence[str]) -> str:
         requested = str(ip_address(text))
     except ValueError:
         raise CloudError(f"loadBalancerIP {text} is not an IP address") from None
-    if _family_of(requested) not in families:
+    if _ip_family(requested) not in families:
         raise CloudError(f"loadBalancerIP {text} is not in the IP families of the Service: {', '.join(families)}")
     return requested
 
 
-def _family_of(address: str) -> str:
+def _ip_family(address: str) -> str:
     """Returns the IP family of an address."""
     return "IPv6" if ":" in address else "IPv4"
 
@@ -164,5 +166,5 @@ def _status_addresses(service: Service) -> tuple[str, ...]:
     return tuple(ingress.ip for ingress in (balancer and balancer.ingress) or () if ingress.ip)
 
 
-def _ingress(addresses: Sequence[str]) -> Ingress:
+def _ingress_entries(addresses: Sequence[str]) -> Ingress:
     return [{"ip": address, "ipMode": "VIP"} for address in addresses]

@@ -13,7 +13,7 @@ from minik8s.api.core_v1 import NODES
 from minik8s.control.cloud.context import Context
 from minik8s.control.cloud.provider import CloudError, Route, wanted_routes
 from minik8s.kit.linux.kernel import ROUTES_MADE_BY
-from minik8s.kit.process.program import run
+from minik8s.kit.process.run_command import run
 
 _METRIC = 7
 """The metric of all routes that this provider creates; it identifies them."""
@@ -27,11 +27,13 @@ class LocalRoutes:
         self._nodes = context.informer(NODES)
 
     async def list_routes(self) -> Sequence[Route]:
-        here = {entry["dst"] for entry in await _show("table", "local", "type", "local")}
-        ways = [entry for entry in await _show("root", self._cidr) if "gateway" in entry]
+        here = {entry["dst"] for entry in await _read_kernel_routes("table", "local", "type", "local")}
+        ways = [entry for entry in await _read_kernel_routes("root", self._cidr) if "gateway" in entry]
         there = {(entry["dst"], entry["gateway"]) for entry in ways}
         desired = {
-            (route.cidr, _address(route)): route for node in self._nodes.items.values() for route in wanted_routes(node)
+            (route.cidr, _node_address(route)): route
+            for node in self._nodes.items.values()
+            for route in wanted_routes(node)
         }
         led = [Route(route.cidr, route.node) for way, route in desired.items() if way in there or way[1] in here]
         own = [(entry["dst"], entry["gateway"]) for entry in ways if entry.get("metric") == _METRIC]
@@ -39,26 +41,26 @@ class LocalRoutes:
 
     async def create_route(self, route: Route) -> None:
         try:
-            cidr, address = IPv4Network(route.cidr), IPv4Address(_address(route))
+            cidr, address = IPv4Network(route.cidr), IPv4Address(_node_address(route))
         except ValueError as error:
             raise CloudError(f"the provider local supports only IPv4 routes: {error}") from error
-        await _ip("add", str(cidr), "via", str(address), "proto", ROUTES_MADE_BY, "metric", str(_METRIC))
+        await _run_ip_route("add", str(cidr), "via", str(address), "proto", ROUTES_MADE_BY, "metric", str(_METRIC))
 
     async def delete_route(self, route: Route) -> None:
-        await _ip("del", route.cidr, "proto", ROUTES_MADE_BY, "metric", str(_METRIC))
+        await _run_ip_route("del", route.cidr, "proto", ROUTES_MADE_BY, "metric", str(_METRIC))
 
 
-def _address(route: Route) -> str:
+def _node_address(route: Route) -> str:
     """Returns the address of the route's node; "" while it has none."""
     return next((address for type_, address in route.addresses or () if type_ == "InternalIP"), "")
 
 
-async def _show(*which: str) -> list[dict[str, Any]]:
-    routes: list[dict[str, Any]] = json.loads(await _ip("show", *which, flags=("-json",)) or "[]")
+async def _read_kernel_routes(*which: str) -> list[dict[str, Any]]:
+    routes: list[dict[str, Any]] = json.loads(await _run_ip_route("show", *which, flags=("-json",)) or "[]")
     return routes
 
 
-async def _ip(*command: str, flags: Sequence[str] = ()) -> str:
+async def _run_ip_route(*command: str, flags: Sequence[str] = ()) -> str:
     """Runs `ip route` and returns its output. Raises CloudError."""
     try:
         code, output = await run("ip", *flags, "route", *command)

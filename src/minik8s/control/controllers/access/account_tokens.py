@@ -37,12 +37,12 @@ class AccountTokensController:
         self._root_ca = context.config.root_ca
         self._secrets = context.informer(SECRETS)
         self._accounts = context.informer(SERVICEACCOUNTS)
-        self._secrets.add_index(_BY_ACCOUNT, _accounts_of)
+        self._secrets.add_index(_BY_ACCOUNT, _account_keys_of)
 
     def watches(self) -> Iterable[Watch]:
         if self._key is None:
             return ()
-        return (Watch(SECRETS, _key), Watch(SERVICEACCOUNTS, self._keys_of_account))
+        return (Watch(SECRETS, _token_secret_keys), Watch(SERVICEACCOUNTS, self._keys_of_account))
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         secret = self._secrets.get(key)
@@ -56,10 +56,10 @@ class AccountTokensController:
             await writes.delete(SECRETS, name, namespace=namespace, uid=secret.metadata.uid or "")
             return None
         values = {"ca.crt": self._root_ca, "namespace": namespace}
-        data = {each: _encoded(value) for each, value in values.items() if value}
+        data = {each: _encode_base64(value) for each, value in values.items() if value}
         # An existing token may be in use, so it is never replaced.
         if "token" not in (secret.data or {}):
-            data["token"] = _encoded(self._token(self._key, secret, account))
+            data["token"] = _encode_base64(self._sign_token(self._key, secret, account))
         data = {each: value for each, value in data.items() if (secret.data or {}).get(each) != value}
         if data or _UID not in annotations:
             # The patch must fail if the Secret has been replaced by another of the same name.
@@ -68,7 +68,7 @@ class AccountTokensController:
             await writes.patch(SECRETS, name, patch, namespace=namespace)
         return None
 
-    def _token(self, key: "SigningKey", secret: Secret, account: ServiceAccount) -> str:
+    def _sign_token(self, key: "SigningKey", secret: Secret, account: ServiceAccount) -> str:
         assert secret.metadata is not None and account.metadata is not None
         namespace, name = account.metadata.namespace, account.metadata.name
         return key.sign(
@@ -86,15 +86,15 @@ class AccountTokensController:
         return [key_of(secret) for secret in self._secrets.by_index(_BY_ACCOUNT, key_of(account))]
 
 
-def _key(secret: Secret) -> list[str]:
+def _token_secret_keys(secret: Secret) -> list[str]:
     return [key_of(secret)] if secret.type == TYPE else []
 
 
-def _accounts_of(secret: Secret) -> list[str]:
+def _account_keys_of(secret: Secret) -> list[str]:
     assert secret.metadata is not None
     name = (secret.metadata.annotations or {}).get(_NAME)
     return [f"{secret.metadata.namespace}/{name}"] if secret.type == TYPE and name else []
 
 
-def _encoded(text: str) -> str:
+def _encode_base64(text: str) -> str:
     return base64.b64encode(text.encode()).decode()

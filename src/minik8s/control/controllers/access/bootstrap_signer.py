@@ -12,7 +12,7 @@ from minik8s.api.meta_v1 import key_of
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.access.token_cleaner import BOOTSTRAP_TYPE, expiration_s
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.kit.crypto.jws import detached
+from minik8s.kit.crypto.jws import sign_detached
 
 _NAMESPACE, _NAME = "kube-public", "cluster-info"
 _KEY = f"{_NAMESPACE}/{_NAME}"
@@ -42,25 +42,25 @@ class BootstrapSigner:
         now_s = self._clock.now_s()
         tokens = [secret for secret in self._secrets.items.values() if secret.type == BOOTSTRAP_TYPE]
         valid = [token for token in tokens if (expiration_s(token) or now_s + 1) > now_s]
-        if changes := signatures(configmap, valid):
+        if changes := signature_changes(configmap, valid):
             await writes.patch(CONFIGMAPS, _NAME, {"data": changes}, namespace=_NAMESPACE)
         return None
 
 
-def signatures(info: ConfigMap, tokens: Iterable[Secret]) -> dict[str, str | None]:
+def signature_changes(info: ConfigMap, tokens: Iterable[Secret]) -> dict[str, str | None]:
     """Returns the changes to the ConfigMap's data: signatures to write, and None for those to remove."""
     data = info.data or {}
     signed = {}
     for token in tokens:
-        fields = {name: _text(value) for name, value in (token.data or {}).items()}
+        fields = {name: _decode_base64(value) for name, value in (token.data or {}).items()}
         identifier, secret = fields.get("token-id"), fields.get("token-secret")
         if identifier and secret and fields.get("usage-bootstrap-signing") == "true":
-            signed[f"{_PREFIX}{identifier}"] = detached(data["kubeconfig"].encode(), identifier, secret)
+            signed[f"{_PREFIX}{identifier}"] = sign_detached(data["kubeconfig"].encode(), identifier, secret)
     gone = {name: None for name in data if name.startswith(_PREFIX) and name not in signed}
     return gone | {name: signature for name, signature in signed.items() if data.get(name) != signature}
 
 
-def _text(value: str) -> str:
+def _decode_base64(value: str) -> str:
     try:
         return base64.b64decode(value, validate=True).decode()
     except (binascii.Error, ValueError):

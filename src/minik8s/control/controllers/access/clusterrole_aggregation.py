@@ -14,10 +14,10 @@ from minik8s.control.controllers.shared.context import Context, Watch
 _ALL = "aggregating roles"
 
 
-def aggregated(role: ClusterRole, roles: Iterable[ClusterRole]) -> list[PolicyRule]:
+def aggregated_rules(role: ClusterRole, roles: Iterable[ClusterRole]) -> list[PolicyRule]:
     """Returns the rules for an aggregated role: those of all matching roles in order of name, without duplicates."""
     assert role.aggregationRule is not None
-    other_roles = sorted((each for each in roles if _name(each) != _name(role)), key=_name)
+    other_roles = sorted((each for each in roles if _role_name(each) != _role_name(role)), key=_role_name)
     rules: list[PolicyRule] = []
     for selector in role.aggregationRule.clusterRoleSelectors or ():
         for other in other_roles:
@@ -26,10 +26,10 @@ def aggregated(role: ClusterRole, roles: Iterable[ClusterRole]) -> list[PolicyRu
     return rules
 
 
-def outdated(roles: Sequence[ClusterRole]) -> list[tuple[ClusterRole, list[PolicyRule]]]:
+def outdated_roles(roles: Sequence[ClusterRole]) -> list[tuple[ClusterRole, list[PolicyRule]]]:
     """Returns the aggregated roles whose rules are out of date, with the rules they should have."""
     aggregating = [role for role in roles if role.aggregationRule is not None]
-    expected = [(role, aggregated(role, roles)) for role in aggregating]
+    expected = [(role, aggregated_rules(role, roles)) for role in aggregating]
     return [(role, rules) for role, rules in expected if rules != (role.rules or [])]
 
 
@@ -49,23 +49,23 @@ class ClusterRoleAggregationController:
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         with one_by_one() as attempt:
-            for role, rules in outdated(list(self._roles.items.values())):
+            for role, rules in outdated_roles(list(self._roles.items.values())):
                 assert role.metadata is not None
                 # The patch must fail if the role has changed since its rules were computed.
                 patch = {
                     "metadata": {"resourceVersion": role.metadata.resourceVersion},
-                    "rules": [_document(rule) for rule in rules],
+                    "rules": [_rule_document(rule) for rule in rules],
                 }
                 with attempt():
-                    await writes.patch(CLUSTERROLES, _name(role), patch)
+                    await writes.patch(CLUSTERROLES, _role_name(role), patch)
         return None
 
 
-def _name(role: ClusterRole) -> str:
+def _role_name(role: ClusterRole) -> str:
     assert role.metadata is not None
     return role.metadata.name or ""
 
 
-def _document(rule: PolicyRule) -> dict[str, list[str]]:
+def _rule_document(rule: PolicyRule) -> dict[str, list[str]]:
     fields = ("verbs", "apiGroups", "resources", "resourceNames", "nonResourceURLs")
     return {field: getattr(rule, field) for field in fields if getattr(rule, field)}

@@ -19,9 +19,9 @@ from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS, CertificateS
 from minik8s.api.core_v1 import NODES, Node
 from minik8s.api.meta_v1 import document_of
 from minik8s.client.controller import Writes
-from minik8s.control.controllers.access.csr_signing import fault
+from minik8s.control.controllers.access.csr_signing import refusal_reason
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.kit.crypto.csr_signing import BadRequest, alternative_names, read_request
+from minik8s.kit.crypto.csr_signing import InvalidCsr, alternative_names, read_request
 from minik8s.kit.time.clock import timestamp
 
 _CLIENT, _SERVING = "kubernetes.io/kube-apiserver-client-kubelet", "kubernetes.io/kubelet-serving"
@@ -42,7 +42,7 @@ class CertificateApprover:
         self._nodes = context.informer(NODES)
 
     def watches(self) -> Iterable[Watch]:
-        return (Watch(CERTIFICATESIGNINGREQUESTS, _key), Watch(NODES, lambda _: ()))
+        return (Watch(CERTIFICATESIGNINGREQUESTS, _kubelet_csr_keys), Watch(NODES, lambda _: ()))
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         request = self._requests.get(key)
@@ -51,17 +51,17 @@ class CertificateApprover:
         spec = request.spec
         try:
             asked = read_request(base64.b64decode(spec.request))
-            if fault(spec.signerName, asked, spec.usages or ()):
+            if refusal_reason(spec.signerName, asked, spec.usages or ()):
                 return None
-            is_own = _user(asked) == spec.username
+            is_own = _subject_common_name(asked) == spec.username
             if spec.signerName == _SERVING:
-                is_fine = is_own and may_serve(asked, self._reserved, self._nodes.items.values())
+                is_fine = is_own and has_only_own_names(asked, self._reserved, self._nodes.items.values())
                 message = "Auto approving kubelet serving certificate for names of its own."
             else:
-                is_fine = await self._may(request, "selfnodeclient" if is_own else "nodeclient")
+                is_fine = await self._is_authorized(request, "selfnodeclient" if is_own else "nodeclient")
                 which = "self kubelet" if is_own else "kubelet"
                 message = f"Auto approving {which} client certificate after SubjectAccessReview."
-        except BadRequest:
+        except InvalidCsr:
             return None
         if not is_fine:
             return _LOOK_AGAIN_S
@@ -73,7 +73,7 @@ class CertificateApprover:
         await writes.patch(CERTIFICATESIGNINGREQUESTS, key, patch, subresource="approval")
         return None
 
-    async def _may(self, request: CertificateSigningRequest, subresource: str) -> bool:
+    async def _is_authorized(self, request: CertificateSigningRequest, subresource: str) -> bool:
         spec = request.spec
         what = {"group": CERTIFICATESIGNINGREQUESTS.group, "resource": CERTIFICATESIGNINGREQUESTS.plural}
         review_spec: dict[str, Any] = {
@@ -89,11 +89,13 @@ class CertificateApprover:
         return bool(review.status and review.status.allowed)
 
 
-def may_serve(request: x509.CertificateSigningRequest, reserved: Collection[str] | None, nodes: Iterable[Node]) -> bool:
-    """Whether all names and addresses in a request for a serving certificate are the node's own. Raises BadRequest."""
+def has_only_own_names(
+    request: x509.CertificateSigningRequest, reserved: Collection[str] | None, nodes: Iterable[Node]
+) -> bool:
+    """Whether all names and addresses in a request for a serving certificate are the node's own. Raises InvalidCsr."""
     if reserved is None:
         return False
-    node = _user(request).removeprefix(_PREFIX)
+    node = _subject_common_name(request).removeprefix(_PREFIX)
     if not _NAME.fullmatch(node):
         return False
     taken = set(reserved)
@@ -105,9 +107,9 @@ def may_serve(request: x509.CertificateSigningRequest, reserved: Collection[str]
     return is_own and not taken & {str(name.value) for name in names}
 
 
-def _user(request: x509.CertificateSigningRequest) -> str:
+def _subject_common_name(request: x509.CertificateSigningRequest) -> str:
     return "".join(str(name.value) for name in request.subject.get_attributes_for_oid(NameOID.COMMON_NAME)[-1:])
 
 
-def _key(request: CertificateSigningRequest) -> list[str]:
+def _kubelet_csr_keys(request: CertificateSigningRequest) -> list[str]:
     return [request.metadata.name] if request.spec.signerName in (_CLIENT, _SERVING) else []

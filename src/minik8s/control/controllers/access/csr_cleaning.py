@@ -28,7 +28,7 @@ def ends_at_s(request: CertificateSigningRequest) -> float | None:
     ]
     if approved := conditions.get("Approved"):
         since.append((approved.lastUpdateTime, _ANSWERED_S if certificate else _WAITING_S))
-        if expires_at := _expiry(certificate):
+        if expires_at := _certificate_expiry(certificate):
             since.append((expires_at, 0.0))
     if not conditions:
         since.append((meta and meta.creationTimestamp, _WAITING_S))
@@ -58,7 +58,7 @@ class CertificateCleaner:
         return None
 
 
-def _expiry(certificate: str) -> datetime | None:
+def _certificate_expiry(certificate: str) -> datetime | None:
     """Returns the expiry of the first certificate in a base64-encoded chain; None if it cannot be parsed."""
     try:
         return x509.load_pem_x509_certificate(base64.b64decode(certificate)).not_valid_after_utc

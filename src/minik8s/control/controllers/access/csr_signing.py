@@ -16,7 +16,7 @@ from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS, CertificateS
 from minik8s.api.meta_v1 import document_of
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.kit.crypto.csr_signing import BadRequest, alternative_names, read_request
+from minik8s.kit.crypto.csr_signing import InvalidCsr, alternative_names, read_request
 from minik8s.kit.time.clock import timestamp, without_offset
 
 _DOMAIN = "kubernetes.io/"
@@ -28,7 +28,7 @@ _KINDS_OF_NAMES: dict[type[x509.GeneralName], str] = {
 _EITHER_WAY = {"digital signature", "key encipherment"}
 
 
-class _Signer(msgspec.Struct, frozen=True):
+class _SignerRules(msgspec.Struct, frozen=True):
     """The rules of a signer: which usages, subjects and names a certificate request may have."""
 
     usage: str = ""  # required, with only _EITHER_WAY allowed in addition. "": any usages
@@ -38,20 +38,20 @@ class _Signer(msgspec.Struct, frozen=True):
 
 
 _SIGNERS = {
-    "kube-apiserver-client": _Signer("client auth"),
-    "kube-apiserver-client-kubelet": _Signer("client auth", of_node=True, names=()),
-    "kubelet-serving": _Signer("server auth", of_node=True, names=("DNS", "IP"), needs_names=True),
-    "legacy-unknown": _Signer(),
+    "kube-apiserver-client": _SignerRules("client auth"),
+    "kube-apiserver-client-kubelet": _SignerRules("client auth", of_node=True, names=()),
+    "kubelet-serving": _SignerRules("server auth", of_node=True, names=("DNS", "IP"), needs_names=True),
+    "legacy-unknown": _SignerRules(),
 }
 
 
-def fault(signer_name: str, request: x509.CertificateSigningRequest, usages: Collection[str]) -> str:
-    """Returns the reason why the signer refuses a request, or "". Raises BadRequest."""
+def refusal_reason(signer_name: str, request: x509.CertificateSigningRequest, usages: Collection[str]) -> str:
+    """Returns the reason why the signer refuses a request, or "". Raises InvalidCsr."""
     signer = _SIGNERS[signer_name.removeprefix(_DOMAIN)]
     if signer.of_node:
-        if _values(request, NameOID.ORGANIZATION_NAME) != ["system:nodes"]:
+        if _subject_values(request, NameOID.ORGANIZATION_NAME) != ["system:nodes"]:
             return "subject organization is not system:nodes"
-        if not "".join(_values(request, NameOID.COMMON_NAME)[-1:]).startswith("system:node:"):
+        if not "".join(_subject_values(request, NameOID.COMMON_NAME)[-1:]).startswith("system:node:"):
             return "subject common name does not begin with system:node:"
     names = list(alternative_names(request) or ())
     if signer.needs_names and not names:
@@ -77,15 +77,15 @@ class CertificateSigner:
         self._requests = context.informer(CERTIFICATESIGNINGREQUESTS)
 
     def watches(self) -> Iterable[Watch]:
-        return (Watch(CERTIFICATESIGNINGREQUESTS, _key),) if self._signer else ()
+        return (Watch(CERTIFICATESIGNINGREQUESTS, _signable_csr_keys),) if self._signer else ()
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         request = self._requests.get(key)
-        if request is None or not _is_due(request):
+        if request is None or not _needs_signing(request):
             return None
         try:
-            status: dict[str, Any] = {"certificate": base64.b64encode(self._sign(request)).decode()}
-        except BadRequest as error:
+            status: dict[str, Any] = {"certificate": base64.b64encode(self._sign_request(request)).decode()}
+        except InvalidCsr as error:
             now = timestamp(self._clock)
             failed = {"type": "Failed", "status": "True", "reason": "SignerValidationFailure", "message": str(error)}
             conditions = [document_of(each) for each in request.status.conditions]
@@ -95,28 +95,28 @@ class CertificateSigner:
         await writes.patch(CERTIFICATESIGNINGREQUESTS, meta.name, patch, subresource="status")
         return None
 
-    def _sign(self, request: CertificateSigningRequest) -> bytes:
+    def _sign_request(self, request: CertificateSigningRequest) -> bytes:
         assert self._signer
         spec = request.spec
         certificate_request = read_request(base64.b64decode(spec.request))
-        if why := fault(spec.signerName, certificate_request, spec.usages or ()):
-            raise BadRequest(why)
+        if why := refusal_reason(spec.signerName, certificate_request, spec.usages or ()):
+            raise InvalidCsr(why)
         lifetime_s = min(spec.expirationSeconds or self._lifetime_s, self._lifetime_s)
         now_s = without_offset(self._clock).now_s()
         return self._signer.sign(certificate_request, usages=spec.usages or (), lifetime_s=lifetime_s, now_s=now_s)
 
 
-def _is_due(request: CertificateSigningRequest) -> bool:
+def _needs_signing(request: CertificateSigningRequest) -> bool:
     status = request.status
     types = {condition.type for condition in (status and status.conditions) or ()}
     return "Approved" in types and not types & {"Denied", "Failed"} and not status.certificate
 
 
-def _key(request: CertificateSigningRequest) -> list[str]:
+def _signable_csr_keys(request: CertificateSigningRequest) -> list[str]:
     signer = request.spec.signerName
     is_ours = signer.startswith(_DOMAIN) and signer.removeprefix(_DOMAIN) in _SIGNERS
     return [request.metadata.name] if is_ours else []
 
 
-def _values(request: x509.CertificateSigningRequest, oid: x509.ObjectIdentifier) -> list[str]:
+def _subject_values(request: x509.CertificateSigningRequest, oid: x509.ObjectIdentifier) -> list[str]:
     return [str(attribute.value) for attribute in request.subject.get_attributes_for_oid(oid)]

@@ -24,7 +24,7 @@ class RootCaController:
         self._configmaps = context.informer(CONFIGMAPS)
 
     def watches(self) -> Iterable[Watch]:
-        return (Watch(NAMESPACES, _name), Watch(CONFIGMAPS, _namespace_of_ours)) if self._root_ca else ()
+        return (Watch(NAMESPACES, _namespace_keys), Watch(CONFIGMAPS, _namespace_of_ours)) if self._root_ca else ()
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         namespace = self._namespaces.get(key)
@@ -41,7 +41,7 @@ class RootCaController:
         return None
 
 
-def _name(namespace: Namespace) -> list[str]:
+def _namespace_keys(namespace: Namespace) -> list[str]:
     assert namespace.metadata is not None
     return [namespace.metadata.name or ""]
 

@@ -22,7 +22,7 @@ class ServiceAccountController:
         self._accounts = context.informer(SERVICEACCOUNTS)
 
     def watches(self) -> Iterable[Watch]:
-        return (Watch(NAMESPACES, _name), Watch(SERVICEACCOUNTS, _namespace_of_default))
+        return (Watch(NAMESPACES, _namespace_keys), Watch(SERVICEACCOUNTS, _namespace_of_default))
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         namespace = self._namespaces.get(key)
@@ -33,7 +33,7 @@ class ServiceAccountController:
         return None
 
 
-def _name(namespace: Namespace) -> list[str]:
+def _namespace_keys(namespace: Namespace) -> list[str]:
     assert namespace.metadata is not None
     return [namespace.metadata.name or ""]
 

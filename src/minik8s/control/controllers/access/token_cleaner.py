@@ -25,7 +25,7 @@ class TokenCleaner:
         self._secrets = context.informer(SECRETS)
 
     def watches(self) -> Iterable[Watch]:
-        return (Watch(SECRETS, _key),)
+        return (Watch(SECRETS, _bootstrap_token_keys),)
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         secret = self._secrets.get(key)
@@ -54,6 +54,6 @@ def expiration_s(secret: Secret) -> float | None:
     return (time if time.tzinfo else time.replace(tzinfo=UTC)).timestamp()
 
 
-def _key(secret: Secret) -> list[str]:
+def _bootstrap_token_keys(secret: Secret) -> list[str]:
     assert secret.metadata is not None
     return [key_of(secret)] if secret.type == BOOTSTRAP_TYPE and secret.metadata.namespace == _NAMESPACE else []

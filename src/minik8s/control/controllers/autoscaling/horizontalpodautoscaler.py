@@ -17,26 +17,26 @@ from minik8s.api.autoscaling_v2 import HORIZONTALPODAUTOSCALERS, HorizontalPodAu
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.syntax.quantity import parse
-from minik8s.api.syntax.selectors import ParsedLabelSelector, parse_labels
+from minik8s.api.syntax.selectors import ParsedLabelSelector, parse_label_selector
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.control.controllers.autoscaling.metric_proposals import (
     MetricFailed,
-    MetricResult,
-    MetricTarget,
+    MetricReplicaProposal,
+    ScaledWorkload,
     evaluate_metric,
 )
-from minik8s.control.controllers.autoscaling.metric_sources import MetricSources
-from minik8s.control.controllers.autoscaling.scale_targets import ScaleTargets
+from minik8s.control.controllers.autoscaling.metric_sources import MetricsClient
+from minik8s.control.controllers.autoscaling.scale_targets import ScaleClient
 from minik8s.control.controllers.autoscaling.scaling_limits import (
     AutoscalerCondition,
     ScalingBounds,
     ScalingHistory,
-    limit,
+    limit_replicas,
 )
 from minik8s.control.controllers.shared.context import Context, ReplicaCalculatorSettings, Watch
-from minik8s.control.controllers.shared.selection import LabelIndex
+from minik8s.control.controllers.shared.selector_indexes import LabelIndex
 from minik8s.kit.time.clock import timestamp
 
 Document = dict[str, Any]
@@ -67,7 +67,7 @@ class _AutoscalerState:
 
 
 @dataclass(slots=True)
-class _Outcome:
+class _EvaluationOutcome:
     """The result of one evaluation of an autoscaler, from which its status is written."""
 
     current: int | None = None  # replicas; None if that is not known
@@ -86,8 +86,8 @@ class HorizontalPodAutoscalerController:
         self._context = context
         self._autoscalers = context.informer(HORIZONTALPODAUTOSCALERS)
         self._pods = LabelIndex(context.informer(COMPACT_PODS))
-        self._targets = ScaleTargets(context)
-        self._sources = MetricSources(context.client)
+        self._targets = ScaleClient(context)
+        self._sources = MetricsClient(context.client)
         self._states: dict[str, _AutoscalerState] = {}
 
     def watches(self) -> Iterable[Watch]:
@@ -104,20 +104,20 @@ class HorizontalPodAutoscalerController:
             return state.next_s - now_s  # The change is this controller's own write of the status.
         period_s = self._context.config.autoscaling.sync_period_s
         state.generation, state.next_s = generation, now_s + period_s
-        outcome = _Outcome()
+        outcome = _EvaluationOutcome()
         try:
-            await self._scale(autoscaler, state, outcome, writes)
+            await self._evaluate_and_scale(autoscaler, state, outcome, writes)
         except EvaluationFailed as stop:
             outcome.findings += stop.findings
             outcome.desired = (
                 autoscaler.status and autoscaler.status.desiredReplicas
             ) or 0  # Keep the last desired size.
-            self._emit(autoscaler, WARNING, stop.reason, str(stop))
+            self._emit_event(autoscaler, WARNING, stop.reason, str(stop))
         await self._write_status(autoscaler, outcome, writes)
         return period_s
 
-    async def _scale(
-        self, autoscaler: HorizontalPodAutoscaler, state: _AutoscalerState, outcome: _Outcome, writes: Writes
+    async def _evaluate_and_scale(
+        self, autoscaler: HorizontalPodAutoscaler, state: _AutoscalerState, outcome: _EvaluationOutcome, writes: Writes
     ) -> None:
         """Evaluates the autoscaler and scales its target if needed. Raises EvaluationFailed."""
         spec, meta = autoscaler.spec, autoscaler.metadata
@@ -138,15 +138,15 @@ class HorizontalPodAutoscalerController:
         elif current < least:
             desired, why = least, "Current number of replicas below Spec.MinReplicas"
         else:
-            best = await self._judge(autoscaler, state, scale, outcome)
+            best = await self._evaluate_metrics(autoscaler, state, scale, outcome)
             bounds = ScalingBounds(
                 least, spec.maxReplicas, spec.behavior, self._context.config.autoscaling.down_window_s
             )
-            desired, findings = limit(best.replicas, current, bounds, state.history, now_s)
+            desired, findings = limit_replicas(best.replicas, current, bounds, state.history, now_s)
             outcome.findings += findings
             why = f"{best.name} above target" if best.replicas > current else "All metrics below target"
         if desired != current:
-            await self._resize(autoscaler, scale, desired, why, writes)
+            await self._write_scale(autoscaler, scale, desired, why, writes)
             state.history.changes.append((now_s, desired - current))
             message = f"the HPA controller was able to update the target scale to {desired}"
             outcome.findings.append(AutoscalerCondition("AbleToScale", True, "SucceededRescale", message))
@@ -155,21 +155,21 @@ class HorizontalPodAutoscalerController:
     async def _read_scale(self, autoscaler: HorizontalPodAutoscaler) -> Document:
         """Reads the Scale of the target. Raises EvaluationFailed."""
         try:
-            return await self._targets.read(autoscaler.spec.scaleTargetRef, autoscaler.metadata.namespace or "")
+            return await self._targets.read_scale(autoscaler.spec.scaleTargetRef, autoscaler.metadata.namespace or "")
         except StatusError as error:
             message = f"{_UNABLE}: {error.message}"
             raise EvaluationFailed(
                 "FailedGetScale", error.message, AutoscalerCondition("AbleToScale", False, "FailedGetScale", message)
             ) from error
 
-    async def _judge(
-        self, autoscaler: HorizontalPodAutoscaler, state: _AutoscalerState, scale: Document, outcome: _Outcome
-    ) -> MetricResult:
+    async def _evaluate_metrics(
+        self, autoscaler: HorizontalPodAutoscaler, state: _AutoscalerState, scale: Document, outcome: _EvaluationOutcome
+    ) -> MetricReplicaProposal:
         """Evaluates all metrics, and returns the one that proposes the most replicas. Raises EvaluationFailed."""
         spec = autoscaler.spec
-        target = self._target(autoscaler, state, scale)
-        rules = self._rules(spec.behavior)
-        judged: list[MetricResult] = []
+        target = self._metric_target(autoscaler, state, scale)
+        rules = self._calculator_settings(spec.behavior)
+        judged: list[MetricReplicaProposal] = []
         failures: list[MetricFailed] = []
         outcome.metrics = []
         for metric in spec.metrics or ():
@@ -179,7 +179,7 @@ class HorizontalPodAutoscalerController:
                     metric, replace(target, resource=described or ""), self._sources, rules, self._context.clock.now_s()
                 )
             except MetricFailed as failure:
-                self._emit(autoscaler, WARNING, failure.reason, failure.why)
+                self._emit_event(autoscaler, WARNING, failure.reason, failure.why)
                 failures.append(failure)
                 outcome.metrics.append({"type": metric.type})  # Clients match status and spec metrics by position.
                 continue
@@ -198,7 +198,9 @@ class HorizontalPodAutoscalerController:
         outcome.findings.append(AutoscalerCondition("ScalingActive", True, "ValidMetricFound", message))
         return best
 
-    def _target(self, autoscaler: HorizontalPodAutoscaler, state: _AutoscalerState, scale: Document) -> MetricTarget:
+    def _metric_target(
+        self, autoscaler: HorizontalPodAutoscaler, state: _AutoscalerState, scale: Document
+    ) -> ScaledWorkload:
         """Returns the target and its pods.
 
         Raises EvaluationFailed if its selector is invalid, or matches another autoscaler's pods.
@@ -210,12 +212,12 @@ class HorizontalPodAutoscalerController:
             finding = AutoscalerCondition("ScalingActive", False, "InvalidSelector", message)
             raise EvaluationFailed("SelectorRequired", "selector is required", finding)
         try:
-            state.selector = selector = parse_labels(text)
+            state.selector = selector = parse_label_selector(text)
         except StatusError as error:
             message = f"couldn't convert selector into a corresponding internal selector object: {error.message}"
             finding = AutoscalerCondition("ScalingActive", False, "InvalidSelector", message)
             raise EvaluationFailed("InvalidSelector", message, finding) from error
-        pods = self._pods.matching(namespace, selector)
+        pods = self._pods.matching_objects(namespace, selector)
         label_sets = {id(pod.metadata.labels): pod.metadata.labels or {} for pod in pods}.values()
         rivals = [
             key
@@ -229,9 +231,9 @@ class HorizontalPodAutoscalerController:
             finding = AutoscalerCondition("ScalingActive", False, "AmbiguousSelector", message)
             raise EvaluationFailed("AmbiguousSelector", message, finding)
         desired = scale.get("spec", {}).get("replicas", 0)
-        return MetricTarget(namespace, text, pods, desired, status.get("replicas", 0))
+        return ScaledWorkload(namespace, text, pods, desired, status.get("replicas", 0))
 
-    def _rules(self, behavior: Any) -> ReplicaCalculatorSettings:
+    def _calculator_settings(self, behavior: Any) -> ReplicaCalculatorSettings:
         """Returns the rules from the flags, with the tolerances from the autoscaler's own behavior."""
         rules = self._context.config.autoscaling.rules
         up, down = ((behavior and getattr(behavior, side).tolerance) for side in ("scaleUp", "scaleDown"))
@@ -241,14 +243,14 @@ class HorizontalPodAutoscalerController:
             down_tolerance=rules.down_tolerance if down is None else float(parse(down)),
         )
 
-    async def _resize(
+    async def _write_scale(
         self, autoscaler: HorizontalPodAutoscaler, scale: Document, desired: int, why: str, writes: Writes
     ) -> None:
         """Writes the new size to the target's Scale. Raises EvaluationFailed."""
         event_message = f"New size: {desired}; reason: {why}"
         for tries_left in reversed(range(_TRIES_MAX)):
             try:
-                await self._targets.resize(autoscaler.spec.scaleTargetRef, scale, desired, writes)
+                await self._targets.write_replicas(autoscaler.spec.scaleTargetRef, scale, desired, writes)
                 break
             except StatusError as error:
                 if error.reason == "Conflict" and tries_left:
@@ -259,15 +261,17 @@ class HorizontalPodAutoscalerController:
                 message = f"the HPA controller was unable to update the target scale: {error.message}"
                 finding = AutoscalerCondition("AbleToScale", False, "FailedUpdateScale", message)
                 raise EvaluationFailed("FailedRescale", f"{event_message}; error: {error.message}", finding) from error
-        self._emit(autoscaler, NORMAL, "SuccessfulRescale", event_message)
+        self._emit_event(autoscaler, NORMAL, "SuccessfulRescale", event_message)
 
-    def _emit(self, autoscaler: HorizontalPodAutoscaler, type_: str, reason: str, message: str) -> None:
+    def _emit_event(self, autoscaler: HorizontalPodAutoscaler, type_: str, reason: str, message: str) -> None:
         self._context.events.event(autoscaler, type_, reason, message, component=_COMPONENT)
 
-    async def _write_status(self, autoscaler: HorizontalPodAutoscaler, outcome: _Outcome, writes: Writes) -> None:
+    async def _write_status(
+        self, autoscaler: HorizontalPodAutoscaler, outcome: _EvaluationOutcome, writes: Writes
+    ) -> None:
         old = autoscaler.status
         now = timestamp(self._context.clock)
-        status: Document = {"conditions": _conditions((old and old.conditions) or (), outcome.findings, now)}
+        status: Document = {"conditions": _updated_conditions((old and old.conditions) or (), outcome.findings, now)}
         if outcome.current is not None:
             status |= {"currentReplicas": outcome.current, "desiredReplicas": outcome.desired}
             status["currentMetrics"] = outcome.metrics or None
@@ -281,7 +285,7 @@ class HorizontalPodAutoscalerController:
         await writes.patch(HORIZONTALPODAUTOSCALERS, meta.name, patch, namespace=meta.namespace, subresource="status")
 
 
-def _conditions(old: Sequence[Any], findings: Iterable[AutoscalerCondition], now: str) -> list[Document]:
+def _updated_conditions(old: Sequence[Any], findings: Iterable[AutoscalerCondition], now: str) -> list[Document]:
     """Returns the autoscaler's conditions with `findings` applied.
 
     Of two findings of the same type, the later applies.

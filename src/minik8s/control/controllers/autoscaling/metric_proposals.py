@@ -10,22 +10,22 @@ from typing import Any
 import msgspec
 
 from minik8s.api.core_v1 import Pod
-from minik8s.api.syntax.quantity import milli, render
-from minik8s.control.controllers.autoscaling.metric_sources import MetricSources
+from minik8s.api.syntax.quantity import format_quantity, milli_value
+from minik8s.control.controllers.autoscaling.metric_sources import MetricsClient
 from minik8s.control.controllers.autoscaling.replica_calculator import (
     MetricUnavailable,
     ReplicaProposal,
-    by_average,
-    by_share,
-    by_utilization,
-    by_value,
+    replicas_for_average,
+    replicas_for_utilization,
+    replicas_for_value,
+    replicas_for_value_per_pod,
 )
 from minik8s.control.controllers.shared.context import ReplicaCalculatorSettings
 
 Document = dict[str, Any]
 
 
-class MetricTarget(msgspec.Struct, frozen=True):
+class ScaledWorkload(msgspec.Struct, frozen=True):
     """The workload that an autoscaler scales: its pods and its sizes. `selector` selects `pods`."""
 
     namespace: str
@@ -36,7 +36,7 @@ class MetricTarget(msgspec.Struct, frozen=True):
     resource: str = ""  # of the object that an Object metric describes: `ingresses.networking.k8s.io`
 
 
-class MetricResult(msgspec.Struct, frozen=True):
+class MetricReplicaProposal(msgspec.Struct, frozen=True):
     """The replicas that a metric requires, and its entry in the status. `name` describes the metric in messages."""
 
     replicas: int
@@ -57,8 +57,8 @@ class MetricFailed(Exception):
 
 
 async def evaluate_metric(
-    spec: Any, target: MetricTarget, sources: MetricSources, rules: ReplicaCalculatorSettings, now_s: float
-) -> MetricResult:
+    spec: Any, target: ScaledWorkload, sources: MetricsClient, rules: ReplicaCalculatorSettings, now_s: float
+) -> MetricReplicaProposal:
     """Evaluates the metric of a MetricSpec. Raises MetricFailed."""
     kind = spec.type
     summaries = {
@@ -68,31 +68,31 @@ async def evaluate_metric(
         "Object": lambda: "failed to get object metric value",
         "External": lambda: f"failed to get {spec.external.metric.name} external metric value",
     }
-    judges = {"Pods": _pods, "Object": _object, "External": _external}
+    judges = {"Pods": _evaluate_pods_metric, "Object": _evaluate_object_metric, "External": _evaluate_external_metric}
     try:
-        return await judges.get(kind, _resource)(spec, target, sources, rules, now_s)
+        return await judges.get(kind, _evaluate_resource_metric)(spec, target, sources, rules, now_s)
     except MetricUnavailable as error:
         raise MetricFailed(f"FailedGet{kind}Metric", str(error), f"{summaries[kind]()}: {error}") from error
 
 
-async def _resource(
-    spec: Any, target: MetricTarget, sources: MetricSources, rules: ReplicaCalculatorSettings, now_s: float
-) -> MetricResult:
+async def _evaluate_resource_metric(
+    spec: Any, target: ScaledWorkload, sources: MetricsClient, rules: ReplicaCalculatorSettings, now_s: float
+) -> MetricReplicaProposal:
     source = spec.containerResource or spec.resource
     name, container = source.name, source.container if spec.containerResource else ""
     form = "binary" if name == "memory" else "decimal"
     target_value = source.target
     what = "utilization" if target_value.averageValue is None else "usage"
     try:
-        metrics = await sources.resource(name, target.namespace, target.selector, container)
+        metrics = await sources.read_resource_metric(name, target.namespace, target.selector, container)
         if target_value.averageValue is not None:
-            average = milli(target_value.averageValue)
-            proposal = by_average(
+            average = milli_value(target_value.averageValue)
+            proposal = replicas_for_average(
                 target.pods, metrics, target=average, current=target.desired, rules=rules, now_s=now_s, resource=name
             )
             shown = f"{name} resource"
         else:
-            proposal = by_utilization(
+            proposal = replicas_for_utilization(
                 target.pods,
                 metrics,
                 resource=name,
@@ -105,67 +105,75 @@ async def _resource(
             shown = f"{name} {'container ' if container else ''}resource utilization (percentage of request)"
     except MetricUnavailable as error:
         raise MetricUnavailable(f"failed to get {name} {what}: {error}") from error
-    current: Document = {"averageValue": _quantity(proposal.average, form)}
+    current: Document = {"averageValue": _format_milli_quantity(proposal.average, form)}
     if proposal.utilization is not None:
         current["averageUtilization"] = proposal.utilization
     status: Document = {"name": name, "current": current} | ({"container": container} if container else {})
     field = "containerResource" if container else "resource"
-    return MetricResult(proposal.replicas, shown, {"type": spec.type, field: status})
+    return MetricReplicaProposal(proposal.replicas, shown, {"type": spec.type, field: status})
 
 
-async def _pods(
-    spec: Any, target: MetricTarget, sources: MetricSources, rules: ReplicaCalculatorSettings, now_s: float
-) -> MetricResult:
-    metric, average = spec.pods.metric, milli(spec.pods.target.averageValue)
-    metrics = await sources.pods(metric, target.namespace, target.selector)
-    proposal = by_average(target.pods, metrics, target=average, current=target.desired, rules=rules, now_s=now_s)
-    status = {"metric": _plain(metric), "current": {"averageValue": _quantity(proposal.average)}}
-    return MetricResult(proposal.replicas, f"pods metric {metric.name}", {"type": spec.type, "pods": status})
+async def _evaluate_pods_metric(
+    spec: Any, target: ScaledWorkload, sources: MetricsClient, rules: ReplicaCalculatorSettings, now_s: float
+) -> MetricReplicaProposal:
+    metric, average = spec.pods.metric, milli_value(spec.pods.target.averageValue)
+    metrics = await sources.read_pods_metric(metric, target.namespace, target.selector)
+    proposal = replicas_for_average(
+        target.pods, metrics, target=average, current=target.desired, rules=rules, now_s=now_s
+    )
+    status = {"metric": _to_builtins(metric), "current": {"averageValue": _format_milli_quantity(proposal.average)}}
+    return MetricReplicaProposal(proposal.replicas, f"pods metric {metric.name}", {"type": spec.type, "pods": status})
 
 
-async def _object(
-    spec: Any, target: MetricTarget, sources: MetricSources, rules: ReplicaCalculatorSettings, now_s: float
-) -> MetricResult:
+async def _evaluate_object_metric(
+    spec: Any, target: ScaledWorkload, sources: MetricsClient, rules: ReplicaCalculatorSettings, now_s: float
+) -> MetricReplicaProposal:
     source = spec.object
     described, metric = source.describedObject, source.metric
     try:
-        usage = await sources.object(metric, target.namespace, target.resource, described.name)
+        usage = await sources.read_object_metric(metric, target.namespace, target.resource, described.name)
     except MetricUnavailable as error:
         where = f"on {described.kind} {target.namespace}/{described.name}"
         raise MetricUnavailable(f"unable to get metric {metric.name} {where}: {error}") from error
-    proposal, current = _whole(source.target, usage, target, rules)
-    status = {"metric": _plain(metric), "describedObject": _plain(described), "current": current}
-    return MetricResult(
+    proposal, current = _evaluate_total_value(source.target, usage, target, rules)
+    status = {"metric": _to_builtins(metric), "describedObject": _to_builtins(described), "current": current}
+    return MetricReplicaProposal(
         proposal.replicas, f"{described.kind} metric {metric.name}", {"type": spec.type, "object": status}
     )
 
 
-async def _external(
-    spec: Any, target: MetricTarget, sources: MetricSources, rules: ReplicaCalculatorSettings, now_s: float
-) -> MetricResult:
+async def _evaluate_external_metric(
+    spec: Any, target: ScaledWorkload, sources: MetricsClient, rules: ReplicaCalculatorSettings, now_s: float
+) -> MetricReplicaProposal:
     metric = spec.external.metric
-    usage = await sources.external(metric, target.namespace)
-    proposal, current = _whole(spec.external.target, usage, target, rules)
-    status = {"metric": _plain(metric), "current": current}
-    return MetricResult(proposal.replicas, f"external metric {metric.name}", {"type": spec.type, "external": status})
+    usage = await sources.read_external_metric(metric, target.namespace)
+    proposal, current = _evaluate_total_value(spec.external.target, usage, target, rules)
+    status = {"metric": _to_builtins(metric), "current": current}
+    return MetricReplicaProposal(
+        proposal.replicas, f"external metric {metric.name}", {"type": spec.type, "external": status}
+    )
 
 
-def _whole(
-    target_value: Any, usage: int, target: MetricTarget, rules: ReplicaCalculatorSettings
+def _evaluate_total_value(
+    target_value: Any, usage: int, target: ScaledWorkload, rules: ReplicaCalculatorSettings
 ) -> tuple[ReplicaProposal, Document]:
     """Evaluates a metric that has one value for all pods together. Raises MetricUnavailable."""
     if target_value.averageValue is not None:
-        proposal = by_share(usage, target=milli(target_value.averageValue), current=target.present, rules=rules)
-        return proposal, {"averageValue": _quantity(proposal.average)}
+        proposal = replicas_for_value_per_pod(
+            usage, target=milli_value(target_value.averageValue), current=target.present, rules=rules
+        )
+        return proposal, {"averageValue": _format_milli_quantity(proposal.average)}
     if target_value.value is None:
         raise MetricUnavailable("invalid metric source: neither a value target nor an average value target was set")
-    proposal = by_value(target.pods, usage, target=milli(target_value.value), current=target.desired, rules=rules)
-    return proposal, {"value": _quantity(proposal.average)}
+    proposal = replicas_for_value(
+        target.pods, usage, target=milli_value(target_value.value), current=target.desired, rules=rules
+    )
+    return proposal, {"value": _format_milli_quantity(proposal.average)}
 
 
-def _quantity(thousandths: int, form: str = "decimal") -> str:
-    return render(Fraction(thousandths, 1000), form)
+def _format_milli_quantity(thousandths: int, form: str = "decimal") -> str:
+    return format_quantity(Fraction(thousandths, 1000), form)
 
 
-def _plain(model: Any) -> Any:
+def _to_builtins(model: Any) -> Any:
     return msgspec.to_builtins(model)

@@ -12,8 +12,8 @@ import msgspec
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
-from minik8s.api.syntax.duration import duration_s
-from minik8s.api.syntax.quantity import milli
+from minik8s.api.syntax.duration import parse_duration_s
+from minik8s.api.syntax.quantity import milli_value
 from minik8s.api.syntax.selectors import from_label_selector
 from minik8s.client.client import Client
 from minik8s.control.controllers.autoscaling.replica_calculator import MetricUnavailable, PodMetric
@@ -23,19 +23,25 @@ Document = dict[str, Any]
 _CUSTOM_VERSIONS = ("v1beta2", "v1beta1")
 
 
-class MetricSources:
+class MetricsClient:
     """Reads resource, custom and external metrics for all autoscalers."""
 
     def __init__(self, client: Client) -> None:
         self._client = client
 
-    async def resource(self, name: str, namespace: str, selector: str, container: str = "") -> dict[str, PodMetric]:
+    async def read_resource_metric(
+        self, name: str, namespace: str, selector: str, container: str = ""
+    ) -> dict[str, PodMetric]:
         """Returns the usage of a resource by pod, or by one container of each pod. Raises MetricUnavailable."""
         query = {"labelSelector": selector}
         try:
-            response = await self._read(Request("list", "metrics.k8s.io", "v1beta1", "pods", namespace, query=query))
+            response = await self._request_metrics(
+                Request("list", "metrics.k8s.io", "v1beta1", "pods", namespace, query=query)
+            )
         except StatusError as error:
-            why = f"unable to fetch metrics from resource metrics API: {_shown(error, 'pods.metrics.k8s.io')}"
+            why = (
+                f"unable to fetch metrics from resource metrics API: {_client_go_message(error, 'pods.metrics.k8s.io')}"
+            )
             raise MetricUnavailable(f"unable to get metrics for resource {name}: {why}") from error
         if not response["items"]:
             why = "no metrics returned from resource metrics API"
@@ -44,46 +50,48 @@ class MetricSources:
         for item in response["items"]:
             amounts = [each["usage"].get(name) for each in item["containers"] if container in ("", each["name"])]
             if amounts and None not in amounts:
-                value = sum(milli(amount) for amount in amounts)
-                measured[item["metadata"]["name"]] = PodMetric(value, _at_s(item), duration_s(item["window"]))
+                value = sum(milli_value(amount) for amount in amounts)
+                measured[item["metadata"]["name"]] = PodMetric(
+                    value, _timestamp_s(item), parse_duration_s(item["window"])
+                )
         return measured
 
-    async def pods(self, metric: Any, namespace: str, selector: str) -> dict[str, PodMetric]:
+    async def read_pods_metric(self, metric: Any, namespace: str, selector: str) -> dict[str, PodMetric]:
         """Returns the value of a custom metric by pod. Raises MetricUnavailable."""
-        items = await self._custom(metric, namespace, "pods", "*", {"labelSelector": selector})
+        items = await self._read_custom_metrics(metric, namespace, "pods", "*", {"labelSelector": selector})
         return {
             item["describedObject"]["name"]: PodMetric(
-                milli(item["value"]), _at_s(item), float(item.get("windowSeconds") or 60)
+                milli_value(item["value"]), _timestamp_s(item), float(item.get("windowSeconds") or 60)
             )
             for item in items
         }
 
-    async def object(self, metric: Any, namespace: str, resource: str, name: str) -> int:
+    async def read_object_metric(self, metric: Any, namespace: str, resource: str, name: str) -> int:
         """Returns a custom metric of one object; `resource` has the form `ingresses.networking.k8s.io`.
 
         Raises MetricUnavailable.
         """
-        items = await self._custom(metric, namespace, resource, name, {})
-        return milli(items[0]["value"])
+        items = await self._read_custom_metrics(metric, namespace, resource, name, {})
+        return milli_value(items[0]["value"])
 
-    async def external(self, metric: Any, namespace: str) -> int:
+    async def read_external_metric(self, metric: Any, namespace: str) -> int:
         """Returns the sum of all values of an external metric. Raises MetricUnavailable."""
         selector = str(from_label_selector(metric.selector) or "")
         query = {"labelSelector": selector} if selector else {}
         request = Request("list", "external.metrics.k8s.io", "v1beta1", metric.name, namespace, query=query)
         place = f"{namespace}/{metric.name}/{selector or 'nil'}"
         try:
-            response = await self._read(request)
+            response = await self._request_metrics(request)
         except StatusError as error:
-            why = _shown(error, f"{metric.name}.external.metrics.k8s.io")
+            why = _client_go_message(error, f"{metric.name}.external.metrics.k8s.io")
             why = f"unable to fetch metrics from external metrics API: {why}"
             raise MetricUnavailable(f"unable to get external metric {place}: {why}") from error
         if not response["items"]:
             why = "no metrics returned from external metrics API"
             raise MetricUnavailable(f"unable to get external metric {place}: {why}")
-        return sum(milli(item["value"]) for item in response["items"])
+        return sum(milli_value(item["value"]) for item in response["items"])
 
-    async def _custom(
+    async def _read_custom_metrics(
         self, metric: Any, namespace: str, resource: str, name: str, query: Mapping[str, str]
     ) -> list[Document]:
         parameters = dict(query)
@@ -95,23 +103,25 @@ class MetricSources:
         failure = None
         for version in _CUSTOM_VERSIONS:
             try:
-                response = await self._read(Request("get", "custom.metrics.k8s.io", version, *place, query=parameters))
+                response = await self._request_metrics(
+                    Request("get", "custom.metrics.k8s.io", version, *place, query=parameters)
+                )
             except StatusError as error:
                 failure = failure or error
-                if not _is_unserved(error):
+                if not _is_api_unserved(error):
                     break
                 continue
             if response["items"]:
                 return list(response["items"])
             raise MetricUnavailable(f"unable to get metric {metric.name}: no metrics returned from custom metrics API")
         assert failure
-        is_unserved = _is_unserved(failure)
+        is_unserved = _is_api_unserved(failure)
         why = "no custom metrics API (custom.metrics.k8s.io) registered" if is_unserved else failure.message
         raise MetricUnavailable(
             f"unable to get metric {metric.name}: unable to fetch metrics from custom metrics API: {why}"
         )
 
-    async def _read(self, request: Request) -> Document:
+    async def _request_metrics(self, request: Request) -> Document:
         """Sends a request and returns the list of metrics.
 
         Raises StatusError, also if the response is not such a list.
@@ -125,14 +135,14 @@ class MetricSources:
         return document
 
 
-def _is_unserved(error: StatusError) -> bool:
+def _is_api_unserved(error: StatusError) -> bool:
     return error.code == 404 and not error.name
 
 
-def _shown(error: StatusError, resource: str) -> str:
+def _client_go_message(error: StatusError, resource: str) -> str:
     """Returns the error message in the form of client-go."""
-    return f"{error.message} (get {resource})" if _is_unserved(error) else error.message
+    return f"{error.message} (get {resource})" if _is_api_unserved(error) else error.message
 
 
-def _at_s(item: Document) -> float:
+def _timestamp_s(item: Document) -> float:
     return datetime.fromisoformat(item["timestamp"]).timestamp()

@@ -12,9 +12,9 @@ from typing import Any
 import msgspec
 
 from minik8s.api.core_v1 import Pod
-from minik8s.api.syntax.quantity import milli
+from minik8s.api.syntax.quantity import milli_value
 from minik8s.control.controllers.shared.context import ReplicaCalculatorSettings
-from minik8s.control.controllers.shared.pods import condition, is_ready, phase
+from minik8s.control.controllers.shared.pod_states import find_condition, is_ready, phase
 
 REPLICAS_MAX = 2**31 - 1
 
@@ -49,7 +49,7 @@ class PodMetricGroups:
     ignored: list[str] = field(default_factory=list)  # finished or being deleted
 
 
-def by_utilization(
+def replicas_for_utilization(
     pods: Sequence[Pod],
     metrics: Mapping[str, PodMetric],
     *,
@@ -64,8 +64,8 @@ def by_utilization(
 
     Raises MetricUnavailable.
     """
-    groups, values = _judge(pods, metrics, resource=resource, rules=rules, now_s=now_s)
-    requests = {_name(pod): requested(pod, resource, container) for pod in pods}
+    groups, values = _usable_metrics(pods, metrics, resource=resource, rules=rules, now_s=now_s)
+    requests = {_pod_name(pod): pod_resource_request(pod, resource, container) for pod in pods}
 
     def measure(values: Mapping[str, int]) -> tuple[float, int]:
         wanted = sum(requests[name] for name in values if name in requests)
@@ -76,11 +76,11 @@ def by_utilization(
 
     # A pod without a value counts as fully busy when scaling down.
     busy = {name: request * max(100, target) // 100 for name, request in requests.items()}
-    replicas = _propose(groups, values, lambda values: measure(values)[0], busy.__getitem__, current, rules)
+    replicas = _propose_replicas(groups, values, lambda values: measure(values)[0], busy.__getitem__, current, rules)
     return ReplicaProposal(replicas, sum(values.values()) // len(values), measure(values)[1])
 
 
-def by_average(
+def replicas_for_average(
     pods: Sequence[Pod],
     metrics: Mapping[str, PodMetric],
     *,
@@ -91,16 +91,16 @@ def by_average(
     resource: str = "",
 ) -> ReplicaProposal:
     """Computes replicas so that the average value of the pods is `target`. Raises MetricUnavailable."""
-    groups, values = _judge(pods, metrics, resource=resource, rules=rules, now_s=now_s)
+    groups, values = _usable_metrics(pods, metrics, resource=resource, rules=rules, now_s=now_s)
 
     def ratio(values: Mapping[str, int]) -> float:
         return sum(values.values()) // len(values) / target
 
-    replicas = _propose(groups, values, ratio, lambda _: target, current, rules)
+    replicas = _propose_replicas(groups, values, ratio, lambda _: target, current, rules)
     return ReplicaProposal(replicas, sum(values.values()) // len(values))
 
 
-def by_value(
+def replicas_for_value(
     pods: Sequence[Pod], usage: int, *, target: int, current: int, rules: ReplicaCalculatorSettings
 ) -> ReplicaProposal:
     """Computes replicas so that a single value, which depends on all pods together, is `target`.
@@ -108,30 +108,34 @@ def by_value(
     Raises MetricUnavailable.
     """
     ratio = usage / target
-    if current and rules.tolerate(ratio):
+    if current and rules.is_within_tolerance(ratio):
         return ReplicaProposal(current, usage)
     if current and not pods:
         raise MetricUnavailable(
             "unable to calculate ready pods: no pods returned by selector while calculating replica count"
         )
     ready = sum(phase(pod) == "Running" and is_ready(pod) for pod in pods) if current else 1
-    return ReplicaProposal(_whole(ratio * ready), usage)
+    return ReplicaProposal(_round_up_replicas(ratio * ready), usage)
 
 
-def by_share(usage: int, *, target: int, current: int, rules: ReplicaCalculatorSettings) -> ReplicaProposal:
+def replicas_for_value_per_pod(
+    usage: int, *, target: int, current: int, rules: ReplicaCalculatorSettings
+) -> ReplicaProposal:
     """Computes replicas so that a single value, divided by their number, is `target`."""
-    is_near = current > 0 and rules.tolerate(usage / (target * current))
-    return ReplicaProposal(current if is_near else _whole(usage / target), ceil(usage / current) if current else 0)
+    is_near = current > 0 and rules.is_within_tolerance(usage / (target * current))
+    return ReplicaProposal(
+        current if is_near else _round_up_replicas(usage / target), ceil(usage / current) if current else 0
+    )
 
 
-def requested(pod: Pod, resource: str, container: str = "") -> int:
+def pod_resource_request(pod: Pod, resource: str, container: str = "") -> int:
     """Returns the resource request of a pod, or of one of its containers. Raises MetricUnavailable if it has none."""
     assert pod.spec is not None
-    name, own = _name(pod), pod.spec.resources
+    name, own = _pod_name(pod), pod.spec.resources
     if own and own.requests and not container:
         if resource not in own.requests:
             raise MetricUnavailable(f"missing pod-level request for {resource} in Pod {name}")
-        return milli(own.requests[resource])
+        return milli_value(own.requests[resource])
     lasting = [each for each in pod.spec.initContainers or () if each.restartPolicy == "Always"]
     members: list[Any] = [each for each in (*pod.spec.containers, *lasting) if container in ("", each.name)]
     if not members:
@@ -141,11 +145,11 @@ def requested(pod: Pod, resource: str, container: str = "") -> int:
         requests = (each.resources and each.resources.requests) or {}
         if resource not in requests:
             raise MetricUnavailable(f"missing request for {resource} in container {each.name} of Pod {name}")
-        total += milli(requests[resource])
+        total += milli_value(requests[resource])
     return total
 
 
-def group(
+def group_pods(
     pods: Iterable[Pod],
     metrics: Mapping[str, PodMetric],
     *,
@@ -156,7 +160,7 @@ def group(
     """Groups pods by whether their metric values can be used."""
     groups = PodMetricGroups()
     for pod in pods:
-        name = _name(pod)
+        name = _pod_name(pod)
         if (pod.metadata and pod.metadata.deletionTimestamp) or phase(pod) == "Failed":
             groups.ignored.append(name)
         elif phase(pod) == "Pending":
@@ -170,7 +174,7 @@ def group(
     return groups
 
 
-def _judge(
+def _usable_metrics(
     pods: Sequence[Pod],
     metrics: Mapping[str, PodMetric],
     *,
@@ -181,7 +185,7 @@ def _judge(
     """Returns the groups of the pods, and the usable metric values. Raises MetricUnavailable if there are none."""
     if not pods:
         raise MetricUnavailable("no pods returned by selector while calculating replica count")
-    groups = group(pods, metrics, resource=resource, rules=rules, now_s=now_s)
+    groups = group_pods(pods, metrics, resource=resource, rules=rules, now_s=now_s)
     left_out = {*groups.ignored, *groups.unready}
     values = {name: measured.value for name, measured in metrics.items() if name not in left_out}
     if not values:
@@ -191,7 +195,7 @@ def _judge(
 
 def _is_starting(pod: Pod, measured: PodMetric, rules: ReplicaCalculatorSettings, now_s: float) -> bool:
     """Whether the pod's CPU usage is still that of its start, and not typical of its work."""
-    ready, started = condition(pod, "Ready"), pod.status.startTime if pod.status else None
+    ready, started = find_condition(pod, "Ready"), pod.status.startTime if pod.status else None
     if ready is None or started is None:
         return True
     changed_s = ready.lastTransitionTime.timestamp() if ready.lastTransitionTime else 0.0
@@ -201,7 +205,7 @@ def _is_starting(pod: Pod, measured: PodMetric, rules: ReplicaCalculatorSettings
     return ready.status == "False" and changed_s < started_s + rules.initial_readiness_delay_s
 
 
-def _propose(
+def _propose_replicas(
     groups: PodMetricGroups,
     values: Mapping[str, int],
     ratio_of: Callable[[Mapping[str, int]], float],
@@ -212,22 +216,22 @@ def _propose(
     ratio = ratio_of(values)
     grows = ratio > 1.0
     if not groups.missing and not (groups.unready and grows):
-        return current if rules.tolerate(ratio) else _whole(ratio * groups.ready)
+        return current if rules.is_within_tolerance(ratio) else _round_up_replicas(ratio * groups.ready)
     guessed = dict(values)
     if ratio != 1.0:
         guessed |= {name: 0 if grows else busy(name) for name in groups.missing}
     if grows:
         guessed |= dict.fromkeys(groups.unready, 0)
     damped = ratio_of(guessed)
-    replicas = _whole(damped * len(guessed))
+    replicas = _round_up_replicas(damped * len(guessed))
     # Pods without a value may reduce the change, but not reverse its direction.
     is_turned = (damped > 1.0) != grows or (replicas < current if grows else replicas > current)
-    return current if rules.tolerate(damped) or is_turned else replicas
+    return current if rules.is_within_tolerance(damped) or is_turned else replicas
 
 
-def _whole(replicas: float) -> int:
+def _round_up_replicas(replicas: float) -> int:
     return min(ceil(replicas), REPLICAS_MAX)
 
 
-def _name(pod: Pod) -> str:
+def _pod_name(pod: Pod) -> str:
     return (pod.metadata and pod.metadata.name) or ""

@@ -10,9 +10,9 @@ from minik8s.api.kind import Kind
 from minik8s.api.request import Request
 from minik8s.client.controller import Writes
 from minik8s.client.unstructured import PartialObject, metadata_kind
+from minik8s.control.controllers.shared.builtin_kinds import KINDS
 from minik8s.control.controllers.shared.context import Context
 from minik8s.control.controllers.shared.custom_kinds import DEFINITIONS, kind_of
-from minik8s.control.controllers.shared.kinds import KINDS
 
 Document = dict[str, Any]
 _BUILT_IN = frozenset(
@@ -25,14 +25,14 @@ _REMOVED = {
 }
 
 
-class ScaleTargets:
+class ScaleClient:
     """Finds the objects that autoscalers reference by kind and name, and reads and writes their Scales."""
 
     def __init__(self, context: Context) -> None:
         self._client = context.client
         self._definitions = context.informer(DEFINITIONS)
 
-    async def read(self, reference: Any, namespace: str) -> Document:
+    async def read_scale(self, reference: Any, namespace: str) -> Document:
         """Returns the Scale of the object that a CrossVersionObjectReference names. Raises StatusError."""
         kind = self._kind_of(reference)
         place = (kind.group, kind.version, kind.plural, namespace, reference.name, "scale")
@@ -40,12 +40,12 @@ class ScaleTargets:
             response = await self._client.transport.call(Request("get", *place))
         except StatusError as error:
             if kind in _REMOVED.values() and error.message == unknown_path().message:
-                raise _no_match(reference) from error
+                raise _no_match_error(reference) from error
             raise
         scale: Document = msgspec.json.decode(response.body)
         return scale
 
-    async def resize(self, reference: Any, scale: Document, replicas: int, writes: Writes) -> None:
+    async def write_replicas(self, reference: Any, scale: Document, replicas: int, writes: Writes) -> None:
         """Writes a new number of replicas.
 
         Raises StatusError, also if the object has changed since `scale` was read.
@@ -55,13 +55,13 @@ class ScaleTargets:
         kind, namespace = self._kind_of(reference), meta.get("namespace", "")
         await writes.patch(kind, meta["name"], patch, namespace=namespace, subresource="scale")
 
-    def is_known(self, reference: Any) -> bool:
+    def is_known_kind(self, reference: Any) -> bool:
         """Whether the kind of a reference exists, with or without the subresource."""
-        return self._find(reference) is not None
+        return self._find_kind(reference) is not None
 
     def has_scale(self, reference: Any) -> bool:
         """Whether the kind of a reference has the subresource `scale`."""
-        group = _group(reference)
+        group = _api_group(reference)
         if (group, reference.kind) in _BUILT_IN:
             return True
         definitions = (each.spec for each in self._definitions.items.values() if each.spec.group == group)
@@ -70,28 +70,28 @@ class ScaleTargets:
 
     def resource_of(self, reference: Any) -> str:
         """Returns the resource of a reference in the form of the custom metrics API: `ingresses.networking.k8s.io`."""
-        group, kind = _group(reference), self._find(reference)
+        group, kind = _api_group(reference), self._find_kind(reference)
         plural = kind.plural if kind else f"{reference.kind.lower()}s"
         return f"{plural}.{group}" if group else plural
 
     def _kind_of(self, reference: Any) -> Kind[PartialObject]:
-        kind = self._find(reference) or _REMOVED.get((_group(reference), reference.kind))
+        kind = self._find_kind(reference) or _REMOVED.get((_api_group(reference), reference.kind))
         if kind is None:
-            raise _no_match(reference)
+            raise _no_match_error(reference)
         return kind
 
-    def _find(self, reference: Any) -> Kind[PartialObject] | None:
+    def _find_kind(self, reference: Any) -> Kind[PartialObject] | None:
         """Returns the kind of a reference, ignoring the version as upstream does."""
-        group_kind = _group(reference), reference.kind
+        group_kind = _api_group(reference), reference.kind
         definitions = [each for each in self._definitions.items.values() if each.spec.group == group_kind[0]]
         kinds = (*KINDS, *filter(None, map(kind_of, definitions)))
         match = next((kind for kind in kinds if (kind.group, kind.name) == group_kind), None)
         return metadata_kind(match) if match else None
 
 
-def _no_match(reference: Any) -> StatusError:
-    return StatusError("NotFound", f'no matches for kind "{reference.kind}" in group "{_group(reference)}"')
+def _no_match_error(reference: Any) -> StatusError:
+    return StatusError("NotFound", f'no matches for kind "{reference.kind}" in group "{_api_group(reference)}"')
 
 
-def _group(reference: Any) -> str:
+def _api_group(reference: Any) -> str:
     return (reference.apiVersion or "").rpartition("/")[0]

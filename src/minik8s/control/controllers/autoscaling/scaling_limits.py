@@ -2,8 +2,8 @@
 
 Pure.
 
-As upstream. `limit` takes the number of replicas that the metrics require, and returns the number to set now. A
-ScalingHistory has the earlier recommendations and changes. It is kept in memory only: after a restart it begins with
+As upstream. `limit_replicas` takes the number of replicas that the metrics require, and returns the number to set now.
+A ScalingHistory has the earlier recommendations and changes. It is kept in memory only: after a restart it begins with
 the present size.
 """
 
@@ -33,15 +33,15 @@ class ScalingHistory:
     proposals: list[Entry] = field(default_factory=list)
     changes: list[Entry] = field(default_factory=list)  # the replicas added, or removed if negative
 
-    def recommendations(self, since_s: float) -> list[int]:
+    def recommendations_since(self, since_s: float) -> list[int]:
         """Returns the recommendations since a time."""
         return [replicas for at_s, replicas in self.proposals if at_s > since_s]
 
-    def size_at(self, at_s: float, current: int) -> int:
+    def replicas_at(self, at_s: float, current: int) -> int:
         """Returns the number of replicas at a time, assuming that only the autoscaler changed it."""
         return current - sum(change for changed_s, change in self.changes if changed_s > at_s)
 
-    def forget(self, before_s: float) -> None:
+    def forget_before(self, before_s: float) -> None:
         """Removes entries that are too old to matter."""
         for entries in (self.proposals, self.changes):
             entries[:] = [entry for entry in entries if entry[0] >= before_s]
@@ -68,18 +68,18 @@ _TOO_FAST_UP = "ScaleUpLimit", "the desired replica count is increasing faster t
 _TOO_FAST_DOWN = "ScaleDownLimit", "the desired replica count is decreasing faster than the maximum scale rate"
 
 
-def limit(
+def limit_replicas(
     proposed: int, current: int, bounds: ScalingBounds, history: ScalingHistory, now_s: float
 ) -> tuple[int, list[AutoscalerCondition]]:
     """Returns the number of replicas to set, and the conditions that explain it. Records `proposed` in `history`."""
-    history.forget(now_s - REMEMBERED_S)
-    steady, able = _stabilize(proposed, current, bounds, history, now_s)
+    history.forget_before(now_s - REMEMBERED_S)
+    steady, able = _stabilize_recommendation(proposed, current, bounds, history, now_s)
     history.proposals.append((now_s, proposed))
     if bounds.behavior is None:
         lowest, highest = bounds.least, max(2 * current, 4)
     else:
-        lowest = max(bounds.least, min(current, _lowest(current, bounds.behavior.scaleDown, history, now_s)))
-        highest = max(current, _highest(current, bounds.behavior.scaleUp, history, now_s))
+        lowest = max(bounds.least, min(current, _scale_down_limit(current, bounds.behavior.scaleDown, history, now_s)))
+        highest = max(current, _scale_up_limit(current, bounds.behavior.scaleUp, history, now_s))
     if steady > min(highest, bounds.most):
         why = _TOO_FAST_UP if bounds.most > highest else _TOO_MANY
         return min(highest, bounds.most), [able, AutoscalerCondition("ScalingLimited", True, *why)]
@@ -89,15 +89,17 @@ def limit(
     return steady, [able, _IN_RANGE]
 
 
-def _stabilize(
+def _stabilize_recommendation(
     proposed: int, current: int, bounds: ScalingBounds, history: ScalingHistory, now_s: float
 ) -> tuple[int, AutoscalerCondition]:
     """Applies the stabilization windows: the lowest recent recommendation to scale up, the highest to scale down."""
     rules = bounds.behavior
     own_s = rules.scaleDown.stabilizationWindowSeconds if rules else None
-    steady = max([proposed, *history.recommendations(now_s - (bounds.down_window_s if own_s is None else own_s))])
+    steady = max([proposed, *history.recommendations_since(now_s - (bounds.down_window_s if own_s is None else own_s))])
     if rules is not None:
-        lowest = min([proposed, *history.recommendations(now_s - (rules.scaleUp.stabilizationWindowSeconds or 0))])
+        lowest = min(
+            [proposed, *history.recommendations_since(now_s - (rules.scaleUp.stabilizationWindowSeconds or 0))]
+        )
         steady = min(max(current, lowest), steady)
     if steady == proposed:
         return steady, AutoscalerCondition(
@@ -110,7 +112,7 @@ def _stabilize(
     return steady, AutoscalerCondition("AbleToScale", True, reason, message)
 
 
-def _highest(current: int, rules: Any, history: ScalingHistory, now_s: float) -> int:
+def _scale_up_limit(current: int, rules: Any, history: ScalingHistory, now_s: float) -> int:
     """Returns the largest size that the scale-up policies allow.
 
     Percentages are rounded up; otherwise a single replica could never become two.
@@ -119,17 +121,17 @@ def _highest(current: int, rules: Any, history: ScalingHistory, now_s: float) ->
         return current
     allowed = []
     for policy in rules.policies:
-        start = history.size_at(now_s - policy.periodSeconds, current)
+        start = history.replicas_at(now_s - policy.periodSeconds, current)
         allowed.append(ceil(start * (100 + policy.value) / 100) if policy.type == "Percent" else start + policy.value)
     return min(allowed) if rules.selectPolicy == "Min" else max(allowed)
 
 
-def _lowest(current: int, rules: Any, history: ScalingHistory, now_s: float) -> int:
+def _scale_down_limit(current: int, rules: Any, history: ScalingHistory, now_s: float) -> int:
     """Returns the smallest size that the scale-down policies allow."""
     if rules.selectPolicy == "Disabled":
         return current
     allowed = []
     for policy in rules.policies:
-        start = history.size_at(now_s - policy.periodSeconds, current)
+        start = history.replicas_at(now_s - policy.periodSeconds, current)
         allowed.append(int(start * (100 - policy.value) / 100) if policy.type == "Percent" else start - policy.value)
     return max(allowed) if rules.selectPolicy == "Min" else min(allowed)

@@ -19,7 +19,7 @@ from minik8s.client.controller import Writes
 from minik8s.control.controllers.shared.context import Context, Watch
 
 
-def is_done(pod: Pod) -> bool:
+def is_pod_done(pod: Pod) -> bool:
     """Whether the pod will not use its claims any more."""
     assert pod.metadata is not None
     if (pod.status and pod.status.phase) in ("Succeeded", "Failed"):
@@ -27,7 +27,7 @@ def is_done(pod: Pod) -> bool:
     return pod.metadata.deletionTimestamp is not None and not (pod.spec and pod.spec.nodeName)
 
 
-class ResourceClaimRelease:
+class ClaimReleaseController:
     """Removes reservations and allocations that no pod needs. Keys are ResourceClaims."""
 
     name = "resourceclaim-release"
@@ -40,7 +40,9 @@ class ResourceClaimRelease:
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(RESOURCECLAIMS, lambda claim: [key_of(claim)]),
-            Watch(COMPACT_PODS, resource_claims.claim_keys, lambda type_, _, pod: type_ == "DELETED" or is_done(pod)),
+            Watch(
+                COMPACT_PODS, resource_claims.claim_keys, lambda type_, _, pod: type_ == "DELETED" or is_pod_done(pod)
+            ),
         )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
@@ -49,18 +51,18 @@ class ResourceClaimRelease:
             return None
         assert claim.metadata is not None
         users = (claim.status and claim.status.reservedFor) or []
-        remaining = [user for user in users if await self._needs(claim, user)]
+        remaining = [user for user in users if await self._is_needed_by(claim, user)]
         is_protected = resource_claims.FINALIZER in (claim.metadata.finalizers or ())
         is_unused = not remaining and (len(users) > 0 or claim.metadata.deletionTimestamp is not None)
         if len(remaining) < len(users) or (is_unused and is_protected and resource_claims.is_allocated(claim)):
             status: dict[str, Any] = {"reservedFor": document_of(remaining) or None}
             if is_unused and is_protected:
                 status |= {"allocation": None, "devices": None}
-            claim = await self._patch(claim, {"status": status}, writes, "status")
+            claim = await self._patch_claim(claim, {"status": status}, writes, "status")
         assert claim.metadata is not None
         if is_unused and is_protected and not resource_claims.is_allocated(claim):
             finalizers = [name for name in claim.metadata.finalizers or () if name != resource_claims.FINALIZER]
-            claim = await self._patch(claim, {"metadata": {"finalizers": finalizers}}, writes)
+            claim = await self._patch_claim(claim, {"metadata": {"finalizers": finalizers}}, writes)
         if not remaining and self._is_left_over(claim):
             assert claim.metadata is not None
             await writes.delete(
@@ -68,7 +70,7 @@ class ResourceClaimRelease:
             )
         return None
 
-    async def _needs(self, claim: ResourceClaim, user: ResourceClaimConsumerReference) -> bool:
+    async def _is_needed_by(self, claim: ResourceClaim, user: ResourceClaimConsumerReference) -> bool:
         """Whether a user of a claim still needs it. Users other than pods are never removed."""
         if user.apiGroup or user.resource != "pods":
             return True
@@ -82,7 +84,7 @@ class ResourceClaimRelease:
                 if error.reason != "NotFound":
                     raise
                 return False
-        return pod.metadata is not None and pod.metadata.uid == user.uid and not is_done(pod)
+        return pod.metadata is not None and pod.metadata.uid == user.uid and not is_pod_done(pod)
 
     def _is_left_over(self, claim: ResourceClaim) -> bool:
         """Whether the claim was created for a pod that will not use it."""
@@ -91,9 +93,9 @@ class ResourceClaimRelease:
         if owner is None or owner.kind != PODS.name or claim.metadata.deletionTimestamp is not None:
             return False
         pod = self._pods.get(f"{claim.metadata.namespace}/{owner.name}")
-        return pod is not None and pod.metadata is not None and (pod.metadata.uid != owner.uid or is_done(pod))
+        return pod is not None and pod.metadata is not None and (pod.metadata.uid != owner.uid or is_pod_done(pod))
 
-    async def _patch(
+    async def _patch_claim(
         self, claim: ResourceClaim, patch: dict[str, Any], writes: Writes, subresource: str = ""
     ) -> ResourceClaim:
         meta = claim.metadata

@@ -25,7 +25,7 @@ _BY_CLAIM = "resource claim"
 _BY_OWNER = "controller uid"
 
 
-def name_start(pod_name: str, claim_name: str) -> str:
+def claim_name_prefix(pod_name: str, claim_name: str) -> str:
     """Returns the start of a created claim's name. If it is too long, both parts are shortened alike."""
     start = f"{pod_name}-{claim_name}-"
     if len(start) <= _NAME_START_MAX:
@@ -34,7 +34,7 @@ def name_start(pod_name: str, claim_name: str) -> str:
     return "-".join(parts)
 
 
-def claim_for(pod: Pod, pod_claim: PodResourceClaim, template: ResourceClaimTemplate) -> dict[str, Any]:
+def claim_from_template(pod: Pod, pod_claim: PodResourceClaim, template: ResourceClaimTemplate) -> dict[str, Any]:
     """Returns the ResourceClaim to create for one of a pod's claims."""
     assert pod.metadata is not None
     meta = template.spec.metadata
@@ -43,7 +43,7 @@ def claim_for(pod: Pod, pod_claim: PodResourceClaim, template: ResourceClaimTemp
     del reference["blockOwnerDeletion"]
     return {
         "metadata": {
-            "generateName": name_start(pod.metadata.name or "", pod_claim.name),
+            "generateName": claim_name_prefix(pod.metadata.name or "", pod_claim.name),
             "namespace": pod.metadata.namespace,
             "annotations": annotations,
             "labels": (meta and meta.labels) or {},
@@ -53,7 +53,7 @@ def claim_for(pod: Pod, pod_claim: PodResourceClaim, template: ResourceClaimTemp
     }
 
 
-class PodResourceClaims:
+class PodResourceClaimController:
     """Creates and reserves the ResourceClaims of pods. Keys are Pods."""
 
     name = "resourceclaim"
@@ -84,7 +84,7 @@ class PodResourceClaims:
         for pod_claim in pod.spec.resourceClaims or ():
             if pod_claim.resourceClaimTemplateName is None or self._has_claim(pod, pod_claim):
                 continue
-            if name := await self._provide(pod, pod_claim, writes):
+            if name := await self._ensure_claim(pod, pod_claim, writes):
                 names[pod_claim.name] = name
         if names:
             statuses = [{"name": name, "resourceClaimName": claim} for name, claim in names.items()]
@@ -99,19 +99,19 @@ class PodResourceClaims:
                 subresource="status",
             )
         elif pod.spec.nodeName:
-            await self._reserve(pod, writes)
+            await self._reserve_claims(pod, writes)
         return None
 
     def _has_claim(self, pod: Pod, pod_claim: PodResourceClaim) -> bool:
         """Whether the claim in the pod's status exists. One that was deleted is created again."""
-        reference = resource_claims.claim_of(pod, pod_claim)
+        reference = resource_claims.resolve_pod_claim(pod, pod_claim)
         if reference is None:
             return False
         assert pod.metadata is not None
         claim = self._claims.get(f"{pod.metadata.namespace}/{reference.claim}")
         return not reference.claim or (claim is not None and not resource_claims.ownership_error(pod, claim))
 
-    async def _provide(self, pod: Pod, pod_claim: PodResourceClaim, writes: Writes) -> str:
+    async def _ensure_claim(self, pod: Pod, pod_claim: PodResourceClaim, writes: Writes) -> str:
         """Returns the name of a claim for the pod, and creates it if necessary; "" if that is impossible now."""
         assert pod.metadata is not None
         for claim in self._claims.by_index(_BY_OWNER, pod.metadata.uid or ""):
@@ -123,17 +123,17 @@ class PodResourceClaims:
         if template is None:
             name = pod_claim.resourceClaimTemplateName
             missing = f'resourceclaimtemplate.resource.k8s.io "{name}" not found'
-            self._fail(pod, pod_claim, f'resource claim template "{name}": {missing}')
+            self._report_creation_failure(pod, pod_claim, f'resource claim template "{name}": {missing}')
             return ""
         try:
-            created = await writes.create(RESOURCECLAIMS, claim_for(pod, pod_claim, template))
+            created = await writes.create(RESOURCECLAIMS, claim_from_template(pod, pod_claim, template))
         except StatusError as error:
-            self._fail(pod, pod_claim, f"create ResourceClaim : {error.message}")
+            self._report_creation_failure(pod, pod_claim, f"create ResourceClaim : {error.message}")
             raise
         assert created.metadata is not None
         return created.metadata.name or ""
 
-    async def _reserve(self, pod: Pod, writes: Writes) -> None:
+    async def _reserve_claims(self, pod: Pod, writes: Writes) -> None:
         """Reserves allocated claims for a pod that got its node without the scheduler."""
         for key in resource_claims.claim_keys(pod):
             claim = self._claims.get(key)
@@ -141,7 +141,7 @@ class PodResourceClaims:
                 continue
             if resource_claims.can_be_reserved(claim):
                 assert claim.metadata is not None and claim.status is not None
-                users = [*document_of(claim.status.reservedFor or []), resource_claims.reservation(pod)]
+                users = [*document_of(claim.status.reservedFor or []), resource_claims.reserved_for_entry(pod)]
                 meta = {"uid": claim.metadata.uid, "resourceVersion": claim.metadata.resourceVersion}
                 await writes.patch(
                     RESOURCECLAIMS,
@@ -151,7 +151,7 @@ class PodResourceClaims:
                     subresource="status",
                 )
 
-    def _fail(self, pod: Pod, pod_claim: PodResourceClaim, why: str) -> None:
+    def _report_creation_failure(self, pod: Pod, pod_claim: PodResourceClaim, why: str) -> None:
         message = f"PodResourceClaim {pod_claim.name}: {why}"
         self._events.event(pod, WARNING, "FailedResourceClaimCreation", message, component="resource_claim")
 

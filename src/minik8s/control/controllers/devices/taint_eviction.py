@@ -23,7 +23,7 @@ from minik8s.api.resource_v1 import (
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.kit.time.clock import timestamp
 
@@ -40,7 +40,7 @@ Taints = Callable[[DeviceRequestAllocationResult], Sequence[tuple[Any, float]]]
 """Returns the taints with the effect NoExecute of an allocated device, with the time at which each was added."""
 
 
-def eviction_s(claim: ResourceClaim, taints_of: Taints) -> float | None:
+def eviction_time_s(claim: ResourceClaim, taints_of: Taints) -> float | None:
     """Returns when the pods that use a claim have to end; None if they can stay."""
     times = []
     devices = claim.status and claim.status.allocation and claim.status.allocation.devices
@@ -80,7 +80,7 @@ class DeviceTaintEviction:
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         claim = self._claims.get(key)
-        if claim is None or (at_s := eviction_s(claim, self._taints)) is None:
+        if claim is None or (at_s := eviction_time_s(claim, self._device_taints)) is None:
             return None
         if (left_s := at_s - self._clock.now_s()) > 0:
             return left_s
@@ -89,10 +89,10 @@ class DeviceTaintEviction:
             pod = self._pods.get(f"{claim.metadata.namespace}/{user.name}")
             is_user = pod is not None and pod.metadata is not None and pod.metadata.uid == user.uid
             if pod is not None and is_user and pod_rules.is_active(pod):
-                await self._evict(pod, writes)
+                await self._evict_pod(pod, writes)
         return None
 
-    async def _evict(self, pod: Pod, writes: Writes) -> None:
+    async def _evict_pod(self, pod: Pod, writes: Writes) -> None:
         meta = pod.metadata
         assert meta is not None and meta.name is not None
         self._events.event(pod, NORMAL, "DeviceTaintManagerEviction", "Marking for deletion", component=_COMPONENT)
@@ -108,11 +108,11 @@ class DeviceTaintEviction:
             if error.reason not in ("NotFound", "Conflict"):  # The pod is gone, or was replaced.
                 raise
 
-    def _taints(self, result: DeviceRequestAllocationResult) -> list[tuple[Any, float]]:
+    def _device_taints(self, result: DeviceRequestAllocationResult) -> list[tuple[Any, float]]:
         slices = self._slices.by_index(_BY_POOL, f"{result.driver}/{result.pool}")
         newest = max((slice_.spec.pool.generation for slice_ in slices), default=0)
         return [
-            (taint, self._added_s(result, taint))
+            (taint, self._taint_added_s(result, taint))
             for slice_ in slices
             if slice_.spec.pool.generation == newest
             for device in slice_.spec.devices or ()
@@ -121,7 +121,7 @@ class DeviceTaintEviction:
             if taint.effect == "NoExecute"
         ]
 
-    def _added_s(self, result: DeviceRequestAllocationResult, taint: Any) -> float:
+    def _taint_added_s(self, result: DeviceRequestAllocationResult, taint: Any) -> float:
         if taint.timeAdded is not None:
             return float(taint.timeAdded.timestamp())
         return self._seen_s.setdefault((result.driver, result.pool, result.device, taint.key), self._clock.now_s())
@@ -135,7 +135,11 @@ class DeviceTaintEviction:
             for device in slice_.spec.devices or ()
             if any(taint.effect == "NoExecute" for taint in device.taints or ())
         }
-        return [key for key, claim in self._claims.items.items() if _has(claim, pool, tainted)] if tainted else []
+        return (
+            [key for key, claim in self._claims.items.items() if _uses_any_device(claim, pool, tainted)]
+            if tainted
+            else []
+        )
 
     def _forget_removed_taints(self, slice_: ResourceSlice, pool: tuple[str, str]) -> None:
         """Forgets when taints were seen that the slice's devices no longer have: they may get them again."""
@@ -145,7 +149,7 @@ class DeviceTaintEviction:
                 del self._seen_s[seen]
 
 
-def _has(claim: ResourceClaim, pool: tuple[str, str], names: set[str]) -> bool:
+def _uses_any_device(claim: ResourceClaim, pool: tuple[str, str], names: set[str]) -> bool:
     devices = claim.status and claim.status.allocation and claim.status.allocation.devices
     results = (devices and devices.results) or ()
     return any((result.driver, result.pool) == pool and result.device in names for result in results)

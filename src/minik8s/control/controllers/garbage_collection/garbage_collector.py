@@ -12,7 +12,7 @@ Each object is checked in two roles:
 An owner must have the UID in the reference, and be in the dependent's namespace or cluster-scoped. As upstream, a
 reference to an object in another namespace counts as a reference to a missing owner.
 
-`dependent_action` and `is_blocked` are pure.
+`dependent_action` and `is_deletion_blocked` are pure.
 """
 
 from collections.abc import Iterable, Sequence
@@ -29,10 +29,10 @@ from minik8s.client.controller import Writes
 from minik8s.client.events import WARNING
 from minik8s.client.informer import Informer, reach_all
 from minik8s.client.unstructured import PartialObject, metadata_kind
-from minik8s.control.controllers.shared.concurrent_writes import write_each
+from minik8s.control.controllers.shared.builtin_kinds import KINDS
+from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.custom_kinds import DEFINITIONS, Definition, kind_of
-from minik8s.control.controllers.shared.kinds import KINDS
 from minik8s.kit.data.bounded_cache import BoundedCache
 
 ORPHAN = "orphan"
@@ -72,7 +72,7 @@ def dependent_action(finalizers: Sequence[str], owners: dict[str, str], *, has_d
     return DependentAction(delete="Foreground" if FOREGROUND in finalizers else "Background")
 
 
-def is_blocked(owner_uid: str, dependents: Iterable[Any]) -> bool:
+def is_deletion_blocked(owner_uid: str, dependents: Iterable[Any]) -> bool:
     """Whether a dependent blocks the foreground deletion of an owner."""
     return any(
         reference.uid == owner_uid and reference.blockOwnerDeletion
@@ -102,17 +102,19 @@ class GarbageCollector:
         self._by_own_uid: dict[str, dict[str, Any]] = {}
         self._by_owner_uid: dict[str, dict[str, Any]] = {}
         for plural in self._informers:
-            self._index(plural)
+            self._add_indexes(plural)
         self._context = context
         self._gone: BoundedCache[str, None] = BoundedCache(_GONE_MAX)  # UIDs of the most recently deleted objects
         self._absent: dict[tuple[str, str, str, str], float] = {}  # owners that the server did not have → until when
         definitions = context.informer(DEFINITIONS)
-        definitions.add_handler(self._define)
+        definitions.add_handler(self._on_definition_change)
 
     def watches(self) -> Iterable[Watch]:
-        return [Watch(kind, self._keys_for(plural), _can_change_ownership) for plural, kind in self._kinds.items()]
+        return [
+            Watch(kind, self._key_function_for(plural), _can_change_ownership) for plural, kind in self._kinds.items()
+        ]
 
-    def _define(self, type_: str, old: Definition | None, new: Definition) -> None:
+    def _on_definition_change(self, type_: str, old: Definition | None, new: Definition) -> None:
         """Starts, updates or stops the informer of a custom kind when its definition changes."""
         kind = kind_of(new) if type_ != "DELETED" else None
         place = new.metadata.name or ""
@@ -128,9 +130,11 @@ class GarbageCollector:
             informer.store.remove_index("uid")
             informer.store.remove_index("owner")
         if kind is not None:
-            informer = self._context.follow(self.name, Watch(kind, self._keys_for(place), _can_change_ownership))
+            informer = self._context.follow(
+                self.name, Watch(kind, self._key_function_for(place), _can_change_ownership)
+            )
             self._kinds[place], self._informers[place] = kind, informer
-            self._index(place)
+            self._add_indexes(place)
             self._places[kind.group, kind.name] = place
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
@@ -150,13 +154,13 @@ class GarbageCollector:
                     return await self._delete_in_foreground(kind, obj, writes)
                 return None
             if meta.ownerReferences:
-                await self._collect(kind, obj, writes)
+                await self._collect_if_ownerless(kind, obj, writes)
         except StatusError as error:
             if error.reason != "NotFound":
                 raise
         return None
 
-    def _keys_for(self, plural: str) -> Any:
+    def _key_function_for(self, plural: str) -> Any:
         def keys(obj: Any) -> Iterable[str]:
             """The object itself if it may have lost an owner or is being deleted, and the objects that it affects."""
             meta = obj.metadata
@@ -180,7 +184,7 @@ class GarbageCollector:
         """Whether the caches have all owners of an object, and none is being deleted. If that changes, `keys` of the
         owner returns the object."""
         for reference in obj.metadata.ownerReferences or ():
-            place = self._places.get((_group(reference), reference.kind))
+            place = self._places.get((_owner_api_group(reference), reference.kind))
             if place is None:
                 return False
             namespace = obj.metadata.namespace if self._kinds[place].namespaced else ""
@@ -189,31 +193,31 @@ class GarbageCollector:
                 return False
         return True
 
-    async def _collect(self, kind: Kind[Any], obj: Any, writes: Writes) -> None:
-        self._report_strays(obj)
+    async def _collect_if_ownerless(self, kind: Kind[Any], obj: Any, writes: Writes) -> None:
+        self._warn_of_owner_namespace(obj)
         namespace, name = obj.metadata.namespace or "", obj.metadata.name
         states: dict[str, str] = {}
         for reference in obj.metadata.ownerReferences:
             if not namespace and self._is_namespaced(reference):
                 return  # As upstream: a cluster-scoped object cannot have a namespaced owner.
-            states[reference.uid] = await self._state_of(reference, obj)
-        dependents = [dependent for _, dependent in self._dependents(obj.metadata.uid)]
+            states[reference.uid] = await self._owner_state(reference, obj)
+        dependents = [dependent for _, dependent in self._dependents_of(obj.metadata.uid)]
         verdict = dependent_action(obj.metadata.finalizers or (), states, has_dependents=bool(dependents))
         if verdict.drop:
-            await writes.patch(kind, name, _without_owners(obj, verdict.drop), namespace=namespace)
+            await writes.patch(kind, name, _remove_owners_patch(obj, verdict.drop), namespace=namespace)
         elif verdict.delete:
-            if WAITING in states.values() and any(map(_waits, dependents)):
+            if WAITING in states.values() and any(map(_is_deleting_dependents, dependents)):
                 # Objects that own each other would otherwise block each other for ever.
-                obj = await writes.patch(kind, name, _unblocking(obj), namespace=namespace)
+                obj = await writes.patch(kind, name, _unblock_owners_patch(obj), namespace=namespace)
             # The deletion must fail if the object has changed: its owner reference may just have been removed.
             seen = {"uid": obj.metadata.uid, "resource_version": obj.metadata.resourceVersion}
             await writes.delete(kind, name, namespace=namespace, propagation=verdict.delete, **seen)
 
-    async def _state_of(self, owner: OwnerReference, dependent: Any) -> str:
-        place = self._places.get((_group(owner), owner.kind))
+    async def _owner_state(self, owner: OwnerReference, dependent: Any) -> str:
+        place = self._places.get((_owner_api_group(owner), owner.kind))
         if place is None:
             # The kind is unknown, or the reference names a group that the kind had in earlier releases.
-            if any(_waits(owner_object) for _, owner_object in self._by_uid(owner.uid)):
+            if any(_is_deleting_dependents(owner_object) for _, owner_object in self._objects_with_uid(owner.uid)):
                 return WAITING
             return ABSENT if owner.uid in self._gone else SOLID  # Assume that it exists, unless its deletion was seen.
         kind = self._kinds[place]
@@ -221,27 +225,27 @@ class GarbageCollector:
         key = f"{namespace}/{owner.name}" if namespace else owner.name
         owner_object = self._informers[place].get(key)
         if owner_object is None or owner_object.metadata.uid != owner.uid:
-            owner_object = await self._read(kind, owner, namespace)
+            owner_object = await self._read_owner(kind, owner, namespace)
             if owner_object is None:
                 return ABSENT
-        return WAITING if _waits(owner_object) else SOLID
+        return WAITING if _is_deleting_dependents(owner_object) else SOLID
 
     def _is_namespaced(self, owner: OwnerReference) -> bool:
-        place = self._places.get((_group(owner), owner.kind))
+        place = self._places.get((_owner_api_group(owner), owner.kind))
         return place is not None and self._kinds[place].namespaced
 
-    def _report_strays(self, obj: Any) -> None:
+    def _warn_of_owner_namespace(self, obj: Any) -> None:
         """Emits a warning event if an owner exists, but in another namespace."""
         place = obj.metadata.namespace or ""
         for reference in obj.metadata.ownerReferences:
-            homes = {owner_object.metadata.namespace or "" for _, owner_object in self._by_uid(reference.uid)}
+            homes = {owner_object.metadata.namespace or "" for _, owner_object in self._objects_with_uid(reference.uid)}
             if homes and not homes & {"", place}:
                 kind = f"{reference.apiVersion}/{reference.kind}"
                 owner = f"[{kind}, namespace: {place}, name: {reference.name}, uid: {reference.uid}]"
                 message = f'ownerRef {owner} does not exist in namespace "{place}"'
                 self._context.events.event(obj, WARNING, "OwnerRefInvalidNamespace", message, component=_COMPONENT)
 
-    async def _read(self, kind: Kind[Any], owner: OwnerReference, namespace: str) -> PartialObject | None:
+    async def _read_owner(self, kind: Kind[Any], owner: OwnerReference, namespace: str) -> PartialObject | None:
         """Reads an owner from the server; None if it is gone.
 
         A missing owner is not read again for `_ABSENT_S`: it may have had thousands of dependents.
@@ -249,13 +253,13 @@ class GarbageCollector:
         place, now_s = (kind.plural, namespace, owner.name, owner.uid), self._context.clock.monotonic_s()
         if now_s < self._absent.get(place, 0.0):
             return None
-        owner_object = await self._request(kind, owner, namespace)
+        owner_object = await self._request_owner(kind, owner, namespace)
         if owner_object is None:
             self._absent = {key: until_s for key, until_s in self._absent.items() if now_s < until_s}
             self._absent[place] = now_s + _ABSENT_S
         return owner_object
 
-    async def _request(self, kind: Kind[Any], owner: OwnerReference, namespace: str) -> PartialObject | None:
+    async def _request_owner(self, kind: Kind[Any], owner: OwnerReference, namespace: str) -> PartialObject | None:
         try:
             owner_object = await self._client.get(metadata_kind(kind), owner.name, namespace=namespace)
         except StatusError as error:
@@ -265,15 +269,15 @@ class GarbageCollector:
         return owner_object if owner_object.metadata.uid == owner.uid else None
 
     async def _orphan_dependents(self, kind: Kind[Any], obj: Any, writes: Writes) -> None:
-        await self._catch_up(kind)
+        await self._wait_for_fresh_caches(kind)
         uid = obj.metadata.uid
 
         async def orphan(entry: tuple[str, Any]) -> None:
             plural, dependent = entry
-            meta, patch = dependent.metadata, _without_owners(dependent, [uid])
+            meta, patch = dependent.metadata, _remove_owners_patch(dependent, [uid])
             await writes.patch(self._kinds[plural], meta.name, patch, namespace=meta.namespace or "")
 
-        await write_each(self._dependents(uid), orphan)
+        await write_concurrently(self._dependents_of(uid), orphan)
         await self._drop_finalizer(kind, obj, ORPHAN, writes)
 
     async def _delete_in_foreground(self, kind: Kind[Any], obj: Any, writes: Writes) -> float | None:
@@ -281,15 +285,15 @@ class GarbageCollector:
 
         Each dependent is deleted under its own key (see `keys`).
         """
-        if is_blocked(obj.metadata.uid, self._by_owner_uid.get(obj.metadata.uid, {}).values()):
+        if is_deletion_blocked(obj.metadata.uid, self._by_owner_uid.get(obj.metadata.uid, {}).values()):
             return None
-        await self._catch_up(kind)
-        if is_blocked(obj.metadata.uid, self._by_owner_uid.get(obj.metadata.uid, {}).values()):
+        await self._wait_for_fresh_caches(kind)
+        if is_deletion_blocked(obj.metadata.uid, self._by_owner_uid.get(obj.metadata.uid, {}).values()):
             return None
         await self._drop_finalizer(kind, obj, FOREGROUND, writes)
         return None
 
-    async def _catch_up(self, kind: Kind[Any]) -> None:
+    async def _wait_for_fresh_caches(self, kind: Kind[Any]) -> None:
         """Waits until the caches of all kinds include all objects that exist now, so that no dependent is missed."""
         await reach_all(self._informers.values(), await self._client.current_revision(kind))
 
@@ -299,16 +303,16 @@ class GarbageCollector:
         patch = {"metadata": {"uid": meta.uid, "resourceVersion": meta.resourceVersion, "finalizers": left or None}}
         await writes.patch(kind, meta.name, patch, namespace=meta.namespace or "")
 
-    def _index(self, plural: str) -> None:
+    def _add_indexes(self, plural: str) -> None:
         store, prefix = self._informers[plural].store, f"{plural}/"
         store.add_index("uid", lambda obj: [obj.metadata.uid], buckets=self._by_own_uid, prefix=prefix)
         store.add_index("owner", _owner_uids, buckets=self._by_owner_uid, prefix=prefix)
 
-    def _dependents(self, uid: str) -> list[tuple[str, Any]]:
+    def _dependents_of(self, uid: str) -> list[tuple[str, Any]]:
         """The objects that name this UID as an owner, each with its plural."""
         return [(key.partition("/")[0], obj) for key, obj in self._by_owner_uid.get(uid, {}).items()]
 
-    def _by_uid(self, uid: str) -> list[tuple[str, Any]]:
+    def _objects_with_uid(self, uid: str) -> list[tuple[str, Any]]:
         """The objects with this UID, each with its plural."""
         return [(key.partition("/")[0], obj) for key, obj in self._by_own_uid.get(uid, {}).items()]
 
@@ -329,16 +333,16 @@ def _owner_uids(obj: Any) -> list[str]:
     return [reference.uid for reference in obj.metadata.ownerReferences or ()]
 
 
-def _group(owner: OwnerReference) -> str:
+def _owner_api_group(owner: OwnerReference) -> str:
     return owner.apiVersion.rpartition("/")[0]
 
 
-def _waits(obj: Any) -> bool:
+def _is_deleting_dependents(obj: Any) -> bool:
     """Whether the object is deleted in the foreground, after its dependents."""
     return obj.metadata.deletionTimestamp is not None and FOREGROUND in (obj.metadata.finalizers or ())
 
 
-def _unblocking(obj: Any) -> dict[str, Any]:
+def _unblock_owners_patch(obj: Any) -> dict[str, Any]:
     references = [
         msgspec.to_builtins(reference) | {"blockOwnerDeletion": False} for reference in obj.metadata.ownerReferences
     ]
@@ -346,7 +350,7 @@ def _unblocking(obj: Any) -> dict[str, Any]:
     return {"metadata": meta | {"ownerReferences": references}}
 
 
-def _without_owners(obj: Any, uids: Sequence[str]) -> dict[str, Any]:
+def _remove_owners_patch(obj: Any, uids: Sequence[str]) -> dict[str, Any]:
     left = [
         msgspec.to_builtins(reference) for reference in obj.metadata.ownerReferences or () if reference.uid not in uids
     ]

@@ -19,10 +19,10 @@ from minik8s.api.request import STRATEGIC_MERGE_PATCH, Request
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.unstructured import delete_collection, finalize, metadata_kind
-from minik8s.control.controllers.namespaces.namespace_content import NamespaceContent, grace_s
+from minik8s.control.controllers.namespaces.namespace_content import RemainingNamespaceContent, longest_grace_period_s
+from minik8s.control.controllers.shared.builtin_kinds import KINDS
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.custom_kinds import DEFINITIONS, kind_of
-from minik8s.control.controllers.shared.kinds import KINDS
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import timestamp
 
@@ -55,9 +55,9 @@ class NamespaceController:
         if FINALIZER not in ((namespace.spec.finalizers if namespace.spec else None) or ()):
             return None  # other finalizers block it
         age_s = self._clock.now_s() - namespace.metadata.deletionTimestamp.timestamp()
-        remains, is_empty = await self._empty(key, age_s)
-        remains.silent = await self._silent_groups()
-        if conditions := remains.conditions(namespace, timestamp(self._clock)):
+        remains, is_empty = await self._delete_content(key, age_s)
+        remains.silent = await self._unavailable_api_groups()
+        if conditions := remains.changed_conditions(namespace, timestamp(self._clock)):
             patch = {"metadata": {"uid": namespace.metadata.uid}, "status": {"conditions": conditions}}
             await writes.patch(NAMESPACES, key, patch, patch_type=STRATEGIC_MERGE_PATCH, subresource="status")
         if not is_empty or remains.silent:
@@ -75,7 +75,7 @@ class NamespaceController:
         definitions = (await self._client.list(DEFINITIONS)).items
         return [kind for each in definitions if (kind := kind_of(each)) is not None and kind.namespaced]
 
-    async def _silent_groups(self) -> list[str]:
+    async def _unavailable_api_groups(self) -> list[str]:
         """Returns the groups of extension API servers that do not respond.
 
         As upstream, the namespace then stays: its remaining objects in these groups are unknown.
@@ -89,29 +89,31 @@ class NamespaceController:
                 group_versions.append(f"{spec['group']}/{spec['version']}")
         return group_versions
 
-    async def _empty(self, namespace: str, age_s: float) -> tuple[NamespaceContent, bool]:
+    async def _delete_content(self, namespace: str, age_s: float) -> tuple[RemainingNamespaceContent, bool]:
         """Deletes the pods, or everything else if there are none.
 
         Returns what is left, and whether the namespace is empty.
         """
         pods = (await self._client.list(COMPACT_PODS, namespace=namespace)).items
         if pods:
-            left = NamespaceContent()
-            await self._delete(COMPACT_PODS, namespace, left, may_take_time=age_s < grace_s(pods))
+            left = RemainingNamespaceContent()
+            await self._delete_all_of_kind(
+                COMPACT_PODS, namespace, left, may_take_time=age_s < longest_grace_period_s(pods)
+            )
             if left.objects or left.failures:
                 # As upstream: the other kinds are counted once the pods are gone.
-                return NamespaceContent(
+                return RemainingNamespaceContent(
                     failures=[
                         f"failed to delete pods for namespace: {namespace}, err: {failure}" for failure in left.failures
                     ]
                 ), False
-        remains = NamespaceContent()
+        remains = RemainingNamespaceContent()
         for kind in [*await self._custom_kinds(), *self._kinds]:
-            await self._delete(kind, namespace, remains)
+            await self._delete_all_of_kind(kind, namespace, remains)
         return remains, not (remains.objects or remains.failures)
 
-    async def _delete(
-        self, kind: Kind[Any], namespace: str, remains: NamespaceContent, *, may_take_time: bool = False
+    async def _delete_all_of_kind(
+        self, kind: Kind[Any], namespace: str, remains: RemainingNamespaceContent, *, may_take_time: bool = False
     ) -> None:
         """Deletes all objects of a kind, and records in `remains` those that still exist."""
         try:
@@ -123,4 +125,4 @@ class NamespaceController:
             if error.reason != "NotFound":  # NotFound: the kind itself has been deleted
                 remains.failures.append(error.message)
             return
-        remains.add(kind, namespace, objects, may_take_time=may_take_time)
+        remains.record_remaining(kind, namespace, objects, may_take_time=may_take_time)

@@ -10,7 +10,7 @@ from typing import Any
 
 from minik8s.api.core_v1 import Namespace, Pod
 from minik8s.api.kind import Kind
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 
 # condition type → (reason, message) when nothing blocks the deletion, in upstream's order
 _FINE = {
@@ -29,7 +29,7 @@ _FINE = {
 
 
 @dataclass(slots=True)
-class NamespaceContent:
+class RemainingNamespaceContent:
     """The remaining objects, finalizers and failures in a terminating namespace, and conditions that report them."""
 
     objects: dict[str, int] = field(default_factory=dict)  # `pods.`, `deployments.apps` → how many
@@ -37,7 +37,9 @@ class NamespaceContent:
     failures: list[str] = field(default_factory=list)
     silent: list[str] = field(default_factory=list)  # `metrics.k8s.io/v1beta1`: groups whose server does not respond
 
-    def add(self, kind: Kind[Any], namespace: str, objects: Iterable[Any], *, may_take_time: bool = False) -> None:
+    def record_remaining(
+        self, kind: Kind[Any], namespace: str, objects: Iterable[Any], *, may_take_time: bool = False
+    ) -> None:
         """Records the objects of a kind that still exist after their deletion was requested.
 
         Objects that neither a finalizer nor a grace period explains are recorded as a failure.
@@ -52,7 +54,7 @@ class NamespaceContent:
             place = f"{kind.group}/{kind.version}, Resource={kind.plural}"
             self.failures.append(f"unexpected items still remain in namespace: {namespace} for gvr: {place}")
 
-    def _troubles(self) -> Mapping[str, tuple[str, str]]:
+    def _deletion_problems(self) -> Mapping[str, tuple[str, str]]:
         troubles = {}
         if self.silent:
             parts = [f"{version}: stale GroupVersion discovery: {version}" for version in sorted(self.silent)]
@@ -75,12 +77,12 @@ class NamespaceContent:
             troubles["NamespaceFinalizersRemaining"] = ("SomeFinalizersRemain", message + ", ".join(parts))
         return troubles
 
-    def conditions(self, namespace: Namespace, now: str) -> list[dict[str, str]]:
+    def changed_conditions(self, namespace: Namespace, now: str) -> list[dict[str, str]]:
         """Returns the conditions that have changed."""
         old_conditions = {
             condition.type: condition for condition in (namespace.status.conditions if namespace.status else None) or ()
         }
-        troubles, changed = self._troubles(), []
+        troubles, changed = self._deletion_problems(), []
         for type_, fine in _FINE.items():
             status, (reason, message) = ("True", troubles[type_]) if type_ in troubles else ("False", fine)
             old = old_conditions.get(type_)
@@ -93,7 +95,7 @@ class NamespaceContent:
         return changed
 
 
-def grace_s(pods: Iterable[Pod]) -> int:
+def longest_grace_period_s(pods: Iterable[Pod]) -> int:
     """Returns the longest grace period of the pods."""
     running = [pod for pod in pods if pod_rules.phase(pod) not in ("Succeeded", "Failed")]
     return max(((pod.spec and pod.spec.terminationGracePeriodSeconds) or 0 for pod in running), default=0)

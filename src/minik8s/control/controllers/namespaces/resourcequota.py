@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.compute_resources import device_quota, quota_usage, resource_lists
-from minik8s.api.compute_resources.device_quota import ClaimRelations
+from minik8s.api.compute_resources.device_quota import ClaimUsageInputs
 from minik8s.api.compute_resources.resource_lists import Amounts
 from minik8s.api.core_v1 import EVENTS, PODS, RESOURCEQUOTAS, PersistentVolumeClaim, Pod, ResourceQuota, Service
 from minik8s.api.kind import Kind
@@ -25,10 +25,10 @@ from minik8s.api.resource_v1 import DEVICECLASSES, RESOURCECLAIMS, ResourceClaim
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.informer import Informer, reach_all
+from minik8s.control.controllers.shared.builtin_kinds import KINDS
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.custom_kinds import DEFINITIONS, kind_of
-from minik8s.control.controllers.shared.kinds import KINDS
-from minik8s.control.controllers.shared.pacing import Pacing
+from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing
 
 _encode = msgspec.json.Encoder().encode
 
@@ -36,7 +36,7 @@ _RESYNC_S = 300.0  # as upstream
 _CUSTOM_RESYNC_S = 15.0  # of quotas that limit custom kinds
 
 
-def count(
+def calculate_usage(
     quota: Any,
     objects: Sequence[tuple[Kind[Any], Iterable[Any]]],
     *,
@@ -48,60 +48,64 @@ def count(
     # Keep the charged usage of unknown resources, for example of a definition that does not exist yet.
     before = (quota.get("status") or {}).get("used") or {}
     countable = [
-        name for name in hard if any(quota_usage.is_about(kind.plural, kind.group, name) for kind, _ in objects)
+        name
+        for name in hard
+        if any(quota_usage.limit_applies_to_kind(kind.plural, kind.group, name) for kind, _ in objects)
     ]
     used = {name: "0" if name in countable else before.get(name, "0") for name in hard}
     for kind, items in objects:
-        names = [name for name in hard if quota_usage.is_about(kind.plural, kind.group, name)]
+        names = [name for name in hard if quota_usage.limit_applies_to_kind(kind.plural, kind.group, name)]
         if not names:
             continue
-        relations = _relations(objects, resource_names or {}) if kind is RESOURCECLAIMS else {}
-        for item, number in _alike(items):
+        relations = _claim_relations(objects, resource_names or {}) if kind is RESOURCECLAIMS else {}
+        for item, number in _group_by_equal_usage(items):
             document = msgspec.to_builtins(item)
-            if quota_usage.in_scope(quota, kind.plural, kind.group, document):
+            if quota_usage.matches_all_scopes(quota, kind.plural, kind.group, document):
                 related = relations.get(key_of(item)) if relations else None
-                usage = quota_usage.usage(kind.plural, kind.group, document, now_s=now_s, relations=related)
-                used = resource_lists.add(used, resource_lists.multiply(resource_lists.only(usage, names), number))
+                usage = quota_usage.object_usage(kind.plural, kind.group, document, now_s=now_s, relations=related)
+                used = resource_lists.add(
+                    used, resource_lists.multiply(resource_lists.filter_by_names(usage, names), number)
+                )
     return used
 
 
-def _relations(
+def _claim_relations(
     objects: Sequence[tuple[Kind[Any], Iterable[Any]]], resource_names: Mapping[str, str]
-) -> dict[str, ClaimRelations]:
+) -> dict[str, ClaimUsageInputs]:
     """Returns the objects on which the usage of each ResourceClaim of a namespace depends, by its key."""
     by_kind = {kind.plural: items for kind, items in objects if kind in (PODS, COMPACT_PODS, RESOURCECLAIMS)}
     pods = {pod.metadata.uid: pod for pod in by_kind.get(PODS.plural, ())}
     relations = {}
     earlier: dict[str, list[Any]] = {}  # claims by the UID of their pod
-    for claim in sorted(by_kind[RESOURCECLAIMS.plural], key=_age):
+    for claim in sorted(by_kind[RESOURCECLAIMS.plural], key=_creation_order_key):
         document = msgspec.to_builtins(claim)
-        relations[key_of(claim)] = ClaimRelations(resource_names)
-        if (owner := device_quota.owner_of(document)) and owner["uid"] in pods:
+        relations[key_of(claim)] = ClaimUsageInputs(resource_names)
+        if (owner := device_quota.owner_pod_reference(document)) and owner["uid"] in pods:
             pod, siblings = msgspec.to_builtins(pods[owner["uid"]]), earlier.setdefault(owner["uid"], [])
             if device_quota.is_claim_of(pod, document, siblings):
-                relations[key_of(claim)] = ClaimRelations(resource_names, pod)
+                relations[key_of(claim)] = ClaimUsageInputs(resource_names, pod)
             siblings.append(document)
     return relations
 
 
-def _age(claim: ResourceClaim) -> tuple[str, str]:
+def _creation_order_key(claim: ResourceClaim) -> tuple[str, str]:
     return str(claim.metadata and claim.metadata.creationTimestamp), key_of(claim)
 
 
-def _alike(items: Iterable[Any]) -> Iterable[tuple[Any, int]]:
+def _group_by_equal_usage(items: Iterable[Any]) -> Iterable[tuple[Any, int]]:
     """Returns one of each group of objects that count the same, with their number.
 
     A namespace can have thousands of pods, but few different ones.
     """
     groups: dict[bytes, tuple[Any, int]] = {}
     for item in items:
-        key = _encode(_counted_parts(item))
+        key = _encode(_quota_relevant_fields(item))
         first, number = groups.get(key, (item, 0))
         groups[key] = first, number + 1
     return groups.values()
 
 
-def _counted_parts(item: Any) -> Any:
+def _quota_relevant_fields(item: Any) -> Any:
     """The parts of an object that decide what it counts, and in which scopes."""
     match item:
         case Pod():
@@ -138,46 +142,46 @@ class ResourceQuotaController:
     def __init__(self, context: Context, kinds: Sequence[Kind[Any]] = KINDS) -> None:
         self._context = context
         self._quotas = context.informer(RESOURCEQUOTAS)
-        self._quotas.add_index("namespace", _namespaces)
+        self._quotas.add_index("namespace", _namespace_index_keys)
         self._classes = context.informer(DEVICECLASSES)
-        self._pacing = Pacing(context.clock, pause_per_object_s=100e-6)
+        self._pacing = ReconcilePacing(context.clock, pause_per_object_s=100e-6)
         self._definitions = context.informer(DEFINITIONS)
         self._kinds = [kind for kind in kinds if kind.namespaced and kind is not EVENTS]
         self._informers: dict[str, Informer[Any]] = {kind.plural: context.informer(kind) for kind in self._kinds}
         for informer in self._informers.values():
-            informer.add_index("namespace", _namespaces)
+            informer.add_index("namespace", _namespace_index_keys)
 
     def watches(self) -> Iterable[Watch]:
         own = Watch(RESOURCEQUOTAS, lambda quota: [key_of(quota)])
         other_kinds = [kind for kind in self._kinds if kind is not RESOURCEQUOTAS]
         classes = Watch(
             DEVICECLASSES,
-            lambda _: [key for key, quota in self._quotas.items.items() if _limits(quota, RESOURCECLAIMS)],
+            lambda _: [key for key, quota in self._quotas.items.items() if _quota_limits_kind(quota, RESOURCECLAIMS)],
         )
-        return [own, classes, *(Watch(kind, self._quotas_about(kind), _can_free_quota) for kind in other_kinds)]
+        return [own, classes, *(Watch(kind, self._quota_key_function(kind), _can_free_quota) for kind in other_kinds)]
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         namespace, name = split_key(key)
         if self._quotas.get(key) is None:
             self._pacing.forget(key)
             return None
-        if left_s := self._pacing.left_s(key):
+        if left_s := self._pacing.pause_left_s(key):
             return left_s
         live = await self._context.client.get(RESOURCEQUOTAS, name, namespace=namespace)
         document = msgspec.to_builtins(live)
-        concerned = [kind for kind in self._kinds if _limits(live, kind)]
+        concerned = [kind for kind in self._kinds if _quota_limits_kind(live, kind)]
         revision = int(live.metadata.resourceVersion or 0)
         await reach_all([self._informers[kind.plural] for kind in concerned], revision)
         objects: list[tuple[Kind[Any], Sequence[Any]]] = [
             (kind, self._informers[kind.plural].by_index("namespace", namespace)) for kind in concerned
         ]
         hard = document["spec"].get("hard") or {}
-        custom = await self._custom_objects(hard, namespace)
-        if _limits(live, EVENTS):
+        custom = await self._list_custom_objects(hard, namespace)
+        if _quota_limits_kind(live, EVENTS):
             custom.append((EVENTS, (await self._context.client.list(EVENTS, namespace=namespace)).items))
         objects += custom
-        names = device_quota.resource_names(map(msgspec.to_builtins, self._classes.items.values()))
-        used = count(document, objects, now_s=self._context.clock.now_s(), resource_names=names)
+        names = device_quota.extended_resource_names(map(msgspec.to_builtins, self._classes.items.values()))
+        used = calculate_usage(document, objects, now_s=self._context.clock.now_s(), resource_names=names)
         status = document.get("status") or {}
         before = {field: status.get(field) or {} for field in ("hard", "used")}
         after = {"hard": hard, "used": used}
@@ -188,10 +192,10 @@ class ResourceQuotaController:
                 "status": {field: dict.fromkeys(before[field]) | after[field] for field in after},
             }
             await writes.patch(RESOURCEQUOTAS, name, patch, namespace=namespace, subresource="status")
-        self._pacing.pause(key, sum(len(items) for _, items in objects))
+        self._pacing.start_pause(key, sum(len(items) for _, items in objects))
         return _CUSTOM_RESYNC_S if custom else _RESYNC_S
 
-    async def _custom_objects(self, hard: Amounts, namespace: str) -> list[tuple[Kind[Any], Sequence[Any]]]:
+    async def _list_custom_objects(self, hard: Amounts, namespace: str) -> list[tuple[Kind[Any], Sequence[Any]]]:
         """Lists from the server the custom resources that a quota limits."""
         objects: list[tuple[Kind[Any], Sequence[Any]]] = []
         for name in hard:
@@ -201,15 +205,15 @@ class ResourceQuotaController:
                 objects.append((kind, (await self._context.client.list(kind, namespace=namespace)).items))
         return objects
 
-    def _quotas_about(self, kind: Kind[Any]) -> Any:
+    def _quota_key_function(self, kind: Kind[Any]) -> Any:
         def keys(obj: Any) -> Iterable[str]:
             quotas = self._quotas.by_index("namespace", obj.metadata.namespace or "")
-            return [key_of(quota) for quota in quotas if _limits(quota, kind)]
+            return [key_of(quota) for quota in quotas if _quota_limits_kind(quota, kind)]
 
         return keys
 
 
-def _namespaces(obj: Any) -> Iterable[str]:
+def _namespace_index_keys(obj: Any) -> Iterable[str]:
     return [obj.metadata.namespace or ""]
 
 
@@ -224,13 +228,13 @@ def _can_free_quota(type_: str, old: Any, new: Any) -> bool:
         case Pod():
             return _counted_parts_of_pod(old) != _counted_parts_of_pod(new)
         case PersistentVolumeClaim():
-            return _claimed_parts(old) != _claimed_parts(new)
+            return _claim_quota_fields(old) != _claim_quota_fields(new)
         case Service():
             return bool(old.spec != new.spec)
     return False
 
 
-def _claimed_parts(claim: PersistentVolumeClaim) -> tuple[Any, ...]:
+def _claim_quota_fields(claim: PersistentVolumeClaim) -> tuple[Any, ...]:
     """The parts of a claim that decide what it counts, and in which scopes."""
     status = claim.status
     return (
@@ -239,6 +243,6 @@ def _claimed_parts(claim: PersistentVolumeClaim) -> tuple[Any, ...]:
     )
 
 
-def _limits(quota: ResourceQuota, kind: Kind[Any]) -> bool:
+def _quota_limits_kind(quota: ResourceQuota, kind: Kind[Any]) -> bool:
     hard = (quota.spec.hard if quota.spec else None) or {}
-    return any(quota_usage.is_about(kind.plural, kind.group, name) for name in hard)
+    return any(quota_usage.limit_applies_to_kind(kind.plural, kind.group, name) for name in hard)

@@ -40,20 +40,20 @@ class SliceEndpoints:
     before: list[Document] | None = None  # those in the existing slice, if at most the hints differ
 
 
-class _Share(msgspec.Struct, frozen=True):
+class _ZoneShare(msgspec.Struct, frozen=True):
     """The number of endpoints that a zone should have, and may have at most."""
 
     desired: float
     maximum: int
 
 
-def is_auto(service: Service) -> bool:
+def wants_topology_hints(service: Service) -> bool:
     """Whether the Service's annotation asks for topology-aware hints."""
     annotations = (service.metadata and service.metadata.annotations) or {}
     return next((annotations[name] for name in _AUTO if name in annotations), "") in ("Auto", "auto")
 
 
-def near(slices: Iterable[SliceEndpoints], distribution: str | None) -> None:
+def set_same_locality_hints(slices: Iterable[SliceEndpoints], distribution: str | None) -> None:
     """Gives each ready endpoint a hint for its own zone or node, as the Service's trafficDistribution asks."""
     for slice_ in slices:
         for endpoint in slice_.endpoints:
@@ -67,21 +67,21 @@ def near(slices: Iterable[SliceEndpoints], distribution: str | None) -> None:
                 endpoint["hints"] = hints
 
 
-def by_zone(slices: Sequence[SliceEndpoints], processors: Mapping[str, float]) -> str:
+def set_proportional_hints(slices: Sequence[SliceEndpoints], processors: Mapping[str, float]) -> str:
     """Distributes the ready endpoints over the zones in proportion to `processors`.
 
     Returns why that is impossible, or "".
     """
-    total = sum(len(_ready(slice_.endpoints)) for slice_ in slices)
-    shares = _shares(total, processors)
+    total = sum(len(_ready_endpoints(slice_.endpoints)) for slice_ in slices)
+    shares = _zone_shares(total, processors)
     if isinstance(shares, str):
         return shares
     assigned: Counter[str] = Counter()
     staying, changing = [], []
     for slice_ in slices:
-        counts = _counts(slice_.before, assigned, shares)
+        counts = _hint_counts_by_zone(slice_.before, assigned, shares)
         if counts is None:
-            changing += _ready(slice_.endpoints)
+            changing += _ready_endpoints(slice_.endpoints)
         else:
             assigned.update(counts)
             staying.append(slice_)
@@ -90,7 +90,7 @@ def by_zone(slices: Sequence[SliceEndpoints], processors: Mapping[str, float]) -
     for slice_ in staying:
         slice_.endpoints = slice_.before or []
     assigned.update(endpoint["zone"] for endpoint in changing)
-    giving, receiving = _moves(shares, assigned)
+    giving, receiving = _endpoints_to_move(shares, assigned)
     for endpoint in changing:
         zone = endpoint["zone"]
         if giving[zone] > 0 and +receiving:
@@ -101,14 +101,14 @@ def by_zone(slices: Sequence[SliceEndpoints], processors: Mapping[str, float]) -
     return ""
 
 
-def processors(nodes: Iterable[Node]) -> dict[str, float]:
+def cpu_shares_by_zone(nodes: Iterable[Node]) -> dict[str, float]:
     """Returns each zone's share of all CPUs; empty if a node has no zone or CPU count, or there is only one zone."""
     by_zone: dict[str, int] = {}
     for node in nodes:
         labels = (node.metadata and node.metadata.labels) or {}
         if _CONTROL_PLANE & labels.keys() or ready_status(node) != "True":
             continue
-        amount = quantity.milli(str(((node.status and node.status.allocatable) or {}).get("cpu", "0")))
+        amount = quantity.milli_value(str(((node.status and node.status.allocatable) or {}).get("cpu", "0")))
         if not labels.get(ZONE) or not amount:
             return {}
         by_zone[labels[ZONE]] = by_zone.get(labels[ZONE], 0) + amount
@@ -116,7 +116,7 @@ def processors(nodes: Iterable[Node]) -> dict[str, float]:
     return {zone: amount / total for zone, amount in by_zone.items()} if len(by_zone) > 1 else {}
 
 
-def _shares(endpoints: int, processors: Mapping[str, float]) -> dict[str, _Share] | str:
+def _zone_shares(endpoints: int, processors: Mapping[str, float]) -> dict[str, _ZoneShare] | str:
     if not processors:
         return _NO_NODES
     counts = f"({endpoints} endpoints, {len(processors)} zones)"
@@ -126,17 +126,19 @@ def _shares(endpoints: int, processors: Mapping[str, float]) -> dict[str, _Share
     spare = endpoints - sum(least.values())
     if spare < 0:
         return f"{_TOO_UNEVEN} {counts}"
-    return {zone: _Share(max(part * endpoints, least[zone]), least[zone] + spare) for zone, part in processors.items()}
+    return {
+        zone: _ZoneShare(max(part * endpoints, least[zone]), least[zone] + spare) for zone, part in processors.items()
+    }
 
 
-def _counts(
-    endpoints: list[Document] | None, assigned: Mapping[str, int], shares: Mapping[str, _Share]
+def _hint_counts_by_zone(
+    endpoints: list[Document] | None, assigned: Mapping[str, int], shares: Mapping[str, _ZoneShare]
 ) -> Counter[str] | None:
     """Returns the number of endpoints that a slice gives to each zone; None if its hints have to be computed again."""
     if endpoints is None:
         return None
     counts: Counter[str] = Counter()
-    for endpoint in _ready(endpoints):
+    for endpoint in _ready_endpoints(endpoints):
         zones = [zone["name"] for zone in (endpoint.get("hints") or {}).get("forZones") or ()]
         if not zones or not set(zones) <= shares.keys():
             return None
@@ -145,7 +147,9 @@ def _counts(
     return None if is_too_much else counts
 
 
-def _moves(shares: Mapping[str, _Share], assigned: Mapping[str, int]) -> tuple[Counter[str], Counter[str]]:
+def _endpoints_to_move(
+    shares: Mapping[str, _ZoneShare], assigned: Mapping[str, int]
+) -> tuple[Counter[str], Counter[str]]:
     """Returns how many endpoints each zone has to give up, and to receive, to come within one of its share."""
     surplus = {zone: assigned.get(zone, 0) - share.desired for zone, share in shares.items()}
     giving: Counter[str] = Counter()
@@ -161,5 +165,5 @@ def _moves(shares: Mapping[str, _Share], assigned: Mapping[str, int]) -> tuple[C
         surplus[poor] += 1
 
 
-def _ready(endpoints: Iterable[Document]) -> list[Document]:
+def _ready_endpoints(endpoints: Iterable[Document]) -> list[Document]:
     return [endpoint for endpoint in endpoints if endpoint["conditions"].get("ready")]

@@ -16,17 +16,17 @@ from minik8s.api.core_v1 import ENDPOINTS, SERVICES, Endpoints, Pod, Service
 from minik8s.api.meta_v1 import key_of, split_key
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
-from minik8s.control.controllers.network.endpointslice import endpoint_of, families_of, labels_of, ports_of
+from minik8s.control.controllers.network.endpointslice import endpoint_of, inherited_labels, ip_families_of, ports_of
 from minik8s.control.controllers.network.service_selectors import (
     can_change_endpoints,
     index_selectors,
     keys_of_services,
     selected_pods,
 )
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.pacing import Pacing, computed
-from minik8s.control.controllers.shared.selection import LabelIndex
+from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing, compute_in_thread_if_large
+from minik8s.control.controllers.shared.selector_indexes import LabelIndex
 
 MANAGED_BY = "endpoints.kubernetes.io/managed-by"
 MANAGER = "endpoint-controller"
@@ -42,7 +42,7 @@ def subsets_of(service: Service, pods: Iterable[Pod]) -> list[Document]:
     As upstream, ports with the same addresses share a subset.
     """
     assert service.spec is not None
-    family = families_of(service)[0]
+    family = ip_families_of(service)[0]
     by_port: dict[bytes, dict[str, Document]] = {}  # ports → addresses by pod UID
     ready: set[str] = set()
     for pod in pods:
@@ -70,7 +70,7 @@ def subsets_of(service: Service, pods: Iterable[Pod]) -> list[Document]:
     return sorted(subsets.values(), key=lambda subset: msgspec.json.encode(subset.get("ports")))
 
 
-def truncate(subsets: Iterable[Document]) -> bool:
+def truncate_addresses(subsets: Iterable[Document]) -> bool:
     """Reduces the addresses to the limit of one object, and returns whether some were removed.
 
     Each subset keeps its share, ready addresses first.
@@ -103,7 +103,7 @@ class EndpointsController:
         self._services = context.informer(SERVICES)
         self._pods = LabelIndex(context.informer(COMPACT_PODS))
         self._endpoints = context.informer(ENDPOINTS)
-        self._pacing = Pacing(context.clock, pause_per_object_s=500e-6)
+        self._pacing = ReconcilePacing(context.clock, pause_per_object_s=500e-6)
         index_selectors(self._services)
 
     def watches(self) -> Iterable[Watch]:
@@ -123,19 +123,23 @@ class EndpointsController:
             return None
         if not service.spec or not service.spec.selector or service.spec.type == "ExternalName":
             return None
-        if left_s := self._pacing.left_s(key):
+        if left_s := self._pacing.pause_left_s(key):
             return left_s
         pods = selected_pods(self._pods, service)
-        await _write(service, endpoints, await computed(len(pods), partial(subsets_of, service, pods)), writes)
-        self._pacing.pause(key, len(pods))
+        await _write_endpoints(
+            service, endpoints, await compute_in_thread_if_large(len(pods), partial(subsets_of, service, pods)), writes
+        )
+        self._pacing.start_pause(key, len(pods))
         return None
 
 
-async def _write(service: Service, endpoints: Endpoints | None, subsets: list[Document], writes: Writes) -> None:
+async def _write_endpoints(
+    service: Service, endpoints: Endpoints | None, subsets: list[Document], writes: Writes
+) -> None:
     assert service.metadata is not None and service.spec is not None
     meta = service.metadata
-    labels = labels_of(service) | {MANAGED_BY: MANAGER}
-    over = {OVER_CAPACITY: "truncated"} if truncate(subsets) else {}
+    labels = inherited_labels(service) | {MANAGED_BY: MANAGER}
+    over = {OVER_CAPACITY: "truncated"} if truncate_addresses(subsets) else {}
     if endpoints is None:
         metadata = {"name": meta.name, "namespace": meta.namespace, "labels": labels, "annotations": over}
         await writes.create(ENDPOINTS, {"metadata": metadata, "subsets": subsets})

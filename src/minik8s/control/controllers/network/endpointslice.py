@@ -1,8 +1,8 @@
 """The EndpointSlice controller: writes the addresses of a Service's pods to EndpointSlices, at most 100 in each.
 
-`plan` keeps endpoints in their slice, fills free places, and only then adds slices, so that a change of one pod patches
-one slice. The name of a slice is derived from the Service, its ports and a number, so that a repeated create finds the
-existing slice.
+`plan_slices` keeps endpoints in their slice, fills free places, and only then adds slices, so that a change of one pod
+patches one slice. The name of a slice is derived from the Service, its ports and a number, so that a repeated create
+finds the existing slice.
 """
 
 import hashlib
@@ -20,19 +20,26 @@ from minik8s.api.meta_v1 import document_of, key_of
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.control.controllers.network.endpoint_hints import ZONE, SliceEndpoints, by_zone, is_auto, near, processors
+from minik8s.control.controllers.network.endpoint_hints import (
+    ZONE,
+    SliceEndpoints,
+    cpu_shares_by_zone,
+    set_proportional_hints,
+    set_same_locality_hints,
+    wants_topology_hints,
+)
 from minik8s.control.controllers.network.service_selectors import (
     can_change_endpoints,
     index_selectors,
     keys_of_services,
     selected_pods,
 )
-from minik8s.control.controllers.network.settled_slices import SettledSlices
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.network.unchanged_slices import UnchangedSliceCache
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import owner_reference
-from minik8s.control.controllers.shared.pacing import Pacing, computed
-from minik8s.control.controllers.shared.selection import LabelIndex
+from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing, compute_in_thread_if_large
+from minik8s.control.controllers.shared.selector_indexes import LabelIndex
 
 SERVICE_NAME = "kubernetes.io/service-name"
 MANAGED_BY = "endpointslice.kubernetes.io/managed-by"
@@ -50,7 +57,7 @@ Document = dict[str, Any]
 
 
 @dataclass(slots=True)
-class Plan:
+class EndpointSlicePlan:
     """The EndpointSlices to create, patch and delete for one Service."""
 
     create: list[Document] = field(default_factory=list)
@@ -61,14 +68,14 @@ class Plan:
 
 
 @dataclass(slots=True)
-class _Place(SliceEndpoints):
+class _PlannedSlice(SliceEndpoints):
     """The planned content of one EndpointSlice."""
 
     slice: EndpointSlice | None = None  # None: the slice has to be created
     new: Document = field(default_factory=dict)  # a new slice, or what a reused one becomes
 
 
-def plan(
+def plan_slices(
     service: Service,
     pods: Iterable[Pod],
     slices: Sequence[EndpointSlice],
@@ -76,25 +83,25 @@ def plan(
     processors: Mapping[str, float] | None = None,
     *,
     taken: Collection[str] = (),
-) -> Plan:
+) -> EndpointSlicePlan:
     """Decides which slices to create, patch and delete.
 
     `pods` are the pods that the Service selects, and `slices` its existing slices that this controller manages. `zones`
     maps nodes to zones, and `processors` zones to their share of the cluster's CPUs. `taken` has the names of
     further slices, whose pods are not given.
     """
-    decided = Plan()
+    decided = EndpointSlicePlan()
     pods = sorted(pods, key=lambda pod: pod.metadata.name)
-    families = families_of(service)
+    families = ip_families_of(service)
     for family in families:
         own = [slice_ for slice_ in slices if slice_.addressType == family]
-        _plan_family(decided, service, family, pods, own, zones or {}, processors or {}, taken)
+        _plan_ip_family(decided, service, family, pods, own, zones or {}, processors or {}, taken)
     decided.delete += [slice_ for slice_ in slices if slice_.addressType not in families]
     return decided
 
 
-def _plan_family(
-    decided: Plan,
+def _plan_ip_family(
+    decided: EndpointSlicePlan,
     service: Service,
     family: str,
     pods: Sequence[Pod],
@@ -113,20 +120,20 @@ def _plan_family(
                 endpoint["zone"] = zone
             # A named port can have different numbers in different pods, but a slice has one set of ports.
             ports = ports_of(service, pod)
-            group = groups.setdefault(canonical(ports), (ports, {}))
+            group = groups.setdefault(canonical_text(ports), (ports, {}))
             group[1][pod.metadata.uid] = endpoint
     if not groups:
         # As upstream, a Service without pods has one empty slice, which shows that it was processed.
-        groups[canonical([])] = ([], {})
-    places: list[_Place] = []
+        groups[canonical_text([])] = ([], {})
+    places: list[_PlannedSlice] = []
     unused: list[EndpointSlice] = []
     taken = {*taken, *(slice_.metadata.name for slice_ in slices)}
     left = sorted(slices, key=lambda slice_: slice_.metadata.name)
     for ports, endpoints in groups.values():
-        mine = [slice_ for slice_ in left if canonical(document_of(slice_.ports or [])) == canonical(ports)]
+        mine = [slice_ for slice_ in left if canonical_text(document_of(slice_.ports or [])) == canonical_text(ports)]
         names = {slice_.metadata.name for slice_ in mine}
         left = [slice_ for slice_ in left if slice_.metadata.name not in names]
-        places += _place(service, family, ports, endpoints, mine, taken)
+        places += _distribute_endpoints(service, family, ports, endpoints, mine, taken)
         kept = {place.slice.metadata.name for place in places if place.slice}
         unused += [slice_ for slice_ in mine if slice_.metadata.name not in kept]
     unused += left
@@ -135,14 +142,14 @@ def _plan_family(
         if place.slice is None and unused:
             place.slice = unused.pop()
     decided.delete += unused
-    if is_auto(service):
-        decided.unshared[family] = by_zone(places, processors)
+    if wants_topology_hints(service):
+        decided.unshared[family] = set_proportional_hints(places, processors)
     else:
-        near(places, service.spec.trafficDistribution)
-    _compare(decided, places, _labels(service))
+        set_same_locality_hints(places, service.spec.trafficDistribution)
+    _plan_slice_writes(decided, places, _slice_labels(service))
 
 
-def families_of(service: Service) -> list[str]:
+def ip_families_of(service: Service) -> list[str]:
     """Returns the IP families of a Service, with the primary one first."""
     assert service.spec is not None
     return service.spec.ipFamilies or ["IPv6" if ":" in (service.spec.clusterIP or "") else "IPv4"]
@@ -155,7 +162,7 @@ def endpoint_of(service: Service, pod: Pod, family: str = "IPv4") -> Document | 
     assert meta is not None and service.metadata is not None and service.spec is not None
     if status is None or pod_rules.phase(pod) in ("Succeeded", "Failed"):
         return None
-    addresses = [address for address in pod_rules.addresses(pod) if (":" in address) == (family == "IPv6")]
+    addresses = [address for address in pod_rules.pod_ips(pod) if (":" in address) == (family == "IPv6")]
     if not addresses:
         return None
     serving = pod_rules.is_ready(pod)
@@ -204,14 +211,14 @@ class EndpointSliceController:
         self._events = context.events
         # Services whose endpoints have topology-aware hints, with the IP family of the endpoints.
         self._shared: set[tuple[str, str]] = set()
-        self._settled: dict[str, SettledSlices] = {}  # of Services with several slices
+        self._settled: dict[str, UnchangedSliceCache] = {}  # of Services with several slices
         self._services = context.informer(SERVICES)
         self._pods = LabelIndex(context.informer(COMPACT_PODS))
         self._slices = context.informer(ENDPOINTSLICES)
         self._nodes = context.informer(NODES)
         index_selectors(self._services)
-        self._services.add_index("auto", lambda service: ["auto"] if is_auto(service) else [])
-        self._pacing = Pacing(context.clock, pause_per_object_s=250e-6)
+        self._services.add_index("auto", lambda service: ["auto"] if wants_topology_hints(service) else [])
+        self._pacing = ReconcilePacing(context.clock, pause_per_object_s=250e-6)
         self._slices.add_index("service", _service_keys)
 
     def watches(self) -> Iterable[Watch]:
@@ -232,18 +239,18 @@ class EndpointSliceController:
             return None  # the garbage collector deletes its slices
         if not service.spec.selector or service.spec.type == "ExternalName":
             return None  # As upstream: users manage the addresses, and slices of an earlier selector stay.
-        if left_s := self._pacing.left_s(key):
+        if left_s := self._pacing.pause_left_s(key):
             return left_s
         selected = selected_pods(self._pods, service)
-        zones = {name: self._zone(name) or "" for name in {pod.spec.nodeName or "" for pod in selected}}
+        zones = {name: self._node_zone(name) or "" for name in {pod.spec.nodeName or "" for pod in selected}}
         # As upstream, pods of deleted nodes are left out: they may stay for long.
         nodes = self._nodes.items
         pods = [pod for pod in selected if pod.spec.nodeName in nodes or service.spec.publishNotReadyAddresses]
-        decided, compared = await self._plan(key, service, pods, slices, zones)
-        for family in families_of(service):
-            self._emit(key, service, family, decided.unshared.get(family, ""))
+        decided, compared = await self._plan_service_slices(key, service, pods, slices, zones)
+        for family in ip_families_of(service):
+            self._emit_hints_event(key, service, family, decided.unshared.get(family, ""))
         try:
-            await self._write(decided, writes)
+            await self._apply_plan(decided, writes)
         except StatusError as error:
             if error.reason == "AlreadyExists":
                 return 0.1  # created by an earlier request, but not in the cache yet
@@ -251,31 +258,33 @@ class EndpointSliceController:
                 message = f"Error updating Endpoint Slices for Service {key}: {error.message}"
                 self._events.event(service, WARNING, "FailedToUpdateEndpointSlices", message, component=_COMPONENT)
             raise
-        self._pacing.pause(key, compared + len(selected) // _SETTLED_PER_COMPARED)
+        self._pacing.start_pause(key, compared + len(selected) // _SETTLED_PER_COMPARED)
         return _NODE_S if len(pods) < len(selected) else None
 
-    async def _plan(
+    async def _plan_service_slices(
         self, key: str, service: Service, pods: list[Pod], slices: list[EndpointSlice], zones: Mapping[str, str]
-    ) -> tuple[Plan, int]:
+    ) -> tuple[EndpointSlicePlan, int]:
         """Returns the plan, and the number of pods that it has compared with their endpoints."""
         settled, taken = self._settled.pop(key, None), set[str]()
-        if len(slices) < 2 or is_auto(service) or len(families_of(service)) > 1:
+        if len(slices) < 2 or wants_topology_hints(service) or len(ip_families_of(service)) > 1:
             settled = None
         else:
             if settled is None or settled.service is not service:
-                settled = SettledSlices(service, endpoints_max=ENDPOINTS_MAX)
+                settled = UnchangedSliceCache(service, endpoints_max=ENDPOINTS_MAX)
             taken = {slice_.metadata.name for slice_ in slices}
-            pods, slices = settled.unsettled(pods, slices, zones)
+            pods, slices = settled.unsettled_pods_and_slices(pods, slices, zones)
             taken -= {slice_.metadata.name for slice_ in slices}
-        parts = processors(self._nodes.items.values()) if is_auto(service) else {}
-        decided = await computed(len(pods), partial(plan, service, pods, slices, zones, parts, taken=taken))
+        parts = cpu_shares_by_zone(self._nodes.items.values()) if wants_topology_hints(service) else {}
+        decided = await compute_in_thread_if_large(
+            len(pods), partial(plan_slices, service, pods, slices, zones, parts, taken=taken)
+        )
         if settled is not None:
             written = [*decided.delete, *(slice_ for slice_, _ in decided.patch)]
-            settled.settle(pods, slices, {slice_.metadata.name for slice_ in written})
+            settled.mark_settled(pods, slices, {slice_.metadata.name for slice_ in written})
             self._settled[key] = settled
         return decided, len(pods)
 
-    async def _write(self, decided: Plan, writes: Writes) -> None:
+    async def _apply_plan(self, decided: EndpointSlicePlan, writes: Writes) -> None:
         # Create slices before removing endpoints from old ones: an address may appear twice, but is never missing.
         for document in decided.create:
             await writes.create(ENDPOINTSLICES, document)
@@ -286,9 +295,9 @@ class EndpointSliceController:
                 ENDPOINTSLICES, slice_.metadata.name, namespace=slice_.metadata.namespace, uid=slice_.metadata.uid
             )
 
-    def _emit(self, key: str, service: Service, family: str, unshared: str) -> None:
+    def _emit_hints_event(self, key: str, service: Service, family: str, unshared: str) -> None:
         """Emits an event when topology-aware hints become enabled or disabled."""
-        was_shared, is_shared = (key, family) in self._shared, is_auto(service) and not unshared
+        was_shared, is_shared = (key, family) in self._shared, wants_topology_hints(service) and not unshared
         if is_shared and not was_shared:
             self._shared.add((key, family))
             type_, reason, message = NORMAL, "TopologyAwareHintsEnabled", "Topology Aware Hints has been enabled"
@@ -300,19 +309,19 @@ class EndpointSliceController:
             return
         self._events.event(service, type_, reason, f"{message}, addressType: {family}", component=_COMPONENT)
 
-    def _zone(self, name: str | None) -> str | None:
+    def _node_zone(self, name: str | None) -> str | None:
         node = self._nodes.get(name) if name else None
         return (node.metadata.labels or {}).get(ZONE) if node and node.metadata else None
 
 
-def _place(
+def _distribute_endpoints(
     service: Service,
     family: str,
     ports: list[Document],
     endpoints: dict[str, Document],
     slices: Sequence[EndpointSlice],
     taken: Collection[str],
-) -> list[_Place]:
+) -> list[_PlannedSlice]:
     """Distributes the endpoints of one set of ports over slices. Slices that are not in the result are deleted."""
     homeless = dict(endpoints)
     kept: list[list[Document]] = []
@@ -331,7 +340,7 @@ def _place(
         number += 1
         if name in taken:
             continue
-        places.append(_Place(waiting[:ENDPOINTS_MAX], new=_slice(service, name, family, ports)))
+        places.append(_PlannedSlice(waiting[:ENDPOINTS_MAX], new=_slice_document(service, name, family, ports)))
         del waiting[:ENDPOINTS_MAX]
         if not endpoints:
             break
@@ -340,12 +349,12 @@ def _place(
     for slice_, members in zip(slices, kept, strict=True):
         if members or not spare:
             before = msgspec.to_builtins(slice_.endpoints or [])
-            is_same = canonical(members) == canonical([_without_hints(endpoint) for endpoint in before])
-            places.append(_Place(members, before if is_same else None, slice_))
+            is_same = canonical_text(members) == canonical_text([_without_hints(endpoint) for endpoint in before])
+            places.append(_PlannedSlice(members, before if is_same else None, slice_))
     return places
 
 
-def _compare(decided: Plan, places: Iterable[_Place], labels: dict[str, str]) -> None:
+def _plan_slice_writes(decided: EndpointSlicePlan, places: Iterable[_PlannedSlice], labels: dict[str, str]) -> None:
     """Adds the writes to the plan that turn the existing slices into the planned ones."""
     for place in places:
         slice_, members = place.slice, place.endpoints
@@ -353,7 +362,7 @@ def _compare(decided: Plan, places: Iterable[_Place], labels: dict[str, str]) ->
             decided.create.append(place.new | {"endpoints": members})
             continue
         before = (slice_.metadata and slice_.metadata.labels) or {}
-        is_same = canonical(members) == canonical(msgspec.to_builtins(slice_.endpoints or []))
+        is_same = canonical_text(members) == canonical_text(msgspec.to_builtins(slice_.endpoints or []))
         if place.new or not is_same or before != labels:
             assert slice_.metadata is not None
             meta = {"uid": slice_.metadata.uid} | (
@@ -367,13 +376,13 @@ def _without_hints(endpoint: Document) -> Document:
     return {name: value for name, value in endpoint.items() if name != "hints"}
 
 
-def _slice(service: Service, name: str, family: str, ports: list[Document]) -> Document:
+def _slice_document(service: Service, name: str, family: str, ports: list[Document]) -> Document:
     assert service.metadata is not None
     return {
         "metadata": {
             "name": name,
             "namespace": service.metadata.namespace,
-            "labels": _labels(service),
+            "labels": _slice_labels(service),
             "ownerReferences": [owner_reference(service, SERVICES)],
         },
         "addressType": family,
@@ -381,13 +390,13 @@ def _slice(service: Service, name: str, family: str, ports: list[Document]) -> D
     }
 
 
-def _labels(service: Service) -> dict[str, str]:
+def _slice_labels(service: Service) -> dict[str, str]:
     """Returns the labels of a slice: those of the Service, its name and the managing controller."""
     assert service.metadata is not None
-    return labels_of(service) | {SERVICE_NAME: service.metadata.name or "", MANAGED_BY: MANAGER}
+    return inherited_labels(service) | {SERVICE_NAME: service.metadata.name or "", MANAGED_BY: MANAGER}
 
 
-def labels_of(service: Service) -> dict[str, str]:
+def inherited_labels(service: Service) -> dict[str, str]:
     """Returns the labels that Endpoints and slices copy from their Service, and the label for headless Services."""
     assert service.metadata is not None and service.spec is not None
     labels = {key: value for key, value in (service.metadata.labels or {}).items() if key != HEADLESS}
@@ -396,7 +405,7 @@ def labels_of(service: Service) -> dict[str, str]:
 
 def _slice_name(service: Service, family: str, ports: list[Document], number: int) -> str:
     assert service.metadata is not None and service.metadata.name is not None
-    source = f"{service.metadata.uid} {canonical(ports)} {number}"
+    source = f"{service.metadata.uid} {canonical_text(ports)} {number}"
     if family != "IPv4":
         source += f" {family}"
     value = int.from_bytes(hashlib.sha256(source.encode()).digest()[:8], "big")
@@ -425,6 +434,6 @@ def _container_port(pod: Pod, name: str, protocol: str) -> int | None:
     return None
 
 
-def canonical(documents: Any) -> str:
+def canonical_text(documents: Any) -> str:
     """Returns the same text for equal content, whatever the order of fields. For comparing and grouping."""
     return msgspec.json.encode(documents, order="sorted").decode()

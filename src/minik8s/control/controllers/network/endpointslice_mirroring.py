@@ -17,7 +17,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import document_of, key_of
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.network.apiserver_endpoints import SKIP_MIRROR
-from minik8s.control.controllers.network.endpointslice import MANAGED_BY, SERVICE_NAME, canonical
+from minik8s.control.controllers.network.endpointslice import MANAGED_BY, SERVICE_NAME, canonical_text
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import owner_reference
 
@@ -28,7 +28,7 @@ _ENDPOINTS_MAX = 1000
 Document = dict[str, Any]
 
 
-def slices_of(endpoints: Endpoints) -> dict[str, Document]:
+def mirrored_slices(endpoints: Endpoints) -> dict[str, Document]:
     """Returns the EndpointSlices with the addresses of the Endpoints, by name."""
     meta = endpoints.metadata
     assert meta is not None and meta.name is not None
@@ -49,7 +49,7 @@ def slices_of(endpoints: Endpoints) -> dict[str, Document]:
                     "ownerReferences": [owner_reference(endpoints, ENDPOINTS)],
                 }
                 if len(document["endpoints"]) < _ENDPOINTS_MAX:
-                    document["endpoints"].append(_endpoint(address, is_ready=is_ready))
+                    document["endpoints"].append(_endpoint_document(address, is_ready=is_ready))
     return slices
 
 
@@ -65,24 +65,24 @@ class EndpointSliceMirroringController:
         self._services = context.informer(SERVICES)
         self._endpoints = context.informer(ENDPOINTS)
         self._slices = context.informer(ENDPOINTSLICES)
-        self._slices.add_index("mirrored", _keys)
+        self._slices.add_index("mirrored", _mirrored_service_keys)
 
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(SERVICES, lambda service: [key_of(service)]),
             Watch(ENDPOINTS, lambda endpoints: [key_of(endpoints)]),
-            Watch(ENDPOINTSLICES, _keys),
+            Watch(ENDPOINTSLICES, _mirrored_service_keys),
         )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         endpoints = self._endpoints.get(key)
-        desired = slices_of(endpoints) if endpoints and self._is_mirrored(endpoints, key) else {}
+        desired = mirrored_slices(endpoints) if endpoints and self._is_mirrored(endpoints, key) else {}
         for slice_ in self._slices.by_index("mirrored", key):
             name, namespace = slice_.metadata.name, slice_.metadata.namespace
             document = desired.pop(name, None)
             if document is None:
                 await writes.delete(ENDPOINTSLICES, name, namespace=namespace, uid=slice_.metadata.uid)
-            elif _content(slice_) != canonical([document["endpoints"], document["metadata"]["labels"]]):
+            elif _comparable_content(slice_) != canonical_text([document["endpoints"], document["metadata"]["labels"]]):
                 meta = {"uid": slice_.metadata.uid}
                 meta |= {"labels": dict.fromkeys(slice_.metadata.labels or {}) | document["metadata"]["labels"]}
                 patch = {"metadata": meta, "endpoints": document["endpoints"]}
@@ -104,7 +104,7 @@ class EndpointSliceMirroringController:
         return not (is_left_out or has_selector or meta.deletionTimestamp)
 
 
-def _endpoint(address: Any, *, is_ready: bool) -> Document:
+def _endpoint_document(address: Any, *, is_ready: bool) -> Document:
     endpoint: Document = {"addresses": [address.ip], "conditions": {"ready": is_ready}}
     for name in ("hostname", "nodeName"):
         if value := getattr(address, name):
@@ -114,15 +114,15 @@ def _endpoint(address: Any, *, is_ready: bool) -> Document:
     return endpoint
 
 
-def _content(slice_: EndpointSlice) -> str:
+def _comparable_content(slice_: EndpointSlice) -> str:
     endpoints = document_of(slice_.endpoints or [])
     for endpoint in endpoints:
         endpoint["conditions"] = {"ready": endpoint["conditions"].get("ready")}
     assert slice_.metadata is not None
-    return canonical([endpoints, slice_.metadata.labels])
+    return canonical_text([endpoints, slice_.metadata.labels])
 
 
-def _keys(slice_: EndpointSlice) -> list[str]:
+def _mirrored_service_keys(slice_: EndpointSlice) -> list[str]:
     labels = (slice_.metadata.labels if slice_.metadata else None) or {}
     if labels.get(MANAGED_BY) != MANAGER or not labels.get(SERVICE_NAME):
         return []

@@ -27,7 +27,7 @@ class ServerHealthController:
         self._heard_s: dict[str, float] = {}
 
     def watches(self) -> Iterable[Watch]:
-        return (Watch(ENDPOINTSLICES, _key),) if self._config.server_probe else ()
+        return (Watch(ENDPOINTSLICES, _server_slice_keys),) if self._config.server_probe else ()
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         slice_ = self._slices.get(key)
@@ -49,7 +49,7 @@ class ServerHealthController:
         return _LOOK_EVERY_S
 
 
-def _key(slice_: EndpointSlice) -> list[str]:
+def _server_slice_keys(slice_: EndpointSlice) -> list[str]:
     labels = slice_.metadata.labels or {}
     is_own = (slice_.metadata.namespace, labels.get(SERVICE_NAME)) in _SERVICES and MANAGED_BY not in labels
     return [key_of(slice_)] if is_own else []

@@ -7,13 +7,13 @@ from minik8s.api.core_v1 import Pod, Service
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.informer import Informer
 from minik8s.control.controllers.shared.controller_refs import selector_of
-from minik8s.control.controllers.shared.pods import is_ready
-from minik8s.control.controllers.shared.selection import LabelIndex
+from minik8s.control.controllers.shared.pod_states import is_ready
+from minik8s.control.controllers.shared.selector_indexes import LabelIndex
 
 _INDEX = "selector"
 
 
-def selects(service: Service, pod: Pod) -> bool:
+def selects_pod(service: Service, pod: Pod) -> bool:
     """Whether the Service's selector matches the pod."""
     selector = (service.spec.selector if service.spec else None) or {}
     return bool(selector) and selector.items() <= (pod.metadata.labels or {}).items()
@@ -21,12 +21,12 @@ def selects(service: Service, pod: Pod) -> bool:
 
 def selected_pods(pods: LabelIndex[Pod], service: Service) -> list[Pod]:
     """The pods that a Service with a selector selects."""
-    return pods.matching(service.metadata.namespace, selector_of(service))
+    return pods.matching_objects(service.metadata.namespace, selector_of(service))
 
 
 def index_selectors(services: Informer[Service]) -> None:
     """Index Services for `keys_of_services`."""
-    services.add_index(_INDEX, _label)
+    services.add_index(_INDEX, _selector_index_keys)
 
 
 def keys_of_services(services: Informer[Service], pod: Pod) -> Iterable[str]:
@@ -36,23 +36,23 @@ def keys_of_services(services: Informer[Service], pod: Pod) -> Iterable[str]:
         return
     for name, value in (pod.metadata.labels or {}).items():
         for service in indexed(_INDEX, f"{namespace}/{name}={value}").values():
-            if selects(service, pod):
+            if selects_pod(service, pod):
                 yield key_of(service)
 
 
 def can_change_endpoints(type_: str, old: Any, new: Any) -> bool:
     """Whether an event of a pod can change endpoints. Most changes of a status cannot."""
-    return type_ != "MODIFIED" or _endpoint_parts(old) != _endpoint_parts(new)
+    return type_ != "MODIFIED" or _endpoint_relevant_fields(old) != _endpoint_relevant_fields(new)
 
 
-def _label(service: Service) -> list[str]:
+def _selector_index_keys(service: Service) -> list[str]:
     """The namespace, and one label that a pod must have for the Service to select it."""
     selector = (service.spec.selector if service.spec else None) or {}
     namespace = service.metadata.namespace
     return [namespace, f"{namespace}/{max(selector)}={selector[max(selector)]}"] if selector else []
 
 
-def _endpoint_parts(pod: Pod) -> tuple[Any, ...]:
+def _endpoint_relevant_fields(pod: Pod) -> tuple[Any, ...]:
     spec, status = pod.spec, pod.status
     return (
         pod.metadata.uid,

@@ -28,26 +28,27 @@ _HELD = {
 }
 
 
-def is_needed(cidr: ServiceCIDR, other_cidrs: Sequence[ServiceCIDR], addresses: Iterable[str]) -> bool:
+def is_cidr_needed(cidr: ServiceCIDR, other_cidrs: Sequence[ServiceCIDR], addresses: Iterable[str]) -> bool:
     """Whether a Service has an address that only this range contains."""
-    own, rest = _networks([cidr]), _networks(other_cidrs)
-    if all(any(_is_within(network, other) for other in rest) for network in own):
+    own, rest = _parse_networks([cidr]), _parse_networks(other_cidrs)
+    if all(any(_is_subnet_of(network, other) for other in rest) for network in own):
         return False
     return any(
-        any(_holds(network, address) for network in own) and not any(_holds(network, address) for network in rest)
+        any(_contains_address(network, address) for network in own)
+        and not any(_contains_address(network, address) for network in rest)
         for address in map(ip_address, addresses)
     )
 
 
-def _networks(cidrs: Iterable[ServiceCIDR]) -> list[IPv4Network | IPv6Network]:
+def _parse_networks(cidrs: Iterable[ServiceCIDR]) -> list[IPv4Network | IPv6Network]:
     return [ip_network(text) for cidr in cidrs if cidr.spec for text in cidr.spec.cidrs or ()]
 
 
-def _is_within(network: Any, other: Any) -> bool:
+def _is_subnet_of(network: Any, other: Any) -> bool:
     return bool(network.version == other.version and network.subnet_of(other))
 
 
-def _holds(network: IPv4Network | IPv6Network, address: IPv4Address | IPv6Address) -> bool:
+def _contains_address(network: IPv4Network | IPv6Network, address: IPv4Address | IPv6Address) -> bool:
     return address in network
 
 
@@ -67,11 +68,11 @@ class ServiceCidrController:
     def watches(self) -> Iterable[Watch]:
         # A new range, or the deletion of an address, may allow a deleted range to be removed.
         return (
-            Watch(SERVICECIDRS, lambda cidr: [cidr.metadata.name, *self._going()]),
-            Watch(IPADDRESSES, lambda address: self._going()),
+            Watch(SERVICECIDRS, lambda cidr: [cidr.metadata.name, *self._terminating_cidr_names()]),
+            Watch(IPADDRESSES, lambda address: self._terminating_cidr_names()),
         )
 
-    def _going(self) -> list[str]:
+    def _terminating_cidr_names(self) -> list[str]:
         return [name for name, cidr in self._cidrs.items.items() if _deleted_at(cidr) is not None]
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
@@ -86,7 +87,7 @@ class ServiceCidrController:
             await self._write_condition(cidr, _READY, writes)
         elif FINALIZER in finalizers:
             other_cidrs = [other for name, other in self._cidrs.items.items() if name != key]
-            if is_needed(cidr, other_cidrs, self._held()):
+            if is_cidr_needed(cidr, other_cidrs, self._service_addresses()):
                 await self._write_condition(cidr, _HELD, writes)
                 return None
             if (wait_s := deleted_at.timestamp() + _GRACE_S - self._clock.now_s()) > 0:
@@ -95,7 +96,7 @@ class ServiceCidrController:
             await writes.patch(SERVICECIDRS, key, {"metadata": {"finalizers": rest or None}})
         return None
 
-    def _held(self) -> list[str]:
+    def _service_addresses(self) -> list[str]:
         return [name for name, address in self._addresses.items.items() if _is_of_service(address)]
 
     async def _write_condition(self, cidr: ServiceCIDR, condition: dict[str, str], writes: Writes) -> None:

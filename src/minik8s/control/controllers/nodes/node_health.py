@@ -39,7 +39,7 @@ class NodeHeartbeat:
     seen_s: float = 0.0
     moved_s: float = 0.0  # the offset of the cluster's time at that moment (`minik8s clock`)
 
-    def see(self, sign: Any, now_s: float) -> None:
+    def observe(self, sign: Any, now_s: float) -> None:
         """Records a heartbeat if `sign` has changed."""
         if sign != self.sign:
             self.sign, self.seen_s = sign, now_s
@@ -47,13 +47,13 @@ class NodeHeartbeat:
 
 def ready_status(node: Node) -> str:
     """Returns the status of the condition Ready; Unknown if the node has never reported one."""
-    return _status(node, "Ready") or "Unknown"
+    return _condition_status(node, "Ready") or "Unknown"
 
 
 def unknown_conditions(node: Node, now_s: float) -> list[dict[str, Any]]:
     """Returns patches that set the conditions of a silent node to Unknown; empty if they are Unknown already."""
     conditions = {condition.type: condition for condition in (node.status.conditions if node.status else None) or ()}
-    now = _time(now_s)
+    now = _format_timestamp(now_s)
     patches = []
     for type_ in _WATCHED:
         condition = conditions.get(type_)
@@ -68,7 +68,7 @@ def unknown_conditions(node: Node, now_s: float) -> list[dict[str, Any]]:
             "lastTransitionTime": now,
         }
         if is_new and node.metadata and node.metadata.creationTimestamp:
-            patch["lastHeartbeatTime"] = _time(node.metadata.creationTimestamp.timestamp())
+            patch["lastHeartbeatTime"] = _format_timestamp(node.metadata.creationTimestamp.timestamp())
         patches.append(patch)
     return patches
 
@@ -81,7 +81,7 @@ def desired_taints(node: Node, *, evict: bool, now_s: float) -> list[dict[str, A
     kept = [taint for taint in current if taint.key not in _OURS or (taint.key, taint.effect) in desired]
     have = {(taint.key, taint.effect) for taint in kept}
     added = [
-        {"key": key, "effect": effect, "timeAdded": _time(now_s)}
+        {"key": key, "effect": effect, "timeAdded": _format_timestamp(now_s)}
         for key, effect in desired
         if (key, effect) not in have
     ]
@@ -119,22 +119,22 @@ def _taint_keys(node: Node, *, evict: bool) -> list[tuple[str, str]]:
     taints = []
     ready = ready_status(node)
     if ready != "True":
-        key = NOT_READY if ready == "False" or _status(node, "Ready") is None else UNREACHABLE
+        key = NOT_READY if ready == "False" or _condition_status(node, "Ready") is None else UNREACHABLE
         taints.append((key, "NoSchedule"))
         if evict:
             taints.append((key, "NoExecute"))
-    taints += [(key, "NoSchedule") for type_, key in _TROUBLES.items() if _status(node, type_) == "True"]
+    taints += [(key, "NoSchedule") for type_, key in _TROUBLES.items() if _condition_status(node, type_) == "True"]
     if node.spec is not None and node.spec.unschedulable:
         taints.append((UNSCHEDULABLE, "NoSchedule"))
     return taints
 
 
-def _status(node: Node, type_: str) -> str | None:
+def _condition_status(node: Node, type_: str) -> str | None:
     for condition in (node.status and node.status.conditions) or ():
         if condition.type == type_:
             return condition.status
     return None
 
 
-def _time(now_s: float) -> str:
+def _format_timestamp(now_s: float) -> str:
     return datetime.fromtimestamp(int(now_s), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -11,9 +11,9 @@ from minik8s.api.core_v1 import NODES, Node
 from minik8s.api.errors import StatusError
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL
-from minik8s.control.controllers.shared.concurrent_writes import write_each
+from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.pacing import Pacing
+from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing
 from minik8s.kit.net.ip_ranges import parse_ranges
 from minik8s.kit.process.log import get_logger
 
@@ -23,23 +23,23 @@ _ALL_NODES = "nodes"
 _CONFLICT_RETRY_S = 0.1
 
 
-def allocate(cluster_cidr: str, mask_size: int, nodes: Iterable[Node]) -> dict[str, str]:
+def allocate_pod_cidrs(cluster_cidr: str, mask_size: int, nodes: Iterable[Node]) -> dict[str, str]:
     """Returns podCIDRs for the nodes that have none, by node name, as long as free ones are left."""
     nodes = list(nodes)
     waiting = sorted(node.metadata.name for node in nodes if not (node.spec and node.spec.podCIDR))
     if not waiting:
         return {}
     used = [cidr for node in nodes if node.spec for cidr in node.spec.podCIDRs or [node.spec.podCIDR] if cidr]
-    return dict(zip(waiting, _free(cluster_cidr, mask_size, used), strict=False))
+    return dict(zip(waiting, _free_subnets(cluster_cidr, mask_size, used), strict=False))
 
 
-def _free(cluster_cidr: str, mask_size: int, used: Iterable[str]) -> Iterator[str]:
+def _free_subnets(cluster_cidr: str, mask_size: int, used: Iterable[str]) -> Iterator[str]:
     """Yields the subnets of the cluster's range that overlap with none of the `used` ones, in their order."""
     cluster = ipaddress.ip_network(cluster_cidr)
     address = type(cluster.network_address)
-    start, end = _bounds(cluster_cidr)
+    start, end = _address_bounds(cluster_cidr)
     size = 2 ** (cluster.max_prefixlen - mask_size)
-    for first, last in sorted(_bounds(cidr) for cidr in used if (":" in cidr) == (cluster.version == 6)):
+    for first, last in sorted(_address_bounds(cidr) for cidr in used if (":" in cidr) == (cluster.version == 6)):
         while start + size <= first and start < end:
             yield f"{address(start)}/{mask_size}"
             start += size
@@ -51,14 +51,14 @@ def _free(cluster_cidr: str, mask_size: int, used: Iterable[str]) -> Iterator[st
 
 
 @functools.lru_cache(maxsize=20_000)
-def _bounds(cidr: str) -> tuple[int, int]:
+def _address_bounds(cidr: str) -> tuple[int, int]:
     """Returns the first address of a range, and the first one after it."""
     network = ipaddress.ip_network(cidr)
     start = int(network.network_address)
     return start, start + network.num_addresses
 
 
-def ranges(cluster_cidr: str, mask_size: int, mask_size_ipv6: int) -> dict[str, int]:
+def mask_sizes_by_cidr(cluster_cidr: str, mask_size: int, mask_size_ipv6: int) -> dict[str, int]:
     """Returns the ranges of the cluster, with the prefix length of the nodes' podCIDRs in each.
 
     As upstream, `mask_size_ipv6` only counts if there are two ranges. Raises ValueError if a range is invalid or cannot
@@ -75,10 +75,10 @@ def ranges(cluster_cidr: str, mask_size: int, mask_size_ipv6: int) -> dict[str, 
     return sizes
 
 
-def cidr_fault(cluster_cidr: str, mask_size: int, mask_size_ipv6: int = 64) -> str | None:
+def cluster_cidr_error(cluster_cidr: str, mask_size: int, mask_size_ipv6: int = 64) -> str | None:
     """Returns an error message if the cluster's ranges cannot be divided into podCIDRs; None if they can."""
     try:
-        ranges(cluster_cidr, mask_size, mask_size_ipv6)
+        mask_sizes_by_cidr(cluster_cidr, mask_size, mask_size_ipv6)
     except ValueError as error:
         return str(error)
     return None
@@ -94,12 +94,12 @@ class NodeIpamController:
         config = context.config
         self._cluster_cidr = config.cluster_cidr
         self._ranges = (
-            ranges(config.cluster_cidr, config.node_cidr_mask_size, config.node_cidr_mask_size_ipv6)
+            mask_sizes_by_cidr(config.cluster_cidr, config.node_cidr_mask_size, config.node_cidr_mask_size_ipv6)
             if config.cluster_cidr
             else {}
         )
         self._nodes = context.informer(NODES)
-        self._pacing = Pacing(context.clock, pause_per_object_s=50e-6)
+        self._pacing = ReconcilePacing(context.clock, pause_per_object_s=50e-6)
 
     def watches(self) -> Iterable[Watch]:
         if not self._cluster_cidr:
@@ -107,10 +107,10 @@ class NodeIpamController:
         return (Watch(NODES, lambda node: () if node.spec and node.spec.podCIDR else (_ALL_NODES,)),)
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
-        if left_s := self._pacing.left_s(key):
+        if left_s := self._pacing.pause_left_s(key):
             return left_s
         nodes = list(self._nodes.items.values())
-        allocated = [allocate(cidr, size, nodes) for cidr, size in self._ranges.items()]
+        allocated = [allocate_pod_cidrs(cidr, size, nodes) for cidr, size in self._ranges.items()]
         without = [node for node in nodes if not (node.spec and node.spec.podCIDR)]
         served = [node for node in without if all(node.metadata.name in each for each in allocated)]
         changed: list[Node] = []
@@ -128,8 +128,8 @@ class NodeIpamController:
                     raise
                 changed.append(node)
 
-        await write_each(served, assign)
-        self._pacing.pause(key, len(nodes))
+        await write_concurrently(served, assign)
+        self._pacing.start_pause(key, len(nodes))
         if changed:
             return _CONFLICT_RETRY_S
         for node in without:

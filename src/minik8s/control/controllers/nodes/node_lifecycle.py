@@ -23,10 +23,10 @@ from minik8s.control.controllers.nodes.node_health import (
     ready_status,
     unknown_conditions,
 )
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.time.clock import moved_s, timestamp
+from minik8s.kit.time.clock import clock_offset_s, timestamp
 
 log = get_logger(__name__)
 
@@ -67,10 +67,10 @@ class NodeLifecycleController:
             self._pulses.pop(key, None)
             self._condemned.pop(key, None)
             if last := self._seen.pop(key, None):
-                self._emit(last, "RemovingNode", f"Node {key} event: Removing Node {key} from Controller")
+                self._emit_event(last, "RemovingNode", f"Node {key} event: Removing Node {key} from Controller")
             return None
         if key not in self._seen:
-            self._emit(node, "RegisteredNode", f"Node {key} event: Registered Node {key} in Controller")
+            self._emit_event(node, "RegisteredNode", f"Node {key} event: Registered Node {key} in Controller")
         self._seen[key] = node
         clock = self._context.clock
         left_s = self._grace_left_s(node, self._leases.get(f"{LEASE_NAMESPACE}/{key}"))
@@ -82,7 +82,7 @@ class NodeLifecycleController:
             status = {"status": {"conditions": patches}}
             await writes.patch(NODES, key, status, patch_type=STRATEGIC_MERGE_PATCH, subresource="status")
             if ready_status(node) == "True":
-                self._emit(node, "NodeNotReady", f"Node {key} status is now: NodeNotReady")
+                self._emit_event(node, "NodeNotReady", f"Node {key} status is now: NodeNotReady")
             return 0.0  # taints and evictions follow from the new conditions
         evict = bool(self._nodes.store.indexed("ready", "True")) or not is_full_disruption([node])
         taints = desired_taints(node, evict=evict, now_s=clock.now_s())
@@ -99,9 +99,9 @@ class NodeLifecycleController:
                 with attempt():
                     if ready_status(node) == "Unknown":
                         await self._mark_not_ready(pod, writes)
-                    wait = await self._evict(node, pod, writes)
+                    wait = await self._evict_pod_if_due(node, pod, writes)
                 waits.append(wait)
-            self._spare(key, [pod for pod, wait in zip(pods, waits, strict=True) if wait is None])
+            self._report_cancelled_evictions(key, [pod for pod, wait in zip(pods, waits, strict=True) if wait is None])
             self._condemned[key] = {pod.metadata.uid for pod, wait in zip(pods, waits, strict=True) if wait is not None}
         # Check again when the grace period ends. The return of a silent node is a change of the Node.
         waits.append(max(left_s, 0.05) if left_s > 0 else self._grace_s)
@@ -112,10 +112,10 @@ class NodeLifecycleController:
         clock = self._context.clock
         now_s = clock.monotonic_s()
         pulse = self._pulses.setdefault(key_of(node), NodeHeartbeat())
-        pulse.see(_sign_of_life(node, lease), now_s)
-        if moved_s(clock) > pulse.moved_s and _is_newer(lease, clock.now_s() - self._grace_s):
+        pulse.observe(_sign_of_life(node, lease), now_s)
+        if clock_offset_s(clock) > pulse.moved_s and _is_renewed_after(lease, clock.now_s() - self._grace_s):
             # A user has changed the cluster's time. Running nodes have renewed their Leases with the new time already.
-            pulse.seen_s, pulse.moved_s = now_s, moved_s(clock)
+            pulse.seen_s, pulse.moved_s = now_s, clock_offset_s(clock)
         return pulse.seen_s + self._grace_s - now_s
 
     async def _newest_lease(self, node: str) -> Lease | None:
@@ -141,44 +141,44 @@ class NodeLifecycleController:
         condition = {"type": "Ready", "status": "False", "lastTransitionTime": timestamp(self._context.clock)}
         patch = {"metadata": {"uid": pod.metadata.uid}, "status": {"conditions": [condition]}}
         where = {"namespace": pod.metadata.namespace, "patch_type": STRATEGIC_MERGE_PATCH, "subresource": "status"}
-        await self._unless_gone(writes.patch(PODS, pod.metadata.name, patch, **where))
-        self._emit(pod, "NodeNotReady", "Node is not ready", type_=WARNING)
+        await self._ignore_gone_or_conflict(writes.patch(PODS, pod.metadata.name, patch, **where))
+        self._emit_event(pod, "NodeNotReady", "Node is not ready", type_=WARNING)
 
-    def _spare(self, key: str, pods: Iterable[Pod]) -> None:
+    def _report_cancelled_evictions(self, key: str, pods: Iterable[Pod]) -> None:
         """Emits an event for each pod whose pending eviction is cancelled."""
         before = self._condemned.get(key, ())
         for pod in pods:
             assert pod.metadata is not None
             if pod.metadata.uid in before and not pod_rules.is_terminating(pod):
-                self._emit(pod, _EVICTION, f"Cancelling deletion of Pod {key_of(pod)}", component=_TAINT_MANAGER)
+                self._emit_event(pod, _EVICTION, f"Cancelling deletion of Pod {key_of(pod)}", component=_TAINT_MANAGER)
 
-    async def _evict(self, node: Node, pod: Pod, writes: Writes) -> float | None:
+    async def _evict_pod_if_due(self, node: Node, pod: Pod, writes: Writes) -> float | None:
         """Deletes the pod if its toleration has expired; otherwise returns the seconds until then."""
         if pod_rules.is_terminating(pod):
             return None
-        left_s = eviction_in_s(pod, _no_execute(node), self._context.clock.now_s())
+        left_s = eviction_in_s(pod, _no_execute_taints(node), self._context.clock.now_s())
         if left_s is None or left_s > 0:
             return left_s
         meta = pod.metadata
-        self._emit(pod, _EVICTION, f"Marking for deletion Pod {key_of(pod)}", component=_TAINT_MANAGER)
+        self._emit_event(pod, _EVICTION, f"Marking for deletion Pod {key_of(pod)}", component=_TAINT_MANAGER)
         # The podFailurePolicy of a Job can ignore failures with this condition.
         since = {"observedGeneration": meta.generation or 0, "lastTransitionTime": timestamp(self._context.clock)}
         condition = _DISRUPTED | since
         patch = {"metadata": {"uid": meta.uid}, "status": {"conditions": [condition]}}
         where = {"namespace": meta.namespace, "patch_type": STRATEGIC_MERGE_PATCH, "subresource": "status"}
-        await self._unless_gone(writes.patch(PODS, meta.name, patch, **where))
-        await self._unless_gone(writes.delete(PODS, meta.name, namespace=meta.namespace, uid=meta.uid))
+        await self._ignore_gone_or_conflict(writes.patch(PODS, meta.name, patch, **where))
+        await self._ignore_gone_or_conflict(writes.delete(PODS, meta.name, namespace=meta.namespace, uid=meta.uid))
         # The pod is being deleted: emit no event that its eviction is cancelled.
         self._condemned.get(key_of(node), set()).discard(meta.uid)
         return None
 
-    def _emit(
+    def _emit_event(
         self, obj: Node | Pod, reason: str, message: str, *, type_: str = NORMAL, component: str = "node-controller"
     ) -> None:
         self._context.events.event(obj, type_, reason, message, component=component)
 
     @staticmethod
-    async def _unless_gone(call: Awaitable[object]) -> None:
+    async def _ignore_gone_or_conflict(call: Awaitable[object]) -> None:
         try:
             await call
         except StatusError as error:
@@ -193,14 +193,14 @@ def _sign_of_life(node: Node, lease: Lease | None) -> tuple[object, ...]:
     return (node.metadata.uid, beats, lease.spec.renewTime if lease and lease.spec else None)
 
 
-def _is_newer(lease: Lease | None, than_s: float) -> bool:
+def _is_renewed_after(lease: Lease | None, than_s: float) -> bool:
     renewed = lease.spec.renewTime if lease and lease.spec else None
     return renewed is not None and renewed.timestamp() > than_s
 
 
 def _is_unhealthy(node: Node) -> bool:
-    return ready_status(node) != "True" or bool(_no_execute(node))
+    return ready_status(node) != "True" or bool(_no_execute_taints(node))
 
 
-def _no_execute(node: Node) -> list[Taint]:
+def _no_execute_taints(node: Node) -> list[Taint]:
     return [taint for taint in (node.spec.taints if node.spec else None) or () if taint.effect == "NoExecute"]

@@ -15,10 +15,10 @@ from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.nodes.node_health import ready_status
-from minik8s.control.controllers.shared import pods as pod_rules
-from minik8s.control.controllers.shared.concurrent_writes import write_each
+from minik8s.control.controllers.shared import pod_states as pod_rules
+from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.pacing import Pacing
+from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import timestamp
 
@@ -61,9 +61,9 @@ class PodGarbageCollector:
         self._nodes = context.informer(NODES)
         self._pods = context.informer(COMPACT_PODS)
         self._pods.add_index("node", lambda pod: [pod.spec.nodeName] if pod.spec and pod.spec.nodeName else [])
-        self._pods.add_index("unplaced", lambda pod: [_UNPLACED] if _is_unplaced(pod) else [])
+        self._pods.add_index("unplaced", lambda pod: [_UNPLACED] if _is_unscheduled_terminating(pod) else [])
         self._pods.add_index("ended", lambda pod: [_ENDED] if _has_ended(pod) else [])
-        self._pacing = Pacing(context.clock, pause_per_object_s=100e-6)
+        self._pacing = ReconcilePacing(context.clock, pause_per_object_s=100e-6)
         self._missing: dict[str, float] = {}  # node → since when it has been missing
 
     def watches(self) -> Iterable[Watch]:
@@ -71,32 +71,32 @@ class PodGarbageCollector:
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         if key == _ENDED:
-            if left_s := self._pacing.left_s(key):
+            if left_s := self._pacing.pause_left_s(key):
                 return left_s
             ended = self._pods.by_index("ended", _ENDED)
-            await self._delete_all(finished_pods_to_delete(ended), writes)
-            self._pacing.pause(key, len(ended))
+            await self._force_delete_pods(finished_pods_to_delete(ended), writes)
+            self._pacing.start_pause(key, len(ended))
             return None
         if key == _UNPLACED:
-            await self._delete_all(self._pods.by_index("unplaced", _UNPLACED), writes)
+            await self._force_delete_pods(self._pods.by_index("unplaced", _UNPLACED), writes)
             return None
         pods, node = self._pods.by_index("node", key), self._nodes.get(key)
         if not pods or node is not None:
             self._missing.pop(key, None)
             if node is not None and is_out_of_service(node):
-                await self._delete_all(filter(pod_rules.is_terminating, pods), writes)
+                await self._force_delete_pods(filter(pod_rules.is_terminating, pods), writes)
             return None
         now_s = self._context.clock.monotonic_s()
         left_s = self._missing.setdefault(key, now_s) + QUARANTINE_S - now_s
         if left_s > 0:
             return left_s
-        if await self._exists(key):
+        if await self._node_exists(key):
             return QUARANTINE_S
         log.warning("deleting pods of a node that no longer exists", node=key, pods=len(pods))
-        await self._delete_all(pods, writes, message="PodGC: node no longer exists")
+        await self._force_delete_pods(pods, writes, message="PodGC: node no longer exists")
         return None
 
-    async def _exists(self, node: str) -> bool:
+    async def _node_exists(self, node: str) -> bool:
         try:
             await self._context.client.get(NODES, node)
         except StatusError as error:
@@ -105,10 +105,10 @@ class PodGarbageCollector:
             return False
         return True
 
-    async def _delete_all(self, pods: Iterable[Pod], writes: Writes, *, message: str = "") -> None:
-        await write_each(pods, lambda pod: self._delete(pod, writes, message=message))
+    async def _force_delete_pods(self, pods: Iterable[Pod], writes: Writes, *, message: str = "") -> None:
+        await write_concurrently(pods, lambda pod: self._force_delete_pod(pod, writes, message=message))
 
-    async def _delete(self, pod: Pod, writes: Writes, *, message: str = "") -> None:
+    async def _force_delete_pod(self, pod: Pod, writes: Writes, *, message: str = "") -> None:
         """Marks the pod as Failed, because no kubelet will, and deletes it without a grace period."""
         assert pod.metadata is not None
         name, namespace, uid = pod.metadata.name or "", pod.metadata.namespace or "", pod.metadata.uid or ""
@@ -134,14 +134,14 @@ class PodGarbageCollector:
         node = self._nodes.get(name) if name else None
         if name and (node is None or (pod_rules.is_terminating(pod) and is_out_of_service(node))):
             yield name
-        if _is_unplaced(pod):
+        if _is_unscheduled_terminating(pod):
             yield _UNPLACED
         if _has_ended(pod) and len(self._pods.store.indexed("ended", _ENDED)) > ENDED_MAX:
             yield _ENDED
 
 
-def _is_unplaced(pod: Pod) -> bool:
-    return not (pod.spec and pod.spec.nodeName) and pod_rules.is_ending(pod)
+def _is_unscheduled_terminating(pod: Pod) -> bool:
+    return not (pod.spec and pod.spec.nodeName) and pod_rules.is_terminating_unfinished(pod)
 
 
 def _has_ended(pod: Pod) -> bool:

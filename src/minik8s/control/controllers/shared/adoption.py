@@ -7,7 +7,7 @@ from minik8s.api.kind import Kind
 from minik8s.client.client import Client
 from minik8s.client.controller import Writes
 from minik8s.client.independent_writes import one_by_one
-from minik8s.control.controllers.shared.controller_refs import adoption, release
+from minik8s.control.controllers.shared.controller_refs import adoption_patch, release_patch
 
 
 async def adopt_and_release(
@@ -31,8 +31,8 @@ async def adopt_and_release(
         live = await client.get(kind, name, namespace=namespace)
         if live.metadata.uid != owner.metadata.uid or live.metadata.deletionTimestamp is not None:
             adopt = ()
-    changes = [(child, dict(adoption(owner, kind, child)), [finalizer]) for child in adopt]
-    changes += [(child, dict(release(owner, child)), []) for child in let_go]
+    changes = [(child, dict(adoption_patch(owner, kind, child)), [finalizer]) for child in adopt]
+    changes += [(child, dict(release_patch(owner, child)), []) for child in let_go]
     with one_by_one() as attempt:
         for child, patch, added in changes:
             if finalizer:

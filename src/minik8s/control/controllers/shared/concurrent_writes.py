@@ -12,7 +12,7 @@ T = TypeVar("T")
 _AT_ONCE = 16
 
 
-async def write_each(items: Iterable[T], write: Callable[[T], Awaitable[object]]) -> None:
+async def write_concurrently(items: Iterable[T], write: Callable[[T], Awaitable[object]]) -> None:
     """Calls `write` for all items, and then raises the first StatusError.
 
     A rejected write does not prevent the others, unless the API server is overloaded. The first write is sent alone,

@@ -30,12 +30,12 @@ class ReplicaCalculatorSettings(msgspec.Struct, frozen=True):
     cpu_initialization_period_s: float = 300.0
     initial_readiness_delay_s: float = 30.0
 
-    def tolerate(self, ratio: float) -> bool:
+    def is_within_tolerance(self, ratio: float) -> bool:
         """Whether the ratio of usage to target is close enough to 1 to change nothing."""
         return 1.0 - self.down_tolerance <= ratio <= 1.0 + self.up_tolerance
 
 
-class Autoscaling(msgspec.Struct, frozen=True):
+class AutoscalingSettings(msgspec.Struct, frozen=True):
     """The settings of the HorizontalPodAutoscaler controller, with the defaults of kube-controller-manager."""
 
     sync_period_s: float = 15.0
@@ -57,10 +57,10 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     signing_lifetime_s: float = 365 * 86400.0  # the maximum lifetime of signed certificates
     reserved_names: frozenset[str] | None = None  # not allowed in serving certificates of kubelets; None: approves none
     local_volumes: "VolumeDirectories | None" = None  # None: no volumes from directories
-    local_disks: "DiskDriver | None" = None  # None: no volumes from disks of this machine
+    local_disks: "DiskDriverRunner | None" = None  # None: no volumes from disks of this machine
     server_probe: "Probe | None" = None  # probes API and DNS servers; None: no probes
     server_grace_s: float = 10.0  # time without a response until such a server is not ready
-    autoscaling: Autoscaling = msgspec.field(default_factory=Autoscaling)
+    autoscaling: AutoscalingSettings = msgspec.field(default_factory=AutoscalingSettings)
     leader_elect: bool = True
     timing: LeaderElectionTiming = msgspec.field(default_factory=LeaderElectionTiming)  # of the leader election Lease
 
@@ -69,10 +69,10 @@ Context = context.Context[Config]
 """The configuration, API client and informers that every controller receives."""
 
 
-class DiskDriver(Protocol):
+class DiskDriverRunner(Protocol):
     """Runs the CSI driver that serves disks of this machine."""
 
-    def has_any(self) -> bool:
+    def has_disks_or_snapshots(self) -> bool:
         """Whether any disks or snapshots exist."""
 
     async def run(self) -> None:

@@ -25,7 +25,7 @@ class ClaimedObjects:
     release: list[Any] = field(default_factory=list)  # owned, but no longer matching
 
 
-def claim(owner: Any, candidates: Iterable[Any]) -> ClaimedObjects:
+def claim_objects(owner: Any, candidates: Iterable[Any]) -> ClaimedObjects:
     """Sorts `candidates` by their owner and labels.
 
     Objects of other controllers are left out, and so are orphans that are being deleted.
@@ -66,16 +66,16 @@ def owner_reference(owner: Any, kind: Kind[Any]) -> dict[str, Any]:
     }
 
 
-def adoption(owner: Any, kind: Kind[Any], orphan: Any) -> Mapping[str, Any]:
+def adoption_patch(owner: Any, kind: Kind[Any], orphan: Any) -> Mapping[str, Any]:
     """Returns the merge patch with which `owner` adopts an orphan. It fails if the orphan has changed."""
     references = [msgspec.to_builtins(reference) for reference in orphan.metadata.ownerReferences or ()]
-    return _references(orphan, [*references, owner_reference(owner, kind)])
+    return _owner_references_patch(orphan, [*references, owner_reference(owner, kind)])
 
 
-def release(owner: Any, child: Any) -> Mapping[str, Any]:
+def release_patch(owner: Any, child: Any) -> Mapping[str, Any]:
     """Returns the merge patch that removes the reference to `owner`. It fails if the object has changed."""
     references = child.metadata.ownerReferences or ()
-    return _references(
+    return _owner_references_patch(
         child, [msgspec.to_builtins(reference) for reference in references if reference.uid != owner.metadata.uid]
     )
 
@@ -89,7 +89,7 @@ def controller_key(obj: Any, kind: Kind[Any]) -> str | None:
     return f"{namespace}/{controller.name}" if namespace and kind.namespaced else controller.name
 
 
-def matching_keys(obj: Any, owners: Iterable[Any]) -> Iterable[str]:
+def matching_owner_keys(obj: Any, owners: Iterable[Any]) -> Iterable[str]:
     """Returns the keys of the `owners` in the orphan's namespace whose selector matches it."""
     labels = obj.metadata.labels or {}
     for owner in owners:
@@ -99,7 +99,7 @@ def matching_keys(obj: Any, owners: Iterable[Any]) -> Iterable[str]:
                 yield key_of(owner)
 
 
-def _references(obj: Any, references: list[Any]) -> Mapping[str, Any]:
+def _owner_references_patch(obj: Any, references: list[Any]) -> Mapping[str, Any]:
     # The patch replaces the whole list, so it must fail if the object has changed since it was read.
     meta = {"uid": obj.metadata.uid, "resourceVersion": obj.metadata.resourceVersion}
     return {"metadata": meta | {"ownerReferences": references or None}}

@@ -84,6 +84,6 @@ def kind_of(definition: Definition) -> Kind[Any] | None:
     return Kind(PartialObject, spec.group, version.name, spec.names.plural, namespaced, spec.names.kind)
 
 
-def place_of(kind: Kind[Any]) -> str:
+def group_resource_of(kind: Kind[Any]) -> str:
     """Returns the unique name of a kind: `gadgets.example.com`."""
     return f"{kind.plural}.{kind.group}"

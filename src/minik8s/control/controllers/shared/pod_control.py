@@ -22,10 +22,10 @@ from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.control.controllers.shared.adoption import adopt_and_release
-from minik8s.control.controllers.shared.concurrent_writes import write_each
+from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
 from minik8s.control.controllers.shared.context import Context
 from minik8s.control.controllers.shared.controller_refs import owner_reference
-from minik8s.control.controllers.shared.pods import is_terminating
+from minik8s.control.controllers.shared.pod_states import is_terminating
 from minik8s.kit.data.ids import new_suffix
 
 # The maximum number of creates or deletes in one reconcile, as upstream.
@@ -55,13 +55,13 @@ class PodControl:
         self._context = context
         self._kind = kind
         self._component = component
-        self._wording = wording or _usual_wording
+        self._wording = wording or _default_event_message
         self._pods = context.informer(COMPACT_PODS)
         # Writes of unknown outcome. Creates: key → (place, suffix); deletes: key → UIDs.
         self._doubtful: dict[str, list[tuple[str, str]]] = {}
         self._condemned: dict[str, set[str]] = {}
 
-    def forget(self, key: str) -> None:
+    def forget_owner(self, key: str) -> None:
         """Removes the state of an owner that is gone."""
         self._doubtful.pop(key, None)
         self._condemned.pop(key, None)
@@ -75,7 +75,7 @@ class PodControl:
             self._condemned[key] = uids
         return uids
 
-    async def claim(
+    async def adopt_and_release(
         self, owner: Any, adopt: Sequence[Pod], let_go: Iterable[Pod], writes: Writes, *, finalizer: str = ""
     ) -> None:
         """Adopts and releases pods. If `finalizer` is given, adopted pods get it and released ones lose it."""
@@ -84,7 +84,7 @@ class PodControl:
             client, owner, self._kind, PODS, adopt=adopt, let_go=let_go, writes=writes, finalizer=finalizer
         )
 
-    async def create(self, owner: Any, places: Sequence[str], make: Make, writes: Writes) -> Failure | None:
+    async def create_pods(self, owner: Any, places: Sequence[str], make: Make, writes: Writes) -> Failure | None:
         """Creates a pod for each place, in batches of 1, 2, 4, …, and stops after a batch with an error.
 
         A place distinguishes the missing pods: a node, an index, or "" if they are all alike. Returns the first error.
@@ -92,10 +92,10 @@ class PodControl:
         key = key_of(owner)
         size = 1
         while places:
-            batch = [(place, self._suffix(key, place, make)) for place in places[:size]]
+            batch = [(place, self._name_suffix(key, place, make)) for place in places[:size]]
             places, size = places[size:], min(size * 2, _BATCH_MAX)
             async with asyncio.TaskGroup() as tasks:
-                creations = [tasks.create_task(self._create_one(owner, make(*entry), writes)) for entry in batch]
+                creations = [tasks.create_task(self._create_pod(owner, make(*entry), writes)) for entry in batch]
             failures = {entry: error for entry, task in zip(batch, creations, strict=True) if (error := task.result())}
             if failures:
                 doubtful = [entry for entry, error in failures.items() if error.code >= 500]
@@ -104,7 +104,7 @@ class PodControl:
                 return "FailedCreate", next(iter(failures.values()))
         return None
 
-    async def delete(
+    async def delete_pods(
         self, owner: Any, victims: Iterable[Pod], writes: Writes, *, finalizer: str = ""
     ) -> Failure | None:
         """Deletes pods, and removes `finalizer` from them if given. Continues after an error, and returns the first."""
@@ -116,15 +116,17 @@ class PodControl:
                     await self.drop_finalizer(pod, finalizer, writes)
                 await writes.delete(PODS, meta.name, namespace=meta.namespace, uid=meta.uid)
             except StatusError as error:
-                self.tell(owner, WARNING, "FailedDelete", self._wording("delete", owner, meta.name, error.message))
+                self.emit_event(
+                    owner, WARNING, "FailedDelete", self._wording("delete", owner, meta.name, error.message)
+                )
                 if error.code >= 500:
                     self._condemned.setdefault(key_of(owner), set()).add(meta.uid)
                 raise
             self._condemned.get(key_of(owner), set()).discard(meta.uid)
-            self.tell(owner, NORMAL, "SuccessfulDelete", self._wording("delete", owner, meta.name, ""))
+            self.emit_event(owner, NORMAL, "SuccessfulDelete", self._wording("delete", owner, meta.name, ""))
 
         try:
-            await write_each(victims, delete_one)
+            await write_concurrently(victims, delete_one)
         except StatusError as error:
             return "FailedDelete", error
         return None
@@ -136,7 +138,7 @@ class PodControl:
         """
         pods = list(pods)
         pending_deletions = self.pending_deletions(key_of(owner), pods)
-        failure = await self.delete(owner, [pod for pod in pods if pod.metadata.uid in pending_deletions], writes)
+        failure = await self.delete_pods(owner, [pod for pod in pods if pod.metadata.uid in pending_deletions], writes)
         if failure:
             raise failure[1]
         return bool(pending_deletions)
@@ -155,11 +157,11 @@ class PodControl:
             if error.reason not in ("NotFound", "Conflict"):
                 raise
 
-    def tell(self, owner: Any, type_: str, reason: str, message: str) -> None:
+    def emit_event(self, owner: Any, type_: str, reason: str, message: str) -> None:
         """Emits an event for the owner."""
         self._context.events.event(owner, type_, reason, message, component=self._component)
 
-    def _suffix(self, key: str, place: str, make: Make) -> str:
+    def _name_suffix(self, key: str, place: str, make: Make) -> str:
         """Returns the name suffix of an earlier create for the place whose outcome is unknown; otherwise a new one."""
         doubtful = self._doubtful.get(key, [])
         namespace = key.rpartition("/")[0]
@@ -169,20 +171,20 @@ class PodControl:
                 return entry[1]
         return new_suffix(self._context.rng)
 
-    async def _create_one(self, owner: Any, document: dict[str, Any], writes: Writes) -> StatusError | None:
+    async def _create_pod(self, owner: Any, document: dict[str, Any], writes: Writes) -> StatusError | None:
         name = document["metadata"]["name"]
         try:
             await writes.create(PODS, document)
         except StatusError as error:
             # AlreadyExists: an earlier request has succeeded, and the cache will show the pod.
             if error.reason != "AlreadyExists":
-                self.tell(owner, WARNING, "FailedCreate", self._wording("create", owner, name, error.message))
+                self.emit_event(owner, WARNING, "FailedCreate", self._wording("create", owner, name, error.message))
             return error
-        self.tell(owner, NORMAL, "SuccessfulCreate", self._wording("create", owner, name, ""))
+        self.emit_event(owner, NORMAL, "SuccessfulCreate", self._wording("create", owner, name, ""))
         return None
 
 
-def generated(prefix: str, suffix: str) -> str:
+def generate_name(prefix: str, suffix: str) -> str:
     """Returns the name that generateName would produce from a prefix like `web-`."""
     return prefix[:_PREFIX_CHARS_MAX] + suffix
 
@@ -205,6 +207,6 @@ def pod_document(owner: Any, kind: Kind[Any], name: str, *, template: Any = None
     }
 
 
-def _usual_wording(verb: str, owner: Any, pod: str, error: str) -> str:
+def _default_event_message(verb: str, owner: Any, pod: str, error: str) -> str:
     stem = verb.removesuffix("e")
     return f"Error {stem}ing: {error}" if error else f"{stem.capitalize()}ed pod: {pod}"

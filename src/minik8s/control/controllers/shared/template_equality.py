@@ -18,44 +18,44 @@ T = TypeVar("T")
 _MEANT = frozenset({"storageClassName"})  # "" means no StorageClass; an absent field means the default class.
 
 
-class _Spec(Struct):
+class _SpecWithTemplate(Struct):
     """The part of a workload's spec that has the pod template."""
 
     template: PodTemplateSpec
 
 
-class _Patch(Struct):
+class _RevisionPatch(Struct):
     """The content of a ControllerRevision: a patch with the pod template."""
 
-    spec: _Spec
+    spec: _SpecWithTemplate
 
 
 def template_of(data: Any) -> PodTemplateSpec | None:
     """Returns the pod template in a ControllerRevision's data; None if the data has none."""
     try:
-        return msgspec.convert(data, _Patch).spec.template
+        return msgspec.convert(data, _RevisionPatch).spec.template
     except msgspec.ValidationError:
         return None
 
 
-def first_like(template: Any, candidates: Iterable[T], read: Callable[[T], Any]) -> T | None:
+def find_equivalent_template(template: Any, candidates: Iterable[T], read: Callable[[T], Any]) -> T | None:
     """Returns the first candidate whose template, as returned by `read`, is equivalent to `template`."""
-    essence = _essence(template)
-    return next((candidate for candidate in candidates if _essence(read(candidate)) == essence), None)
+    essence = _without_empty_fields(template)
+    return next((candidate for candidate in candidates if _without_empty_fields(read(candidate)) == essence), None)
 
 
-def _essence(value: Any) -> Any:
+def _without_empty_fields(value: Any) -> Any:
     """Returns a model without empty strings, lists and maps, and without empty metadata.
 
     Other empty objects stay, because they have a meaning: `emptyDir: {}` and selectors, for example.
     """
     if isinstance(value, Struct):
         fields = ((name, getattr(value, name)) for name in value.__struct_fields__)
-        return {name: _essence(item) for name, item in fields if name in _MEANT or not _is_empty(item)}
-    return [_essence(item) for item in value] if isinstance(value, list) else value
+        return {name: _without_empty_fields(item) for name, item in fields if name in _MEANT or not _is_empty(item)}
+    return [_without_empty_fields(item) for item in value] if isinstance(value, list) else value
 
 
 def _is_empty(value: Any) -> bool:
     if isinstance(value, ObjectMeta):
-        return not _essence(value)
+        return not _without_empty_fields(value)
     return value is None or (isinstance(value, str | list | dict) and not value)

@@ -13,14 +13,14 @@ class VolumeDirectories(Protocol):
     def path(self, name: str) -> str:
         """Returns the path of a volume's directory, whether or not it exists."""
 
-    async def make(self, name: str) -> None:
+    async def create(self, name: str) -> None:
         """Creates a volume's directory. An existing one stays as it is. Raises OSError."""
 
     async def remove(self, name: str) -> None:
         """Deletes a volume's directory with its content. Succeeds if there is none. Raises OSError."""
 
 
-class LocalDirectories:
+class LocalVolumeDirectories:
     """Directories on this machine, below a root that only their owner may enter."""
 
     def __init__(self, root: Path) -> None:
@@ -31,19 +31,19 @@ class LocalDirectories:
         assert name and "/" not in name and not name.startswith("."), name
         return str(self._root / name)
 
-    async def make(self, name: str) -> None:
-        await asyncio.to_thread(self._make, Path(self.path(name)))
+    async def create(self, name: str) -> None:
+        await asyncio.to_thread(self._create_directory, Path(self.path(name)))
 
     async def remove(self, name: str) -> None:
-        await asyncio.to_thread(_remove, Path(self.path(name)))
+        await asyncio.to_thread(_remove_directory, Path(self.path(name)))
 
-    def _make(self, path: Path) -> None:
+    def _create_directory(self, path: Path) -> None:
         self._root.mkdir(mode=0o700, parents=True, exist_ok=True)
         path.mkdir(exist_ok=True)
         path.chmod(0o777)  # Containers may run as any user.
 
 
-def _remove(path: Path) -> None:
+def _remove_directory(path: Path) -> None:
     if not path.exists():
         return
     try:

@@ -22,11 +22,11 @@ from minik8s.api.core_v1 import NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.storage_v1 import CSIDRIVERS, VOLUMEATTACHMENTS, VolumeAttachment
 from minik8s.api.volumes import volume_matching
-from minik8s.api.volumes.attachments import attachment_name, is_attachment_name, must_be_attached, volume_name
+from minik8s.api.volumes.attachments import attachment_name, is_attachment_name, must_be_attached, unique_volume_name
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
 
 LOST_S = 360.0  # how long an unresponsive node keeps its mounted volumes
@@ -37,7 +37,7 @@ _COMPONENT = "attachdetach-controller"
 
 
 @dataclass(frozen=True, slots=True)
-class NeededVolume:
+class VolumeToAttach:
     """A CSI volume that pods on a node use."""
 
     volume: str  # the PersistentVolume
@@ -50,16 +50,16 @@ class NeededVolume:
 class AttachmentAction(msgspec.Struct, frozen=True):
     """The next step for the volumes of a node; nothing to do if all fields are empty."""
 
-    attach: NeededVolume | None = None
+    attach: VolumeToAttach | None = None
     attached: Sequence[str] | None = None  # the new value of the Node's volumesAttached
     detach: str = ""  # the name of the VolumeAttachment to delete
-    blocked: Sequence[NeededVolume] = ()  # volumes that another node uses exclusively
+    blocked: Sequence[VolumeToAttach] = ()  # volumes that another node uses exclusively
 
 
-def plan(
+def plan_attachments(
     name: str,
     node: Node | None,
-    needed: Sequence[NeededVolume],
+    needed: Sequence[VolumeToAttach],
     attachments: Mapping[str, VolumeAttachment],
     *,
     taken: Mapping[str, str],
@@ -67,11 +67,11 @@ def plan(
 ) -> AttachmentAction:
     """Returns the next step for the node `name`.
 
-    `attachments` has its VolumeAttachments by volume name (`volume_name`).
+    `attachments` has its VolumeAttachments by volume name (`unique_volume_name`).
 
     `taken` maps PersistentVolumes to the other nodes that use them. `is_lost`: detach without waiting for the kubelet.
     """
-    names = {volume_name(volume.driver, volume.handle): volume for volume in needed}
+    names = {unique_volume_name(volume.driver, volume.handle): volume for volume in needed}
     status = node.status if node else None
     in_use = set(attachments) if node is None else set((status and status.volumesInUse) or ())
     in_use = set() if is_lost else in_use
@@ -80,24 +80,24 @@ def plan(
     if node is not None and attached != sorted(volume.name for volume in (status and status.volumesAttached) or ()):
         return AttachmentAction(attached=attached)
     for each, attachment in attachments.items():
-        if each not in kept and not _is_going(attachment):
+        if each not in kept and not _is_terminating(attachment):
             return AttachmentAction(detach=(attachment.metadata and attachment.metadata.name) or "")
     missing = [volume for each, volume in names.items() if each not in attachments]
     blocked = tuple(volume for volume in missing if volume.is_exclusive and taken.get(volume.volume, name) != name)
     return AttachmentAction(attach=next((volume for volume in missing if volume not in blocked), None), blocked=blocked)
 
 
-def _is_going(attachment: VolumeAttachment) -> bool:
+def _is_terminating(attachment: VolumeAttachment) -> bool:
     return attachment.metadata is not None and attachment.metadata.deletionTimestamp is not None
 
 
 def _is_attached(attachment: VolumeAttachment) -> bool:
-    return attachment.status is not None and bool(attachment.status.attached) and not _is_going(attachment)
+    return attachment.status is not None and bool(attachment.status.attached) and not _is_terminating(attachment)
 
 
-def _is_waiting(attachment: VolumeAttachment | None) -> bool:
+def _awaits_attacher(attachment: VolumeAttachment | None) -> bool:
     """Returns whether the driver's attacher has yet to answer, be it with an error."""
-    if attachment is None or _is_going(attachment):
+    if attachment is None or _is_terminating(attachment):
         return False
     return attachment.status is None or not (attachment.status.attached or attachment.status.attachError)
 
@@ -123,7 +123,7 @@ class AttachDetachController:
         self._pods.add_index("claimed", _claims_of_pod)
         self._attachments.add_index("node", lambda attachment: [attachment.spec.nodeName])
         self._attachments.add_index("volume", lambda attachment: [attachment.spec.source.persistentVolumeName or ""])
-        self._nodes.add_handler(self._note_use)
+        self._nodes.add_handler(self._record_volumes_in_use)
         self._in_use: dict[str, set[str]] = {}  # node → the last known volumesInUse, if not empty
         self._unwanted_since_s: dict[
             str, float
@@ -141,7 +141,7 @@ class AttachDetachController:
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         node, needed = self._nodes.get(key), self._needed_volumes(key)
-        attachments = self._by_volume(key)
+        attachments = self._attachments_by_volume(key)
         self._report_failures(needed, attachments)
         timeout_in_s = self._report_timeouts(needed, attachments)
         taken = {
@@ -153,50 +153,52 @@ class AttachDetachController:
         if node is None and not attachments:
             self._in_use.pop(key, None)
         lost_in_s = self._lost_in_s(node, needed, attachments, self._in_use.get(key, ()))
-        step = plan(key, node, needed, attachments, taken=taken, is_lost=lost_in_s == 0)
+        step = plan_attachments(key, node, needed, attachments, taken=taken, is_lost=lost_in_s == 0)
         for volume in step.blocked:
-            self._emit(volume, WARNING, "FailedAttachVolume", _taken_by_another(volume))
+            self._emit_pod_events(volume, WARNING, "FailedAttachVolume", _taken_by_another(volume))
         if step.attached is not None and node is not None:
             before = {attached.name for attached in (node.status and node.status.volumesAttached) or ()}
             status = {"volumesAttached": [{"name": name, "devicePath": ""} for name in step.attached]}
-            await writes.patch(NODES, key, volume_matching.guarded(node, {"status": status}), subresource="status")
+            await writes.patch(
+                NODES, key, volume_matching.patch_with_precondition(node, {"status": status}), subresource="status"
+            )
             for volume in needed:
-                if volume_name(volume.driver, volume.handle) in set(step.attached) - before:
+                if unique_volume_name(volume.driver, volume.handle) in set(step.attached) - before:
                     message = f'AttachVolume.Attach succeeded for volume "{volume.volume}" '
-                    self._emit(volume, NORMAL, "SuccessfulAttachVolume", message)
+                    self._emit_pod_events(volume, NORMAL, "SuccessfulAttachVolume", message)
         elif step.detach:
             await writes.delete(VOLUMEATTACHMENTS, step.detach)
         elif step.attach:
-            await writes.create(VOLUMEATTACHMENTS, _document(step.attach, key))
+            await writes.create(VOLUMEATTACHMENTS, _attachment_document(step.attach, key))
         return min((each for each in (lost_in_s, timeout_in_s) if 0 < each < math.inf), default=None)
 
-    def _needed_volumes(self, node: str) -> list[NeededVolume]:
+    def _needed_volumes(self, node: str) -> list[VolumeToAttach]:
         """Returns the volumes that pods on a node use and that need to be attached."""
-        volumes: dict[str, NeededVolume] = {}
+        volumes: dict[str, VolumeToAttach] = {}
         for pod in self._pods.store.by_index("claims-on", node):
             if pod_rules.phase(pod) in ("Succeeded", "Failed"):
                 continue
             for key in _claims_of_pod(pod):
                 claim = self._claims.get(key)
                 volume = self._volumes.get((claim and claim.spec and claim.spec.volumeName) or "")
-                if volume is None or claim is None or not volume_matching.holds(volume, claim):
+                if volume is None or claim is None or not volume_matching.is_reserved_for_claim(volume, claim):
                     continue
-                if needed := self._attachable(volume, (pod,)):
+                if needed := self._attachable_volume(volume, (pod,)):
                     pods = (*volumes[needed.volume].pods, pod) if needed.volume in volumes else (pod,)
-                    volumes[needed.volume] = NeededVolume(
+                    volumes[needed.volume] = VolumeToAttach(
                         needed.volume, needed.driver, needed.handle, needed.is_exclusive, pods
                     )
         return list(volumes.values())
 
-    def _attachable(self, volume: PersistentVolume, pods: Sequence[Pod] = ()) -> NeededVolume | None:
+    def _attachable_volume(self, volume: PersistentVolume, pods: Sequence[Pod] = ()) -> VolumeToAttach | None:
         source = volume.spec.csi if volume.spec else None
         if source is None or not must_be_attached(self._drivers.get(source.driver)):
             return None
         assert volume.spec is not None
         is_exclusive = set(volume.spec.accessModes or ()) <= _ONE_NODE
-        return NeededVolume(key_of(volume), source.driver, source.volumeHandle, is_exclusive, pods)
+        return VolumeToAttach(key_of(volume), source.driver, source.volumeHandle, is_exclusive, pods)
 
-    def _by_volume(self, node: str) -> dict[str, VolumeAttachment]:
+    def _attachments_by_volume(self, node: str) -> dict[str, VolumeAttachment]:
         """Returns a node's VolumeAttachments by volume name, without those that other controllers created.
 
         If the volume is gone, its VolumeAttachment gets a name that no pod uses.
@@ -207,14 +209,14 @@ class AttachDetachController:
             source = volume.spec.csi if volume and volume.spec else None
             if is_attachment_name(key_of(attachment)):
                 attachments[
-                    volume_name(attachment.spec.attacher, source.volumeHandle if source else key_of(attachment))
+                    unique_volume_name(attachment.spec.attacher, source.volumeHandle if source else key_of(attachment))
                 ] = attachment
         return attachments
 
     def _lost_in_s(
         self,
         node: Node | None,
-        needed: Sequence[NeededVolume],
+        needed: Sequence[VolumeToAttach],
         attachments: Mapping[str, VolumeAttachment],
         in_use: Collection[str],
     ) -> float:
@@ -222,7 +224,7 @@ class AttachDetachController:
 
         `in_use` is the last known volumesInUse.
         """
-        names = {volume_name(volume.driver, volume.handle) for volume in needed}
+        names = {unique_volume_name(volume.driver, volume.handle) for volume in needed}
         left = {key_of(attachment) for name, attachment in attachments.items() if name not in names}
         for name in [name for name in self._unwanted_since_s if name not in self._attachments.items]:
             del self._unwanted_since_s[name]
@@ -231,7 +233,7 @@ class AttachDetachController:
         taints = (node and node.spec and node.spec.taints) or ()
         if any(taint.key == _OUT_OF_SERVICE for taint in taints):
             return 0
-        if not left or (node and _is_ready(node)):
+        if not left or (node and _is_node_ready(node)):
             for name in left:
                 self._unwanted_since_s.pop(name, None)
             return math.inf
@@ -239,9 +241,9 @@ class AttachDetachController:
         since_s = min(self._unwanted_since_s.setdefault(name, now_s) for name in left)
         return max(0.0, since_s + LOST_S - now_s)
 
-    def _report_failures(self, needed: Sequence[NeededVolume], attachments: Mapping[str, VolumeAttachment]) -> None:
+    def _report_failures(self, needed: Sequence[VolumeToAttach], attachments: Mapping[str, VolumeAttachment]) -> None:
         for volume in needed:
-            attachment = attachments.get(volume_name(volume.driver, volume.handle))
+            attachment = attachments.get(unique_volume_name(volume.driver, volume.handle))
             failed = attachment.status.attachError if attachment and attachment.status else None
             if failed is None or attachment is None:
                 continue
@@ -249,16 +251,16 @@ class AttachDetachController:
             if self._reported_errors.get(key_of(attachment)) != failure:
                 self._reported_errors[key_of(attachment)] = failure
                 message = f'AttachVolume.Attach failed for volume "{volume.volume}" : {failed.message}'
-                self._emit(volume, WARNING, "FailedAttachVolume", message)
+                self._emit_pod_events(volume, WARNING, "FailedAttachVolume", message)
 
-    def _report_timeouts(self, needed: Sequence[NeededVolume], attachments: Mapping[str, VolumeAttachment]) -> float:
+    def _report_timeouts(self, needed: Sequence[VolumeToAttach], attachments: Mapping[str, VolumeAttachment]) -> float:
         """Reports volumes whose attacher does not answer, and returns the seconds until the next may be due."""
         now_s, next_in_s = self._clock.monotonic_s(), math.inf
-        for name in [name for name in self._waiting_since_s if not _is_waiting(self._attachments.get(name))]:
+        for name in [name for name in self._waiting_since_s if not _awaits_attacher(self._attachments.get(name))]:
             del self._waiting_since_s[name]
         for volume in needed:
-            attachment = attachments.get(volume_name(volume.driver, volume.handle))
-            if attachment is None or not _is_waiting(attachment):
+            attachment = attachments.get(unique_volume_name(volume.driver, volume.handle))
+            if attachment is None or not _awaits_attacher(attachment):
                 continue
             since_s = self._waiting_since_s.setdefault(key_of(attachment), now_s)
             if now_s - since_s >= ATTACH_TIMEOUT_S:
@@ -267,15 +269,15 @@ class AttachDetachController:
                 message = (
                     f'AttachVolume.Attach failed for volume "{volume.volume}" : {why} to attach volume {volume.handle}'
                 )
-                self._emit(volume, WARNING, "FailedAttachVolume", message)
+                self._emit_pod_events(volume, WARNING, "FailedAttachVolume", message)
             next_in_s = min(next_in_s, since_s + ATTACH_TIMEOUT_S - now_s)
         return next_in_s
 
-    def _emit(self, volume: NeededVolume, type_: str, reason: str, message: str) -> None:
+    def _emit_pod_events(self, volume: VolumeToAttach, type_: str, reason: str, message: str) -> None:
         for pod in volume.pods:
             self._events.event(pod, type_, reason, message, component=_COMPONENT)
 
-    def _note_use(self, _: str, old: Node | None, new: Node) -> None:
+    def _record_volumes_in_use(self, _: str, old: Node | None, new: Node) -> None:
         if in_use := (new.status and new.status.volumesInUse) or ():
             self._in_use[key_of(new)] = set(in_use)
         else:
@@ -292,12 +294,12 @@ class AttachDetachController:
         return {node for pod in self._pods.store.by_index("claimed", key_of(claim)) for node in _nodes_of_pod(pod)}
 
 
-def _taken_by_another(volume: NeededVolume) -> str:
+def _taken_by_another(volume: VolumeToAttach) -> str:
     why = "Volume is already exclusively attached to one node and can't be attached to another"
     return f'Multi-Attach error for volume "{volume.volume}" {why}'
 
 
-def _document(volume: NeededVolume, node: str) -> dict[str, Any]:
+def _attachment_document(volume: VolumeToAttach, node: str) -> dict[str, Any]:
     source = {"persistentVolumeName": volume.volume}
     return {
         "metadata": {"name": attachment_name(volume.driver, volume.handle, node)},
@@ -305,19 +307,19 @@ def _document(volume: NeededVolume, node: str) -> dict[str, Any]:
     }
 
 
-def _is_ready(node: Node) -> bool:
+def _is_node_ready(node: Node) -> bool:
     conditions = (node.status and node.status.conditions) or ()
     return any(condition.type == "Ready" and condition.status == "True" for condition in conditions)
 
 
 def _nodes_of_pod(pod: Pod) -> list[str]:
     """Returns the node of a pod that uses claims."""
-    return [pod.spec.nodeName] if pod.spec and pod.spec.nodeName and volume_matching.of_pod(pod) else []
+    return [pod.spec.nodeName] if pod.spec and pod.spec.nodeName and volume_matching.pod_volume_claims(pod) else []
 
 
 def _claims_of_pod(pod: Pod) -> list[str]:
     assert pod.metadata is not None
-    return [f"{pod.metadata.namespace}/{claim.name}" for claim in volume_matching.of_pod(pod)]
+    return [f"{pod.metadata.namespace}/{claim.name}" for claim in volume_matching.pod_volume_claims(pod)]
 
 
 def _keys_of_node(node: Node) -> list[str]:

@@ -4,8 +4,8 @@
 
 As upstream's persistentvolume-controller. Each reconcile makes at most one write, which fails if the object has
 changed. The write's event triggers the next reconcile. The controller keeps no state: after a crash between two writes,
-`plan` continues from the objects as they are. The volume that a claim names can never change, so it decides if several
-volumes were reserved for the claim.
+`plan_claim` continues from the objects as they are. The volume that a claim names can never change, so it decides if
+several volumes were reserved for the claim.
 """
 
 from collections.abc import Iterable, Mapping
@@ -42,7 +42,7 @@ class ClaimAction(msgspec.Struct, frozen=True):
     event: tuple[str, str, str] | None = None  # type, reason, message
 
 
-def plan(
+def plan_claim(
     claim: PersistentVolumeClaim,
     volumes: Mapping[str, PersistentVolume],
     storageclass: StorageClass | None,
@@ -55,66 +55,70 @@ def plan(
     """
     assert claim.spec is not None
     named = volumes.get(claim.spec.volumeName or "")
-    if volume_matching.annotation(claim, volume_matching.BIND_COMPLETED):
-        return _keep(claim, named)
+    if volume_matching.get_annotation(claim, volume_matching.BIND_COMPLETED):
+        return _plan_bound_claim(claim, named)
     if claim.spec.volumeName:
-        return _take_named(claim, named)
+        return _plan_prebound_claim(claim, named)
     is_late = volume_matching.waits_for_consumer(storageclass)
     # For claims with WaitForFirstConsumer, the scheduler chooses and reserves the volume.
-    match = volume_matching.best(
-        claim, (each for each in volumes.values() if not is_late or volume_matching.holds(each, claim))
+    match = volume_matching.find_best_volume(
+        claim, (each for each in volumes.values() if not is_late or volume_matching.is_reserved_for_claim(each, claim))
     )
     if match is not None:
-        return _bind(claim, match)
+        return _plan_binding(claim, match)
     # An empty storageClassName explicitly means no class.
-    if default and claim.spec.storageClassName is None and not volume_matching.class_of(claim):
+    if default and claim.spec.storageClassName is None and not volume_matching.storage_class_name(claim):
         return ClaimAction({"spec": {"storageClassName": default}})
-    if is_late and not volume_matching.annotation(claim, volume_matching.SELECTED_NODE):
-        return _wait(NORMAL, "WaitForFirstConsumer", "waiting for first consumer to be created before binding")
-    if name := volume_matching.class_of(claim):
-        return _provision(claim, name, storageclass)
+    if is_late and not volume_matching.get_annotation(claim, volume_matching.SELECTED_NODE):
+        return _wait_action(NORMAL, "WaitForFirstConsumer", "waiting for first consumer to be created before binding")
+    if name := volume_matching.storage_class_name(claim):
+        return _plan_provisioning(claim, name, storageclass)
     message = "no persistent volumes available for this claim and no storage class is set"
-    return _wait(NORMAL, "FailedBinding", message)
+    return _wait_action(NORMAL, "FailedBinding", message)
 
 
-def _keep(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> ClaimAction:
+def _plan_bound_claim(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> ClaimAction:
     """Returns the next step for a claim that was bound: it stays so, or becomes Lost if its volume is gone."""
     assert claim.spec is not None
     if not claim.spec.volumeName:
         message = "Bound claim has lost reference to PersistentVolume. Data on the volume is lost!"
-        return _lose(claim, "ClaimLost", message)
+        return _claim_lost_action(claim, "ClaimLost", message)
     if volume is None:
-        return _lose(claim, "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!")
+        return _claim_lost_action(
+            claim, "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!"
+        )
     assert volume.spec is not None
-    if volume.spec.claimRef is not None and not volume_matching.holds(volume, claim):
+    if volume.spec.claimRef is not None and not volume_matching.is_reserved_for_claim(volume, claim):
         message = "Two claims are bound to the same volume, this one is bound incorrectly"
-        return _lose(claim, "ClaimMisbound", message)
-    return _bind(claim, volume)
+        return _claim_lost_action(claim, "ClaimMisbound", message)
+    return _plan_binding(claim, volume)
 
 
-def _take_named(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> ClaimAction:
+def _plan_prebound_claim(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> ClaimAction:
     """Returns the next step for a claim that names its volume, chosen by the user or in an earlier step."""
     if volume is None:
         return ClaimAction()  # wait until the volume exists
     assert volume.metadata is not None and volume.spec is not None
     if volume.spec.claimRef is not None:
-        if volume_matching.holds(volume, claim):
+        if volume_matching.is_reserved_for_claim(volume, claim):
             # As upstream: if both name each other, they are bound without checking that they match.
-            return _bind(claim, volume)
+            return _plan_binding(claim, volume)
         message = f'volume "{volume.metadata.name}" already bound to a different claim.'
-        return _wait(WARNING, "FailedBinding", message)
-    if why := volume_matching.mismatch(claim, volume):
-        return _wait(WARNING, "VolumeMismatch", f'Cannot bind to requested volume "{volume.metadata.name}": {why}')
-    return _bind(claim, volume)
+        return _wait_action(WARNING, "FailedBinding", message)
+    if why := volume_matching.binding_mismatch_reason(claim, volume):
+        return _wait_action(
+            WARNING, "VolumeMismatch", f'Cannot bind to requested volume "{volume.metadata.name}": {why}'
+        )
+    return _plan_binding(claim, volume)
 
 
-def _bind(claim: PersistentVolumeClaim, volume: PersistentVolume) -> ClaimAction:
+def _plan_binding(claim: PersistentVolumeClaim, volume: PersistentVolume) -> ClaimAction:
     """Returns the first write of the binding that is still missing."""
     assert claim.spec is not None and volume.spec is not None and volume.metadata is not None
     held = volume.spec.claimRef
     if held is None or not held.uid:
-        return ClaimAction(volume_matching.reservation(claim, volume), volume=volume)
-    if not claim.spec.volumeName or not volume_matching.annotation(claim, volume_matching.BIND_COMPLETED):
+        return ClaimAction(volume_matching.claim_ref_patch(claim, volume), volume=volume)
+    if not claim.spec.volumeName or not volume_matching.get_annotation(claim, volume_matching.BIND_COMPLETED):
         notes = {volume_matching.BIND_COMPLETED: _YES}
         if not claim.spec.volumeName:
             notes[volume_matching.BOUND_BY_CONTROLLER] = _YES
@@ -126,17 +130,17 @@ def _bind(claim: PersistentVolumeClaim, volume: PersistentVolume) -> ClaimAction
         # Later changes are written by the controller that makes them, such as the resizer.
         status["capacity"] = volume.spec.capacity
         status["currentVolumeAttributesClassName"] = volume.spec.volumeAttributesClassName
-    return ClaimAction(status=_news(claim, status))
+    return ClaimAction(status=_status_if_changed(claim, status))
 
 
-def _provision(claim: PersistentVolumeClaim, name: str, storageclass: StorageClass | None) -> ClaimAction:
+def _plan_provisioning(claim: PersistentVolumeClaim, name: str, storageclass: StorageClass | None) -> ClaimAction:
     """Asks the provisioner of the StorageClass for a volume, by an annotation of the claim."""
     if storageclass is None:
-        return _wait(WARNING, "ProvisioningFailed", f'storageclass.storage.k8s.io "{name}" not found')
+        return _wait_action(WARNING, "ProvisioningFailed", f'storageclass.storage.k8s.io "{name}" not found')
     provisioner = storageclass.provisioner
     if provisioner == volume_matching.NO_PROVISIONER:
-        return _wait(WARNING, "ProvisioningFailed", f"no volume plugin matched name: {provisioner}")
-    if volume_matching.annotation(claim, volume_matching.STORAGE_PROVISIONER) != provisioner:
+        return _wait_action(WARNING, "ProvisioningFailed", f"no volume plugin matched name: {provisioner}")
+    if volume_matching.get_annotation(claim, volume_matching.STORAGE_PROVISIONER) != provisioner:
         notes = {volume_matching.STORAGE_PROVISIONER: provisioner, _OLD_STORAGE_PROVISIONER: provisioner}
         return ClaimAction({"metadata": {"annotations": notes}})
     message = (
@@ -144,24 +148,24 @@ def _provision(claim: PersistentVolumeClaim, name: str, storageclass: StorageCla
         "system administrator. If volume creation is delayed, please verify that the provisioner is running and "
         "correctly registered."
     )
-    return _wait(NORMAL, "ExternalProvisioning", message)
+    return _wait_action(NORMAL, "ExternalProvisioning", message)
 
 
-def _wait(type_: str, reason: str, message: str) -> ClaimAction:
+def _wait_action(type_: str, reason: str, message: str) -> ClaimAction:
     return ClaimAction(event=(type_, reason, message))
 
 
-def _lose(claim: PersistentVolumeClaim, reason: str, message: str) -> ClaimAction:
-    status = _news(claim, {"phase": "Lost"} | dict.fromkeys(_OF_VOLUME))
+def _claim_lost_action(claim: PersistentVolumeClaim, reason: str, message: str) -> ClaimAction:
+    status = _status_if_changed(claim, {"phase": "Lost"} | dict.fromkeys(_OF_VOLUME))
     return ClaimAction(status=status, event=(WARNING, reason, message)) if status else ClaimAction()
 
 
-def _news(claim: PersistentVolumeClaim, status: dict[str, Any]) -> dict[str, Any]:
+def _status_if_changed(claim: PersistentVolumeClaim, status: dict[str, Any]) -> dict[str, Any]:
     """Returns `status`, or {} if the claim's status has all of it already."""
     return {} if all(getattr(claim.status, name, None) == value for name, value in status.items()) else status
 
 
-def default_class(storageclasses: Iterable[StorageClass]) -> str:
+def default_storage_class(storageclasses: Iterable[StorageClass]) -> str:
     """Returns the name of the default StorageClass, the newest if there are several; "" if there is none."""
     marked = [
         storageclass.metadata
@@ -188,7 +192,12 @@ class ClaimBinder:
         return (
             Watch(PERSISTENTVOLUMECLAIMS, lambda claim: [key_of(claim)]),
             Watch(PERSISTENTVOLUMES, self._keys_of_volume),
-            Watch(STORAGECLASSES, lambda storageclass: self._waiting(storageclass.metadata.name) + self._waiting("")),
+            Watch(
+                STORAGECLASSES,
+                lambda storageclass: (
+                    self._unbound_claim_keys(storageclass.metadata.name) + self._unbound_claim_keys("")
+                ),
+            ),
         )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
@@ -196,16 +205,18 @@ class ClaimBinder:
         if claim is None:
             return None
         assert claim.metadata is not None
-        storageclass = self._classes.get(volume_matching.class_of(claim))
-        step = plan(claim, self._volumes.items, storageclass, default=default_class(self._classes.items.values()))
+        storageclass = self._classes.get(volume_matching.storage_class_name(claim))
+        step = plan_claim(
+            claim, self._volumes.items, storageclass, default=default_storage_class(self._classes.items.values())
+        )
         if step.event:
             self._events.event(claim, *step.event, component=_COMPONENT)
         if step.volume is not None:
-            await write(writes, step.volume, step.change)
+            await patch_claim_or_volume(writes, step.volume, step.change)
         elif step.change:
-            await write(writes, claim, step.change)
+            await patch_claim_or_volume(writes, claim, step.change)
         if step.status:
-            await write(writes, claim, {"status": step.status}, subresource="status")
+            await patch_claim_or_volume(writes, claim, {"status": step.status}, subresource="status")
         return None
 
     def _keys_of_volume(self, volume: PersistentVolume) -> list[str]:
@@ -213,18 +224,20 @@ class ClaimBinder:
         assert volume.spec is not None and volume.metadata is not None
         if held := volume.spec.claimRef:
             return [f"{held.namespace}/{held.name}"]
-        return self._waiting(volume_matching.class_of(volume))
+        return self._unbound_claim_keys(volume_matching.storage_class_name(volume))
 
-    def _waiting(self, name: str) -> list[str]:
+    def _unbound_claim_keys(self, name: str) -> list[str]:
         return [
             key
             for key, claim in self._claims.items.items()
-            if volume_matching.class_of(claim) == name and not volume_matching.is_bound(claim)
+            if volume_matching.storage_class_name(claim) == name and not volume_matching.is_bound(claim)
         ]
 
 
-async def write(writes: Writes, obj: Any, change: dict[str, Any], *, subresource: str = "") -> None:
+async def patch_claim_or_volume(writes: Writes, obj: Any, change: dict[str, Any], *, subresource: str = "") -> None:
     """Patches a claim or volume. Raises StatusError Conflict if it has changed since it was read."""
     kind: Kind[Any] = PERSISTENTVOLUMES if isinstance(obj, PersistentVolume) else PERSISTENTVOLUMECLAIMS
     name, namespace = obj.metadata.name, obj.metadata.namespace or ""
-    await writes.patch(kind, name, volume_matching.guarded(obj, change), namespace=namespace, subresource=subresource)
+    await writes.patch(
+        kind, name, volume_matching.patch_with_precondition(obj, change), namespace=namespace, subresource=subresource
+    )

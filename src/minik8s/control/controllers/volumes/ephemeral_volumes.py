@@ -16,7 +16,7 @@ from minik8s.api.volumes import volume_matching
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import WARNING
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import controller_key, owner_reference
 from minik8s.kit.process.log import get_logger
@@ -24,20 +24,20 @@ from minik8s.kit.process.log import get_logger
 log = get_logger(__name__)
 
 
-def claims_for(pod: Pod) -> Iterable[dict[str, Any]]:
+def ephemeral_claims_for(pod: Pod) -> Iterable[dict[str, Any]]:
     """Returns the claims for the ephemeral volumes of a pod."""
     assert pod.spec is not None and pod.metadata is not None
     for volume in pod.spec.volumes or ():
         template = volume.ephemeral.volumeClaimTemplate if volume.ephemeral else None
         if template is not None:
-            meta = {"name": volume_matching.own_name(pod, volume), "namespace": pod.metadata.namespace}
+            meta = {"name": volume_matching.ephemeral_claim_name(pod, volume), "namespace": pod.metadata.namespace}
             meta |= {"ownerReferences": [owner_reference(pod, PODS)]}
             if metadata := template.metadata:
                 meta |= {"labels": metadata.labels, "annotations": metadata.annotations}
             yield {"metadata": meta, "spec": msgspec.to_builtins(template.spec)}
 
 
-class EphemeralVolumes:
+class EphemeralVolumeController:
     """Creates a claim for each ephemeral volume of a pod. Keys are Pods."""
 
     name = "ephemeral"
@@ -51,7 +51,9 @@ class EphemeralVolumes:
         return (
             Watch(
                 COMPACT_PODS,
-                lambda pod: [key_of(pod)] if any(claim.is_own for claim in volume_matching.of_pod(pod)) else (),
+                lambda pod: (
+                    [key_of(pod)] if any(claim.is_own for claim in volume_matching.pod_volume_claims(pod)) else ()
+                ),
             ),
             Watch(PERSISTENTVOLUMECLAIMS, _keys_of_claim),
         )
@@ -60,20 +62,22 @@ class EphemeralVolumes:
         pod = self._pods.get(key)
         if pod is None or not pod_rules.is_active(pod):
             return None
-        for document in claims_for(pod):
+        for document in ephemeral_claims_for(pod):
             claim = self._claims.get(f"{document['metadata']['namespace']}/{document['metadata']['name']}")
             if claim is None:
                 try:
                     await writes.create(PERSISTENTVOLUMECLAIMS, document)
                 except StatusError as error:
-                    self._emit(pod, document, f"create PVC {document['metadata']['name']}: {error.message}")
+                    self._emit_failed_binding(
+                        pod, document, f"create PVC {document['metadata']['name']}: {error.message}"
+                    )
                     raise
             elif why := volume_matching.ownership_error(pod, claim):
                 log.warning("the claim for an ephemeral volume belongs to another object", pod=key, why=why)
-                self._emit(pod, document, why)
+                self._emit_failed_binding(pod, document, why)
         return None
 
-    def _emit(self, pod: Pod, document: dict[str, Any], why: str) -> None:
+    def _emit_failed_binding(self, pod: Pod, document: dict[str, Any], why: str) -> None:
         assert pod.metadata is not None
         volume = document["metadata"]["name"].removeprefix(f"{pod.metadata.name}-")
         message = f"ephemeral volume {volume}: {why}"

@@ -16,7 +16,7 @@ from minik8s.control.controllers.shared.context import Context, Watch
 KEY = volume_matching.LOCAL_DISKS
 
 
-class LocalDisks:
+class LocalDiskDriverStarter:
     """Starts the CSI driver for local disks on demand.
 
     The driver is the only key; its reconcile lasts as long as the driver runs.
@@ -32,9 +32,9 @@ class LocalDisks:
         if self._driver is None:
             return ()
         return (
-            Watch(PERSISTENTVOLUMECLAIMS, self._of_claim),
-            Watch(PERSISTENTVOLUMES, _of_volume),
-            Watch(STORAGECLASSES, self._of_class),
+            Watch(PERSISTENTVOLUMECLAIMS, self._keys_of_claim),
+            Watch(PERSISTENTVOLUMES, _keys_of_volume),
+            Watch(STORAGECLASSES, self._keys_of_class),
         )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
@@ -42,19 +42,19 @@ class LocalDisks:
         await self._driver.run()
         return None
 
-    def _of_claim(self, claim: PersistentVolumeClaim) -> list[str]:
-        storageclass = self._classes.get(volume_matching.class_of(claim))
+    def _keys_of_claim(self, claim: PersistentVolumeClaim) -> list[str]:
+        storageclass = self._classes.get(volume_matching.storage_class_name(claim))
         return [KEY] if storageclass and storageclass.provisioner == KEY else []
 
-    def _of_class(self, storageclass: StorageClass) -> list[str]:
+    def _keys_of_class(self, storageclass: StorageClass) -> list[str]:
         """Returns the key if disks or snapshots exist.
 
         Snapshots can outlive all claims, and must still be deletable.
         """
         assert self._driver is not None
-        return [KEY] if storageclass.provisioner == KEY and self._driver.has_any() else []
+        return [KEY] if storageclass.provisioner == KEY and self._driver.has_disks_or_snapshots() else []
 
 
-def _of_volume(volume: PersistentVolume) -> list[str]:
+def _keys_of_volume(volume: PersistentVolume) -> list[str]:
     source = volume.spec.csi if volume.spec else None
     return [KEY] if source and source.driver == KEY else []

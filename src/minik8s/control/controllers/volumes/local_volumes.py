@@ -27,7 +27,7 @@ from minik8s.api.volumes import provisioning, volume_matching
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.volumes.claim_binder import write
+from minik8s.control.controllers.volumes.claim_binder import patch_claim_or_volume
 
 PROVISIONER = FINALIZER = volume_matching.LOCAL_DIRECTORY
 _HOSTNAME = "kubernetes.io/hostname"
@@ -35,10 +35,10 @@ _HOSTNAME = "kubernetes.io/hostname"
 
 def wants_volume(claim: PersistentVolumeClaim, storageclass: StorageClass | None) -> bool:
     """Whether this provisioner has to create a volume for the claim now."""
-    return provisioning.wants_volume(claim, storageclass, PROVISIONER)
+    return provisioning.should_provision(claim, storageclass, PROVISIONER)
 
 
-def refusal(claim: PersistentVolumeClaim) -> str:
+def refusal_reason(claim: PersistentVolumeClaim) -> str:
     """Returns why a directory cannot satisfy a claim; "" if it can."""
     assert claim.spec is not None
     if claim.spec.volumeMode == "Block":
@@ -52,7 +52,7 @@ def refusal(claim: PersistentVolumeClaim) -> str:
     return ""
 
 
-def volume_for(claim: PersistentVolumeClaim, storageclass: StorageClass, node: Node, path: str) -> dict[str, Any]:
+def volume_document(claim: PersistentVolumeClaim, storageclass: StorageClass, node: Node, path: str) -> dict[str, Any]:
     """Returns the PersistentVolume for a claim, with affinity to a node."""
     assert claim.metadata is not None and claim.spec is not None and claim.spec.resources is not None
     assert node.metadata is not None
@@ -60,7 +60,7 @@ def volume_for(claim: PersistentVolumeClaim, storageclass: StorageClass, node: N
     here = {"matchExpressions": [{"key": _HOSTNAME, "operator": "In", "values": [hostname]}]}
     return {
         "metadata": {
-            "name": provisioning.name_for(claim),
+            "name": provisioning.volume_name_for_claim(claim),
             "annotations": {volume_matching.PROVISIONED_BY: PROVISIONER},
             "finalizers": [FINALIZER],
         },
@@ -68,9 +68,9 @@ def volume_for(claim: PersistentVolumeClaim, storageclass: StorageClass, node: N
             "capacity": {"storage": (claim.spec.resources.requests or {})["storage"]},
             "accessModes": claim.spec.accessModes,
             "persistentVolumeReclaimPolicy": storageclass.reclaimPolicy or "Delete",
-            "storageClassName": volume_matching.class_of(claim),
+            "storageClassName": volume_matching.storage_class_name(claim),
             "volumeMode": "Filesystem",
-            "claimRef": provisioning.holder(claim),
+            "claimRef": provisioning.claim_ref(claim),
             "local": {"path": path},
             "nodeAffinity": {"required": {"nodeSelectorTerms": [here]}},
         },
@@ -82,7 +82,7 @@ def is_to_go(volume: PersistentVolume) -> bool:
     return provisioning.should_be_deleted(volume, PROVISIONER, FINALIZER)
 
 
-class LocalVolumes:
+class LocalVolumeProvisioner:
     """Creates, expands and deletes PersistentVolumes that are directories of this machine.
 
     Keys are PersistentVolumeClaims (with a slash) and PersistentVolumes (without).
@@ -111,55 +111,58 @@ class LocalVolumes:
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         if "/" not in key:
             if (volume := self._volumes.get(key)) and is_to_go(volume):
-                await self._delete(volume, writes)
+                await self._delete_volume(volume, writes)
             return None
         claim, begun = self._claims.get(key), self._begun.get(key)
-        if begun and (claim is None or provisioning.name_for(claim) != begun):
-            await self._take_back(key, begun)
+        if begun and (claim is None or provisioning.volume_name_for_claim(claim) != begun):
+            await self._remove_orphaned_directory(key, begun)
         if claim:
-            storageclass = self._classes.get(volume_matching.class_of(claim))
+            storageclass = self._classes.get(volume_matching.storage_class_name(claim))
             if storageclass is not None and wants_volume(claim, storageclass):
-                await self._provision(claim, storageclass, writes)
+                await self._provision_volume(claim, storageclass, writes)
             volume = self._volumes.get((claim.spec and claim.spec.volumeName) or "")
             is_ours = (
-                volume is not None and volume_matching.annotation(volume, volume_matching.PROVISIONED_BY) == PROVISIONER
+                volume is not None
+                and volume_matching.get_annotation(volume, volume_matching.PROVISIONED_BY) == PROVISIONER
             )
-            if volume is not None and is_ours and (size := provisioning.growth(claim, volume)):
-                await self._grow(claim, volume, size, writes)
+            if volume is not None and is_ours and (size := provisioning.requested_expansion_size(claim, volume)):
+                await self._expand_volume(claim, volume, size, writes)
         return None
 
-    async def _provision(self, claim: PersistentVolumeClaim, storageclass: StorageClass, writes: Writes) -> None:
-        name = provisioning.name_for(claim)
+    async def _provision_volume(self, claim: PersistentVolumeClaim, storageclass: StorageClass, writes: Writes) -> None:
+        name = provisioning.volume_name_for_claim(claim)
         if self._volumes.get(name) is not None:
             self._begun.pop(key_of(claim), None)
             return
-        selected = volume_matching.annotation(claim, volume_matching.SELECTED_NODE)
-        node = self._nodes.get(selected) if selected else self._any_node(storageclass)
+        selected = volume_matching.get_annotation(claim, volume_matching.SELECTED_NODE)
+        node = self._nodes.get(selected) if selected else self._first_allowed_node(storageclass)
         missing = f'node "{selected}" not found' if selected else "no node matches the StorageClass's allowedTopologies"
-        if why := refusal(claim) or ("" if node else missing):
+        if why := refusal_reason(claim) or ("" if node else missing):
             self._report_failure(claim, storageclass, why)
             if selected:  # As upstream: let the scheduler choose another node.
-                await write(writes, claim, {"metadata": {"annotations": {volume_matching.SELECTED_NODE: None}}})
+                await patch_claim_or_volume(
+                    writes, claim, {"metadata": {"annotations": {volume_matching.SELECTED_NODE: None}}}
+                )
             return
         assert self._directories is not None and node is not None
         message = f'External provisioner is provisioning volume for claim "{key_of(claim)}"'
-        self._emit(claim, NORMAL, "Provisioning", message)
+        self._emit_event(claim, NORMAL, "Provisioning", message)
         try:
-            await self._directories.make(name)
+            await self._directories.create(name)
         except OSError as error:
             self._report_failure(claim, storageclass, str(error))
             raise internal(str(error)) from error
         self._begun[key_of(claim)] = name
-        document = volume_for(claim, storageclass, node, self._directories.path(name))
+        document = volume_document(claim, storageclass, node, self._directories.path(name))
         await writes.create(PERSISTENTVOLUMES, document)
         del self._begun[key_of(claim)]
-        self._emit(claim, NORMAL, "ProvisioningSucceeded", f"Successfully provisioned volume {name}")
+        self._emit_event(claim, NORMAL, "ProvisioningSucceeded", f"Successfully provisioned volume {name}")
 
-    def _any_node(self, storageclass: StorageClass) -> Node | None:
+    def _first_allowed_node(self, storageclass: StorageClass) -> Node | None:
         nodes = self._nodes.items.values()
-        return next((node for node in nodes if volume_matching.is_allowed(storageclass, node)), None)
+        return next((node for node in nodes if volume_matching.is_in_allowed_topologies(storageclass, node)), None)
 
-    async def _take_back(self, key: str, name: str) -> None:
+    async def _remove_orphaned_directory(self, key: str, name: str) -> None:
         """Deletes the directory of a claim that was deleted before its PersistentVolume was created.
 
         Keeps it if the PersistentVolume exists on the server after all.
@@ -173,18 +176,20 @@ class LocalVolumes:
             await self._directories.remove(name)
         del self._begun[key]
 
-    async def _grow(self, claim: PersistentVolumeClaim, volume: PersistentVolume, size: str, writes: Writes) -> None:
+    async def _expand_volume(
+        self, claim: PersistentVolumeClaim, volume: PersistentVolume, size: str, writes: Writes
+    ) -> None:
         """Increases the capacity of a volume.
 
         Directories have no limit, and admission has checked that the class allows it.
         """
         capacity = {"capacity": {"storage": size}}
         if volume.spec is not None and volume.spec.capacity != capacity["capacity"]:
-            await write(writes, volume, {"spec": capacity})
-        await write(writes, claim, {"status": capacity}, subresource="status")
-        self._emit(claim, NORMAL, "VolumeResizeSuccessful", "Resize volume succeeded")
+            await patch_claim_or_volume(writes, volume, {"spec": capacity})
+        await patch_claim_or_volume(writes, claim, {"status": capacity}, subresource="status")
+        self._emit_event(claim, NORMAL, "VolumeResizeSuccessful", "Resize volume succeeded")
 
-    async def _delete(self, volume: PersistentVolume, writes: Writes) -> None:
+    async def _delete_volume(self, volume: PersistentVolume, writes: Writes) -> None:
         assert volume.metadata is not None and volume.metadata.name is not None and self._directories is not None
         name = volume.metadata.name
         # Deleted data cannot be restored, and the cache may be stale: read the volume from the server.
@@ -196,18 +201,18 @@ class LocalVolumes:
             try:
                 await self._directories.remove(name)
             except OSError as error:
-                self._emit(live, WARNING, "VolumeFailedDelete", str(error))
+                self._emit_event(live, WARNING, "VolumeFailedDelete", str(error))
                 raise internal(str(error)) from error
         if live.metadata.deletionTimestamp is None:
             await writes.delete(PERSISTENTVOLUMES, name, uid=live.metadata.uid or "")
         else:
             left = [finalizer for finalizer in live.metadata.finalizers or () if finalizer != FINALIZER]
-            await write(writes, live, {"metadata": {"finalizers": left or None}})
+            await patch_claim_or_volume(writes, live, {"metadata": {"finalizers": left or None}})
 
     def _report_failure(self, claim: PersistentVolumeClaim, storageclass: StorageClass, why: str) -> None:
         assert storageclass.metadata is not None
         message = f'failed to provision volume with StorageClass "{storageclass.metadata.name}": {why}'
-        self._emit(claim, WARNING, "ProvisioningFailed", message)
+        self._emit_event(claim, WARNING, "ProvisioningFailed", message)
 
-    def _emit(self, obj: Any, type_: str, reason: str, message: str) -> None:
+    def _emit_event(self, obj: Any, type_: str, reason: str, message: str) -> None:
         self._events.event(obj, type_, reason, message, component=PROVISIONER)

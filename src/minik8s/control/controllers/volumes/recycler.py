@@ -19,9 +19,9 @@ from minik8s.api.volumes import volume_matching
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.volumes.claim_binder import write
+from minik8s.control.controllers.volumes.claim_binder import patch_claim_or_volume
 from minik8s.control.controllers.volumes.volume_binder import can_recycle
 
 _NAMESPACE, _PREFIX = "default", "recycler-for-"
@@ -40,14 +40,14 @@ class RecyclingAction(msgspec.Struct, frozen=True):
     failure: str = ""
 
 
-def plan(volume: PersistentVolume, pod: Pod | None) -> RecyclingAction:
+def plan_recycling(volume: PersistentVolume, pod: Pod | None) -> RecyclingAction:
     """Returns the next step; an empty one if there is nothing to do, or the pod is still running."""
     assert volume.spec is not None and volume.metadata is not None
     phase, held = (volume.status and volume.status.phase) or "", volume.spec.claimRef
     is_due = phase == "Released" and held is not None and can_recycle(volume)
     if pod is None:
-        return RecyclingAction(pod=_pod(volume)) if is_due else RecyclingAction()
-    if not is_due or held is None or volume_matching.annotation(pod, _CLAIM) != held.uid:
+        return RecyclingAction(pod=_recycler_pod(volume)) if is_due else RecyclingAction()
+    if not is_due or held is None or volume_matching.get_annotation(pod, _CLAIM) != held.uid:
         return RecyclingAction(is_pod_done=pod.metadata is not None and pod.metadata.deletionTimestamp is None)
     if pod_rules.phase(pod) == "Succeeded":
         return RecyclingAction(is_free=True)
@@ -57,12 +57,12 @@ def plan(volume: PersistentVolume, pod: Pod | None) -> RecyclingAction:
     return RecyclingAction()
 
 
-def _pod(volume: PersistentVolume) -> dict[str, Any]:
+def _recycler_pod(volume: PersistentVolume) -> dict[str, Any]:
     assert volume.spec is not None and volume.spec.claimRef is not None
     kind = "hostPath" if volume.spec.hostPath else "nfs"
     source = document_of(getattr(volume.spec, kind))
     least_s, more_s = _TIMEOUTS_S[kind]
-    gibibytes = quantity.whole((volume.spec.capacity or {}).get("storage", "0")) >> 30
+    gibibytes = quantity.integer_value((volume.spec.capacity or {}).get("storage", "0")) >> 30
     container = {
         "name": "pv-recycler",
         "image": _IMAGE,
@@ -105,22 +105,22 @@ class VolumeRecycler:
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         name = f"{_PREFIX}{key}"
         pod, volume = self._pods.get(f"{_NAMESPACE}/{name}"), self._volumes.get(key)
-        if pod is not None and not volume_matching.annotation(pod, _CLAIM):
+        if pod is not None and not volume_matching.get_annotation(pod, _CLAIM):
             return None  # The pod has the name of a recycler pod, but was not created by this controller.
-        step = plan(volume, pod) if volume else RecyclingAction(is_pod_done=pod is not None)
+        step = plan_recycling(volume, pod) if volume else RecyclingAction(is_pod_done=pod is not None)
         if step.pod:
             # Deleted data cannot be restored, and the cache may be stale: read the volume from the server.
-            if recycler := plan(await self._client.get(PERSISTENTVOLUMES, key), pod).pod:
+            if recycler := plan_recycling(await self._client.get(PERSISTENTVOLUMES, key), pod).pod:
                 await writes.create(PODS, recycler, namespace=_NAMESPACE)
         elif step.is_pod_done and pod and pod.metadata:
             await writes.delete(PODS, name, namespace=_NAMESPACE, uid=pod.metadata.uid or "")
         elif volume and step.is_free:
             notes = {"annotations": {volume_matching.BOUND_BY_CONTROLLER: None}}
-            await write(writes, volume, {"metadata": notes, "spec": {"claimRef": None}})
+            await patch_claim_or_volume(writes, volume, {"metadata": notes, "spec": {"claimRef": None}})
             self._events.event(volume, NORMAL, "VolumeRecycled", "Volume recycled")
         elif volume and step.failure:
             status = {"phase": "Failed", "reason": "VolumeFailedRecycle", "message": step.failure}
-            await write(writes, volume, {"status": status}, subresource="status")
+            await patch_claim_or_volume(writes, volume, {"status": status}, subresource="status")
             self._events.event(volume, WARNING, "VolumeFailedRecycle", step.failure)
         return None
 

@@ -30,7 +30,7 @@ VOLUME_FINALIZER = "kubernetes.io/pv-protection"
 CLASS_FINALIZER = "kubernetes.io/vac-protection"
 
 
-def uses(pod: Pod, claim: PersistentVolumeClaim) -> bool:
+def pod_uses_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
     """Whether a pod keeps a claim of its namespace from being removed. An unscheduled pod does not: it cannot start.
 
     The claim of an ephemeral volume is released when the kubelet is done with the pod, as the pod may wait for it.
@@ -41,12 +41,12 @@ def uses(pod: Pod, claim: PersistentVolumeClaim) -> bool:
     is_shut_down = pod.metadata.deletionTimestamp is not None and pod.metadata.deletionGracePeriodSeconds == 0
     return any(
         not each.is_own or not (is_shut_down or volume_matching.ownership_error(pod, claim))
-        for each in volume_matching.of_pod(pod)
+        for each in volume_matching.pod_volume_claims(pod)
         if each.name == claim.metadata.name
     )
 
 
-def change(obj: Any, finalizer: str, *, is_used: bool) -> list[str] | None:
+def updated_finalizers(obj: Any, finalizer: str, *, is_used: bool) -> list[str] | None:
     """Returns the new list of finalizers; None if the object needs no change."""
     finalizers = list(obj.metadata.finalizers or ())
     if obj.metadata.deletionTimestamp is None:
@@ -75,16 +75,16 @@ class ClaimProtectionController:
         if claim is None:
             return None
         namespace, _ = split_key(key)
-        is_used = any(uses(pod, claim) for pod in self._pods.by_index("claim", key))
-        patch = change(claim, CLAIM_FINALIZER, is_used=is_used)
+        is_used = any(pod_uses_claim(pod, claim) for pod in self._pods.by_index("claim", key))
+        patch = updated_finalizers(claim, CLAIM_FINALIZER, is_used=is_used)
         if patch is None:
             return None
         if claim.metadata.deletionTimestamp is not None:
             # A running pod would lose its data, and the cache may be stale: list the pods from the server.
             live = (await self._client.list(PODS, namespace=namespace)).items
-            if any(uses(pod, claim) for pod in live):
+            if any(pod_uses_claim(pod, claim) for pod in live):
                 return None
-        await _write(writes, PERSISTENTVOLUMECLAIMS, claim, patch)
+        await _patch_finalizers(writes, PERSISTENTVOLUMECLAIMS, claim, patch)
         return None
 
 
@@ -104,13 +104,13 @@ class VolumeProtectionController:
         if volume is None:
             return None
         is_used = volume.status is not None and volume.status.phase == "Bound"
-        patch = change(volume, VOLUME_FINALIZER, is_used=is_used)
+        patch = updated_finalizers(volume, VOLUME_FINALIZER, is_used=is_used)
         if patch is not None:
-            await _write(writes, PERSISTENTVOLUMES, volume, patch)
+            await _patch_finalizers(writes, PERSISTENTVOLUMES, volume, patch)
         return None
 
 
-class ClassProtectionController:
+class AttributesClassProtectionController:
     """Keeps deleted VolumeAttributesClasses until no volume or claim uses them. Keys are VolumeAttributesClasses."""
 
     name = "vacprotection"
@@ -125,22 +125,22 @@ class ClassProtectionController:
         # The event of a claim does not have its previous class, so all classes that are being deleted are checked.
         return (
             Watch(VOLUMEATTRIBUTESCLASSES, lambda attributes: [key_of(attributes)]),
-            Watch(PERSISTENTVOLUMECLAIMS, self._going),
-            Watch(PERSISTENTVOLUMES, self._going),
+            Watch(PERSISTENTVOLUMECLAIMS, self._terminating_class_keys),
+            Watch(PERSISTENTVOLUMES, self._terminating_class_keys),
         )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         attributes = self._classes.get(key)
         if attributes is None:
             return None
-        patch = change(
+        patch = updated_finalizers(
             attributes, CLASS_FINALIZER, is_used=any(users.by_index("attributes", key) for users in self._users)
         )
         if patch is not None:
-            await _write(writes, VOLUMEATTRIBUTESCLASSES, attributes, patch)
+            await _patch_finalizers(writes, VOLUMEATTRIBUTESCLASSES, attributes, patch)
         return None
 
-    def _going(self, user: Any) -> list[str]:
+    def _terminating_class_keys(self, user: Any) -> list[str]:
         return [key_of(each) for each in self._classes.items.values() if each.metadata.deletionTimestamp is not None]
 
 
@@ -158,10 +158,10 @@ def _class_names(user: PersistentVolume | PersistentVolumeClaim) -> list[str]:
 
 def _claim_keys(pod: Pod) -> list[str]:
     assert pod.metadata is not None
-    return [f"{pod.metadata.namespace}/{claim.name}" for claim in volume_matching.of_pod(pod)]
+    return [f"{pod.metadata.namespace}/{claim.name}" for claim in volume_matching.pod_volume_claims(pod)]
 
 
-async def _write(writes: Writes, kind: Kind[Any], obj: Any, finalizers: list[str]) -> None:
+async def _patch_finalizers(writes: Writes, kind: Kind[Any], obj: Any, finalizers: list[str]) -> None:
     meta = {"uid": obj.metadata.uid, "resourceVersion": obj.metadata.resourceVersion}
     patch = {"metadata": meta | {"finalizers": finalizers or None}}
     await writes.patch(kind, obj.metadata.name, patch, namespace=obj.metadata.namespace or "")

@@ -16,7 +16,7 @@ from minik8s.api.volumes import volume_matching
 from minik8s.client.controller import Writes
 from minik8s.client.events import WARNING
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.volumes.claim_binder import write
+from minik8s.control.controllers.volumes.claim_binder import patch_claim_or_volume
 from minik8s.kit.time.clock import timestamp
 
 _LEFT_BEHIND = ("Released", "Failed")
@@ -36,37 +36,37 @@ class VolumeAction(msgspec.Struct, frozen=True):
     change: dict[str, Any] = msgspec.field(default_factory=dict)
 
 
-def plan(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> VolumeAction:
+def plan_volume(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> VolumeAction:
     """Returns the next step, given the claim that the volume is reserved for. It is empty if there is nothing to do."""
     assert volume.spec is not None and volume.metadata is not None
     phase = (volume.status.phase if volume.status else None) or "Pending"
     held = volume.spec.claimRef
     if held is None or not held.uid:
-        return _turn(phase, "Available")
+        return _plan_phase_change(phase, "Available")
     if claim is None:
-        return _reclaim(volume, phase)
+        return _plan_reclaim(volume, phase)
     assert claim.spec is not None
     if claim.spec.volumeName == volume.metadata.name:
-        return _turn(phase, "Bound")
+        return _plan_phase_change(phase, "Bound")
     if not claim.spec.volumeName:
         return VolumeAction()  # claim_binder has to write the claim first
     policy = volume.spec.persistentVolumeReclaimPolicy
-    if volume_matching.annotation(volume, volume_matching.PROVISIONED_BY) and policy == "Delete":
-        return _turn(phase, "Released")  # provisioned for a claim that was bound to another volume
-    return VolumeAction(change=_free(volume))
+    if volume_matching.get_annotation(volume, volume_matching.PROVISIONED_BY) and policy == "Delete":
+        return _plan_phase_change(phase, "Released")  # provisioned for a claim that was bound to another volume
+    return VolumeAction(change=_unbind_patch(volume))
 
 
-def _turn(phase: str, next_phase: str) -> VolumeAction:
+def _plan_phase_change(phase: str, next_phase: str) -> VolumeAction:
     return VolumeAction(next_phase) if phase != next_phase else VolumeAction()
 
 
-def _reclaim(volume: PersistentVolume, phase: str) -> VolumeAction:
+def _plan_reclaim(volume: PersistentVolume, phase: str) -> VolumeAction:
     """Returns the next step for a volume whose claim is gone, by its reclaim policy."""
     assert volume.spec is not None and volume.metadata is not None
     if phase not in _LEFT_BEHIND:
         return VolumeAction("Released")
     policy = volume.spec.persistentVolumeReclaimPolicy or "Retain"
-    is_anothers = can_recycle(volume) or volume_matching.annotation(volume, volume_matching.PROVISIONED_BY)
+    is_anothers = can_recycle(volume) or volume_matching.get_annotation(volume, volume_matching.PROVISIONED_BY)
     if phase == "Failed" or policy not in _FAILURES or is_anothers:
         return VolumeAction()
     reason, message = _FAILURES[policy]
@@ -79,9 +79,9 @@ def can_recycle(volume: PersistentVolume) -> bool:
     return spec is not None and spec.persistentVolumeReclaimPolicy == "Recycle" and bool(spec.hostPath or spec.nfs)
 
 
-def _free(volume: PersistentVolume) -> dict[str, Any]:
+def _unbind_patch(volume: PersistentVolume) -> dict[str, Any]:
     """Returns the change that removes a controller's reservation. A reservation by the user, by name, stays."""
-    if volume_matching.annotation(volume, volume_matching.BOUND_BY_CONTROLLER):
+    if volume_matching.get_annotation(volume, volume_matching.BOUND_BY_CONTROLLER):
         return {"metadata": {"annotations": {volume_matching.BOUND_BY_CONTROLLER: None}}, "spec": {"claimRef": None}}
     return {"spec": {"claimRef": {"uid": None, "resourceVersion": None}}}
 
@@ -97,7 +97,7 @@ class VolumeBinder:
         self._events = context.events
         self._claims = context.informer(PERSISTENTVOLUMECLAIMS)
         self._volumes = context.informer(PERSISTENTVOLUMES)
-        self._volumes.add_index("holder", _holder)
+        self._volumes.add_index("holder", _claim_ref_keys)
 
     def watches(self) -> Iterable[Watch]:
         return (
@@ -109,25 +109,25 @@ class VolumeBinder:
         volume = self._volumes.get(key)
         if volume is None:
             return None
-        step = plan(volume, await self._claim(volume))
+        step = plan_volume(volume, await self._referenced_claim(volume))
         if step.change:
-            await write(writes, volume, step.change)
+            await patch_claim_or_volume(writes, volume, step.change)
         if step.phase:
             if step.reason:
                 self._events.event(volume, WARNING, step.reason, step.message, component="persistentvolume-controller")
             status = {"phase": step.phase, "reason": step.reason or None, "message": step.message or None}
             status["lastPhaseTransitionTime"] = timestamp(self._clock)
-            await write(writes, volume, {"status": status}, subresource="status")
+            await patch_claim_or_volume(writes, volume, {"status": status}, subresource="status")
         return None
 
-    async def _claim(self, volume: PersistentVolume) -> PersistentVolumeClaim | None:
+    async def _referenced_claim(self, volume: PersistentVolume) -> PersistentVolumeClaim | None:
         """Returns the claim that a volume is reserved for, if its UID matches. Raises StatusError."""
         assert volume.spec is not None
         reference = volume.spec.claimRef
         if reference is None or not reference.uid:
             return None
         claim = self._claims.get(f"{reference.namespace}/{reference.name}")
-        if claim is not None and volume_matching.holds(volume, claim):
+        if claim is not None and volume_matching.is_reserved_for_claim(volume, claim):
             return claim
         if volume.status is not None and volume.status.phase in _LEFT_BEHIND:
             return None
@@ -140,7 +140,7 @@ class VolumeBinder:
             if error.reason != "NotFound":
                 raise
             return None
-        return claim if volume_matching.holds(volume, claim) else None
+        return claim if volume_matching.is_reserved_for_claim(volume, claim) else None
 
     def _keys_of_claim(self, claim: PersistentVolumeClaim) -> set[str]:
         assert claim.spec is not None
@@ -148,7 +148,7 @@ class VolumeBinder:
         return keys | ({claim.spec.volumeName} if claim.spec.volumeName else set())
 
 
-def _holder(volume: PersistentVolume) -> list[str]:
+def _claim_ref_keys(volume: PersistentVolume) -> list[str]:
     assert volume.spec is not None
     held = volume.spec.claimRef
     return [f"{held.namespace}/{held.name}"] if held else []

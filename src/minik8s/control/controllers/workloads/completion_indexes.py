@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 
 
-def spans(text: str, limit: int) -> Iterator[range]:
+def parse_ranges(text: str, limit: int) -> Iterator[range]:
     """Returns the ranges in a text, without invalid parts and indexes from `limit` on. Never more than the text has."""
     for part in text.split(","):
         first, dash, last = part.partition("-")
@@ -13,7 +13,7 @@ def spans(text: str, limit: int) -> Iterator[range]:
 
 def parse(text: str, limit: int) -> set[int]:
     """Returns the indexes below `limit`."""
-    return {index for span in spans(text, limit) for index in span}
+    return {index for span in parse_ranges(text, limit) for index in span}
 
 
 def render(indexes: Iterable[int]) -> str:

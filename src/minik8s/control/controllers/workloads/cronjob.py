@@ -16,13 +16,13 @@ import msgspec
 from minik8s.api.batch_v1 import CRONJOBS, JOBS, CronJob, Job
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import ObjectMeta, controller_of, key_of
-from minik8s.api.syntax.cron_schedule import Schedule, parse_schedule, parse_zone
+from minik8s.api.syntax.cron_schedule import CronSchedule, parse_schedule, parse_time_zone
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.client.independent_writes import one_by_one
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import controller_key, owner_reference
-from minik8s.control.controllers.workloads.job_completion import condition_of, is_finished
+from minik8s.control.controllers.workloads.job_completion import find_true_condition, is_finished
 
 SCHEDULED = "batch.kubernetes.io/cronjob-scheduled-timestamp"
 _MISSED_MAX = 100
@@ -31,7 +31,7 @@ _LATE_S = 0.1
 
 
 @dataclass(slots=True)
-class Plan:
+class CronJobPlan:
     """The Jobs to create and delete for one CronJob, its new status, and events."""
 
     create: dict[str, Any] | None = None  # a Job
@@ -42,28 +42,32 @@ class Plan:
     again_s: float | None = None
 
 
-def plan(cronjob: CronJob, jobs: Sequence[Job], *, now_s: float, changed_s: float | None = None) -> Plan:
+def plan_cronjob(cronjob: CronJob, jobs: Sequence[Job], *, now_s: float, changed_s: float | None = None) -> CronJobPlan:
     """Returns what to do now.
 
     `jobs` are the Jobs that the CronJob owns. `changed_s` is when it got its schedule; earlier times are ignored.
     """
     assert cronjob.spec is not None and cronjob.metadata is not None
-    decided = Plan()
-    active = _active(decided, cronjob, jobs)
-    last = max(filter(None, [cronjob.status and cronjob.status.lastScheduleTime, *map(_scheduled, jobs)]), default=None)
-    _report_ended(decided, cronjob, jobs)
-    decided.expired = _expired(cronjob, jobs)
+    decided = CronJobPlan()
+    active = _active_jobs(decided, cronjob, jobs)
+    last = max(
+        filter(None, [cronjob.status and cronjob.status.lastScheduleTime, *map(_scheduled_time, jobs)]), default=None
+    )
+    _report_ended_jobs(decided, cronjob, jobs)
+    decided.expired = _jobs_beyond_history(cronjob, jobs)
     changed = datetime.fromtimestamp(changed_s, UTC) if changed_s is not None else None
-    due = _due(decided, cronjob, max(filter(None, [last, changed]), default=None), datetime.fromtimestamp(now_s, UTC))
+    due = _latest_missed_time(
+        decided, cronjob, max(filter(None, [last, changed]), default=None), datetime.fromtimestamp(now_s, UTC)
+    )
     if due is not None and active and cronjob.spec.concurrencyPolicy == "Forbid":
         why = "Not starting job because prior execution is running and concurrency policy is Forbid"
         decided.events.append((NORMAL, "JobAlreadyActive", why))
     elif due is not None:
-        decided.create = _job(cronjob, due)
+        decided.create = _job_document(cronjob, due)
         if cronjob.spec.concurrencyPolicy == "Replace":
             decided.replace, active = active, []
         last = due
-    decided.status = _status(cronjob, jobs, active, last)
+    decided.status = _cronjob_status(cronjob, jobs, active, last)
     return decided
 
 
@@ -91,20 +95,20 @@ class CronJobController:
         candidates = ((job, controller_of(job)) for job in self._jobs.by_index("cronjob", key))
         jobs = [job for job, owner in candidates if owner and owner.uid == cronjob.metadata.uid]
         now_s = self._context.clock.now_s()
-        decided = plan(cronjob, jobs, now_s=now_s, changed_s=self._changed_s(key, cronjob, now_s))
+        decided = plan_cronjob(cronjob, jobs, now_s=now_s, changed_s=self._schedule_changed_s(key, cronjob, now_s))
         for type_, reason, message in decided.events:
-            self._emit(cronjob, type_, reason, message)
-        await self._delete(cronjob, decided.replace, writes)
+            self._emit_event(cronjob, type_, reason, message)
+        await self._delete_jobs(cronjob, decided.replace, writes)
         if decided.create is not None:
-            created = await self._create(cronjob, decided.create, writes)
+            created = await self._create_job(cronjob, decided.create, writes)
             if (owner := controller_of(created)) and owner.uid == cronjob.metadata.uid:
-                decided.status["active"] = [*(decided.status["active"] or ()), _reference(created)]
+                decided.status["active"] = [*(decided.status["active"] or ()), _job_reference(created)]
         await self._write_status(cronjob, decided.status, writes)
         # Delete Jobs only after the status has been written: it records their scheduled times.
-        await self._delete(cronjob, decided.expired, writes)
+        await self._delete_jobs(cronjob, decided.expired, writes)
         return decided.again_s
 
-    def _changed_s(self, key: str, cronjob: CronJob, now_s: float) -> float | None:
+    def _schedule_changed_s(self, key: str, cronjob: CronJob, now_s: float) -> float | None:
         """Returns when the CronJob's schedule was last changed; None if no change was seen."""
         assert cronjob.spec is not None
         schedule = cronjob.spec.schedule, cronjob.spec.timeZone
@@ -112,32 +116,32 @@ class CronJobController:
         self._schedules[key] = schedule, changed_s if old_schedule == schedule else now_s
         return self._schedules[key][1]
 
-    async def _create(self, cronjob: CronJob, document: dict[str, Any], writes: Writes) -> Job:
+    async def _create_job(self, cronjob: CronJob, document: dict[str, Any], writes: Writes) -> Job:
         name, namespace = document["metadata"]["name"], document["metadata"]["namespace"]
         try:
             created = await writes.create(JOBS, document)
         except StatusError as error:
             if error.reason != "AlreadyExists":
-                self._emit(cronjob, WARNING, "FailedCreate", f"Error creating job: {error.message}")
+                self._emit_event(cronjob, WARNING, "FailedCreate", f"Error creating job: {error.message}")
                 raise
             return await self._context.client.get(JOBS, name, namespace=namespace)
-        self._emit(cronjob, NORMAL, "SuccessfulCreate", f"Created job {name}")
+        self._emit_event(cronjob, NORMAL, "SuccessfulCreate", f"Created job {name}")
         return created
 
-    async def _delete(self, cronjob: CronJob, jobs: Iterable[Job], writes: Writes) -> None:
+    async def _delete_jobs(self, cronjob: CronJob, jobs: Iterable[Job], writes: Writes) -> None:
         with one_by_one() as attempt:
             for job in jobs:
                 assert job.metadata is not None
                 with attempt():
-                    await self._delete_one(cronjob, job.metadata, writes)
+                    await self._delete_job(cronjob, job.metadata, writes)
 
-    async def _delete_one(self, cronjob: CronJob, meta: ObjectMeta, writes: Writes) -> None:
+    async def _delete_job(self, cronjob: CronJob, meta: ObjectMeta, writes: Writes) -> None:
         try:
             await writes.delete(JOBS, meta.name or "", namespace=meta.namespace or "", uid=meta.uid or "")
         except StatusError as error:
-            self._emit(cronjob, WARNING, "FailedDelete", f"Deleted job: {error.message}")
+            self._emit_event(cronjob, WARNING, "FailedDelete", f"Deleted job: {error.message}")
             raise
-        self._emit(cronjob, NORMAL, "SuccessfulDelete", f"Deleted job {meta.name}")
+        self._emit_event(cronjob, NORMAL, "SuccessfulDelete", f"Deleted job {meta.name}")
 
     async def _write_status(self, cronjob: CronJob, status: dict[str, Any], writes: Writes) -> None:
         assert cronjob.metadata is not None
@@ -151,14 +155,16 @@ class CronJobController:
         patch = {"metadata": {"uid": meta.uid, "resourceVersion": meta.resourceVersion}, "status": status}
         await writes.patch(CRONJOBS, meta.name or "", patch, namespace=meta.namespace or "", subresource="status")
 
-    def _emit(self, cronjob: CronJob, type_: str, reason: str, message: str) -> None:
+    def _emit_event(self, cronjob: CronJob, type_: str, reason: str, message: str) -> None:
         self._context.events.event(cronjob, type_, reason, message, component="cronjob-controller")
 
 
-def _due(actions: Plan, cronjob: CronJob, last: datetime | None, now: datetime) -> datetime | None:
+def _latest_missed_time(
+    actions: CronJobPlan, cronjob: CronJob, last: datetime | None, now: datetime
+) -> datetime | None:
     """Returns the latest scheduled time whose Job is missing, and sets when the next one is due."""
     assert cronjob.spec is not None and cronjob.metadata is not None
-    schedule = _schedule(actions, cronjob)
+    schedule = _parse_schedule(actions, cronjob)
     if schedule is None or cronjob.spec.suspend:
         return None
     following = schedule.after(now)
@@ -178,16 +184,16 @@ def _due(actions: Plan, cronjob: CronJob, last: datetime | None, now: datetime) 
             actions.events.append((WARNING, "MissSchedule", f"Missed scheduled time to start a job: {when}"))
             return None
         since = max(since, limit)
-    if _are_many(schedule, since, due):
+    if _has_too_many_missed(schedule, since, due):
         why = "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew"
         actions.events.append((WARNING, "TooManyMissedTimes", why))
     return due
 
 
-def _schedule(actions: Plan, cronjob: CronJob) -> Schedule | None:
+def _parse_schedule(actions: CronJobPlan, cronjob: CronJob) -> CronSchedule | None:
     assert cronjob.spec is not None
     try:
-        zone = parse_zone(cronjob.spec.timeZone)
+        zone = parse_time_zone(cronjob.spec.timeZone)
     except ValueError as error:
         actions.events.append((WARNING, "UnknownTimeZone", f'invalid timeZone: "{cronjob.spec.timeZone}": {error}'))
         return None
@@ -199,7 +205,7 @@ def _schedule(actions: Plan, cronjob: CronJob) -> Schedule | None:
         return None
 
 
-def _are_many(schedule: Schedule, since: datetime, until: datetime) -> bool:
+def _has_too_many_missed(schedule: CronSchedule, since: datetime, until: datetime) -> bool:
     for _ in range(_MISSED_MAX):
         following = schedule.after(since)
         if following is None or following >= until:
@@ -208,7 +214,7 @@ def _are_many(schedule: Schedule, since: datetime, until: datetime) -> bool:
     return True
 
 
-def _active(actions: Plan, cronjob: CronJob, jobs: Sequence[Job]) -> list[Job]:
+def _active_jobs(actions: CronJobPlan, cronjob: CronJob, jobs: Sequence[Job]) -> list[Job]:
     """Returns the unfinished Jobs of earlier scheduled times.
 
     Jobs that users create from the template (`kubectl create job --from`) are owned by the CronJob, too, but do not
@@ -220,7 +226,7 @@ def _active(actions: Plan, cronjob: CronJob, jobs: Sequence[Job]) -> list[Job]:
         assert job.metadata is not None
         if is_finished(job):
             continue
-        if _scheduled(job) or job.metadata.uid in active_uids:
+        if _scheduled_time(job) or job.metadata.uid in active_uids:
             active_jobs.append(job)
         else:
             why = f"Saw a job that the controller did not create or forgot: {job.metadata.name}"
@@ -228,46 +234,48 @@ def _active(actions: Plan, cronjob: CronJob, jobs: Sequence[Job]) -> list[Job]:
     return active_jobs
 
 
-def _report_ended(actions: Plan, cronjob: CronJob, jobs: Sequence[Job]) -> None:
+def _report_ended_jobs(actions: CronJobPlan, cronjob: CronJob, jobs: Sequence[Job]) -> None:
     """Emits events for Jobs that the status lists as active, but that have finished or are gone."""
     by_uid = {job.metadata.uid: job for job in jobs if job.metadata}
     for reference in (cronjob.status and cronjob.status.active) or ():
         job = by_uid.get(reference.uid)
         if job is None:
             actions.events.append((NORMAL, "MissingJob", f"Active job went missing: {reference.name}"))
-        elif ended := condition_of(job, "Complete", "Failed"):
+        elif ended := find_true_condition(job, "Complete", "Failed"):
             why = f"Saw completed job: {reference.name}, condition: {ended.type}"
             actions.events.append((NORMAL, "SawCompletedJob", why))
 
 
-def _expired(cronjob: CronJob, jobs: Sequence[Job]) -> list[Job]:
+def _jobs_beyond_history(cronjob: CronJob, jobs: Sequence[Job]) -> list[Job]:
     """Returns the oldest finished Jobs beyond successfulJobsHistoryLimit and failedJobsHistoryLimit."""
     assert cronjob.spec is not None
     expired_jobs: list[Job] = []
     limits = {"Complete": cronjob.spec.successfulJobsHistoryLimit, "Failed": cronjob.spec.failedJobsHistoryLimit}
     for outcome, limit in limits.items():
-        ended = [job for job in jobs if condition_of(job, outcome) and not job.metadata.deletionTimestamp]
+        ended = [job for job in jobs if find_true_condition(job, outcome) and not job.metadata.deletionTimestamp]
         ended.sort(key=lambda job: (str(job.status.startTime), job.metadata.name))
         expired_jobs += ended[: max(0, len(ended) - limit)] if limit is not None else []
     return expired_jobs
 
 
-def _status(cronjob: CronJob, jobs: Sequence[Job], active: Sequence[Job], last: datetime | None) -> dict[str, Any]:
+def _cronjob_status(
+    cronjob: CronJob, jobs: Sequence[Job], active: Sequence[Job], last: datetime | None
+) -> dict[str, Any]:
     succeeded = [job.status.completionTime for job in jobs if job.status and job.status.completionTime]
     before = cronjob.status.lastSuccessfulTime if cronjob.status else None
     return {
-        "active": [_reference(job) for job in active] or None,
-        "lastScheduleTime": _text(last),
-        "lastSuccessfulTime": _text(max(filter(None, [before, *succeeded]), default=None)),
+        "active": [_job_reference(job) for job in active] or None,
+        "lastScheduleTime": _format_timestamp(last),
+        "lastSuccessfulTime": _format_timestamp(max(filter(None, [before, *succeeded]), default=None)),
     }
 
 
-def _job(cronjob: CronJob, due: datetime) -> dict[str, Any]:
+def _job_document(cronjob: CronJob, due: datetime) -> dict[str, Any]:
     """Returns the Job for a scheduled time."""
     assert cronjob.spec is not None and cronjob.metadata is not None
     template = msgspec.to_builtins(cronjob.spec.jobTemplate)
     meta = template.get("metadata") or {}
-    at = due.astimezone(parse_zone(cronjob.spec.timeZone)).isoformat().replace("+00:00", "Z")
+    at = due.astimezone(parse_time_zone(cronjob.spec.timeZone)).isoformat().replace("+00:00", "Z")
     return {
         "metadata": {
             "name": f"{cronjob.metadata.name}-{int(due.timestamp()) // 60}",
@@ -280,7 +288,7 @@ def _job(cronjob: CronJob, due: datetime) -> dict[str, Any]:
     }
 
 
-def _scheduled(job: Job) -> datetime | None:
+def _scheduled_time(job: Job) -> datetime | None:
     """Returns the scheduled time of a Job."""
     text = ((job.metadata and job.metadata.annotations) or {}).get(SCHEDULED, "")
     try:
@@ -290,14 +298,14 @@ def _scheduled(job: Job) -> datetime | None:
     return scheduled_at.astimezone(UTC) if scheduled_at.tzinfo else None
 
 
-def _reference(job: Job) -> dict[str, Any]:
+def _job_reference(job: Job) -> dict[str, Any]:
     assert job.metadata is not None
     meta = job.metadata
     named = {"apiVersion": "batch/v1", "kind": "Job", "name": meta.name, "namespace": meta.namespace}
     return named | {"uid": meta.uid, "resourceVersion": meta.resourceVersion}
 
 
-def _text(at: datetime | None) -> str | None:
+def _format_timestamp(at: datetime | None) -> str | None:
     return at.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ") if at else None
 
 

@@ -4,9 +4,9 @@ from typing import Any
 
 from minik8s.api.apps_v1 import DAEMONSETS, DaemonSet
 from minik8s.api.core_v1 import Node, Pod, Toleration
-from minik8s.api.nodes.node_selectors import wants
+from minik8s.api.nodes.node_selectors import pod_matches_node
 from minik8s.api.nodes.taints import tolerates
-from minik8s.control.controllers.shared.pod_control import generated, pod_document
+from minik8s.control.controllers.shared.pod_control import generate_name, pod_document
 from minik8s.control.controllers.workloads.revision_history import HASH
 
 # As upstream: daemon pods tolerate the taints of unhealthy nodes.
@@ -28,18 +28,18 @@ def node_eligibility(daemonset: DaemonSet, node: Node) -> tuple[bool, bool]:
     assert spec is not None
     if spec.nodeName and spec.nodeName != node.metadata.name:
         return False, False
-    if not wants(spec, node):
+    if not pod_matches_node(spec, node):
         return False, False
     tolerations = [
         *(spec.tolerations or ()),
-        *(Toleration(**fields) for fields in _tolerations(bool(spec.hostNetwork))),
+        *(Toleration(**fields) for fields in _daemon_tolerations(bool(spec.hostNetwork))),
     ]
     taints = (node.spec.taints if node.spec else None) or ()
     bad = {taint.effect for taint in taints if not any(tolerates(toleration, taint) for toleration in tolerations)}
     return not bad & {"NoSchedule", "NoExecute"}, "NoExecute" not in bad
 
 
-def node_of(pod: Pod) -> str:
+def target_node_name(pod: Pod) -> str:
     """Returns the node that a pod runs on or was created for; "" if it is unknown."""
     assert pod.spec is not None
     if pod.spec.nodeName:
@@ -53,10 +53,10 @@ def node_of(pod: Pod) -> str:
     return ""
 
 
-def document(daemonset: DaemonSet, node: str, suffix: str, *, revision: str) -> dict[str, Any]:
+def daemon_pod_document(daemonset: DaemonSet, node: str, suffix: str, *, revision: str) -> dict[str, Any]:
     """Returns the DaemonSet's pod for a node."""
     assert daemonset.metadata is not None
-    pod = pod_document(daemonset, DAEMONSETS, generated(f"{daemonset.metadata.name}-", suffix))
+    pod = pod_document(daemonset, DAEMONSETS, generate_name(f"{daemonset.metadata.name}-", suffix))
     pod["metadata"]["labels"][HASH] = revision
     spec = pod["spec"]
     # Replaces the template's required node affinity, which `node_eligibility` has checked already.
@@ -64,20 +64,20 @@ def document(daemonset: DaemonSet, node: str, suffix: str, *, revision: str) -> 
     affinity = spec["affinity"] = spec.get("affinity") or {}
     by_node = affinity["nodeAffinity"] = affinity.get("nodeAffinity") or {}
     by_node["requiredDuringSchedulingIgnoredDuringExecution"] = {"nodeSelectorTerms": [term]}
-    added = _tolerations(bool(spec.get("hostNetwork")))
+    added = _daemon_tolerations(bool(spec.get("hostNetwork")))
     own = [
         toleration
         for toleration in spec.get("tolerations") or ()
-        if (toleration.get("key"), toleration.get("effect")) not in _pairs(added)
+        if (toleration.get("key"), toleration.get("effect")) not in _key_effect_pairs(added)
     ]
     spec["tolerations"] = [*own, *added]
     return pod
 
 
-def _tolerations(on_host_network: bool) -> list[dict[str, str]]:
+def _daemon_tolerations(on_host_network: bool) -> list[dict[str, str]]:
     taints = [*_TOLERATED, *([_ON_HOST_NETWORK] if on_host_network else [])]
     return [{"key": f"node.kubernetes.io/{key}", "operator": "Exists", "effect": effect} for key, effect in taints]
 
 
-def _pairs(tolerations: list[dict[str, str]]) -> set[tuple[str | None, str | None]]:
+def _key_effect_pairs(tolerations: list[dict[str, str]]) -> set[tuple[str | None, str | None]]:
     return {(toleration["key"], toleration["effect"]) for toleration in tolerations}

@@ -18,14 +18,14 @@ from minik8s.api.meta_v1 import key_of
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.controller_refs import claim
-from minik8s.control.controllers.shared.pacing import Pacing
+from minik8s.control.controllers.shared.controller_refs import claim_objects
 from minik8s.control.controllers.shared.pod_control import BURST, PodControl
-from minik8s.control.controllers.shared.selection import OwnerIndex
+from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing
+from minik8s.control.controllers.shared.selector_indexes import OwnerIndex
 from minik8s.control.controllers.workloads import daemon_pods
-from minik8s.control.controllers.workloads.daemon_rollout import DaemonNode, roll
+from minik8s.control.controllers.workloads.daemon_rollout import NodeWithDaemonPods, plan_rolling_update
 from minik8s.control.controllers.workloads.revision_history import HASH, RevisionHistory
 
 # As upstream: a failed pod is replaced at once, the next after 1 s, and then after a delay that doubles.
@@ -34,7 +34,7 @@ _RETRY_MAX_S = 900.0
 
 
 @dataclass(slots=True)
-class Plan:
+class DaemonSetPlan:
     """The pods to create, delete, adopt and release for one DaemonSet, and its new status."""
 
     adopt: Sequence[Pod] = ()
@@ -46,7 +46,7 @@ class Plan:
     again_s: float | None = None
 
 
-def plan(
+def plan_daemonset(
     daemonset: DaemonSet,
     nodes: Iterable[Node],
     pods: Iterable[Pod],
@@ -54,39 +54,43 @@ def plan(
     revision: str,
     resting: Mapping[str, float] | None = None,
     now_s: float,
-) -> Plan:
+) -> DaemonSetPlan:
     """Returns what to do now.
 
     `revision` is the hash of the current template. `resting` has the time at which a node's finished pod may be
     replaced.
     """
     assert daemonset.spec is not None and daemonset.metadata is not None
-    claimed = claim(daemonset, pods)
+    claimed = claim_objects(daemonset, pods)
     if claimed.adopt:
-        return Plan(claimed.adopt, claimed.release)  # adopted pods count from the next reconcile on
-    actions = Plan(release=claimed.release)
+        return DaemonSetPlan(claimed.adopt, claimed.release)  # adopted pods count from the next reconcile on
+    actions = DaemonSetPlan(release=claimed.release)
     by_node: dict[str, list[Pod]] = {}
-    for pod in sorted(claimed.owned, key=_age):
-        by_node.setdefault(daemon_pods.node_of(pod), []).append(pod)
+    for pod in sorted(claimed.owned, key=_pod_sort_key):
+        by_node.setdefault(daemon_pods.target_node_name(pod), []).append(pod)
     places, misplaced = [], 0
     for node in sorted(nodes, key=lambda node: node.metadata.name):
         here = by_node.pop(node.metadata.name, [])
         fits, may_stay = daemon_pods.node_eligibility(daemonset, node)
         if fits:
-            places.append(DaemonNode(node.metadata.name, here, revision, daemonset.spec.minReadySeconds or 0, now_s))
+            places.append(
+                NodeWithDaemonPods(node.metadata.name, here, revision, daemonset.spec.minReadySeconds or 0, now_s)
+            )
         elif here:
             misplaced += 1
         if may_stay:
-            _replace_ended(actions, [pod for pod in here if not pod_rules.is_terminating(pod)], resting or {}, now_s)
+            _replace_finished_pods(
+                actions, [pod for pod in here if not pod_rules.is_terminating(pod)], resting or {}, now_s
+            )
         else:
             actions.delete += [pod for pod in here if not pod_rules.is_terminating(pod)]
     # Delete unscheduled pods of deleted nodes: they can never run. Scheduled ones are garbage-collected.
     actions.delete += [pod for here in by_node.values() for pod in here if not (pod.spec and pod.spec.nodeName)]
-    create, delete = roll(daemonset, places)
+    create, delete = plan_rolling_update(daemonset, places)
     actions.create = create[:BURST]
     ended = {pod.metadata.uid for pod in actions.ended}
     actions.delete = [*actions.delete, *(pod for pod in delete if pod.metadata.uid not in ended)][:BURST]
-    actions.status = _status(daemonset, places, misplaced)
+    actions.status = _daemonset_status(daemonset, places, misplaced)
     waits = [place.available_in_s for place in places if place.available_in_s]
     actions.again_s = min([*waits, *([actions.again_s] if actions.again_s else [])], default=None)
     return actions
@@ -103,7 +107,7 @@ class DaemonSetController:
         self._nodes = context.informer(NODES)
         self._pods = context.informer(COMPACT_PODS)
         self._owners = OwnerIndex(self._daemonsets, self._pods)
-        self._pacing = Pacing(context.clock, pause_per_object_s=200e-6)
+        self._pacing = ReconcilePacing(context.clock, pause_per_object_s=200e-6)
         self._control = PodControl(context, DAEMONSETS, component="daemonset-controller")
         self._history = RevisionHistory(context, DAEMONSETS, label=HASH)
         # key → node → (when its finished pod may be replaced, the next delay)
@@ -112,62 +116,62 @@ class DaemonSetController:
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(DAEMONSETS, lambda daemonset: [key_of(daemonset)]),
-            Watch(COMPACT_PODS, self._owners.keys),
+            Watch(COMPACT_PODS, self._owners.owner_keys),
             Watch(NODES, lambda node: list(self._daemonsets.items), _can_change_eligibility),
-            self._history.watch(),
+            self._history.revision_watch(),
         )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         daemonset = self._daemonsets.get(key)
         if daemonset is None:
-            self._control.forget(key)
+            self._control.forget_owner(key)
             self._pacing.forget(key)
             self._resting.pop(key, None)
             return None
         assert daemonset.metadata is not None
         if daemonset.metadata.deletionTimestamp is not None:
             return None
-        if left_s := self._pacing.left_s(key):
+        if left_s := self._pacing.pause_left_s(key):
             return left_s
-        candidates = self._owners.candidates(daemonset)
+        candidates = self._owners.controlled_or_adoptable(daemonset)
         if await self._control.repeat_deletions(daemonset, candidates, writes):
             return None  # the changed pods trigger another reconcile
-        history = await self._history.keep(daemonset, writes)
+        history = await self._history.sync_revisions(daemonset, writes)
         assert history.current is not None
         revision = (history.current.metadata.labels or {})[HASH]
         now_s = self._context.clock.now_s()
         resting = {node: until_s for node, (until_s, _) in self._resting.get(key, {}).items()}
-        decided = plan(
+        decided = plan_daemonset(
             daemonset, self._nodes.items.values(), candidates, revision=revision, resting=resting, now_s=now_s
         )
-        await self._control.claim(daemonset, decided.adopt, decided.release, writes)
+        await self._control.adopt_and_release(daemonset, decided.adopt, decided.release, writes)
         if decided.adopt:
             return None
 
         def make(place: str, suffix: str) -> dict[str, Any]:
-            return daemon_pods.document(daemonset, place, suffix, revision=revision)
+            return daemon_pods.daemon_pod_document(daemonset, place, suffix, revision=revision)
 
-        self._note_ended(key, daemonset, decided.ended, now_s)
+        self._record_finished_pods(key, daemonset, decided.ended, now_s)
         # Creation stops at the first error. The order is random, so that one failing node does not block the others.
         places = self._context.rng.sample(decided.create, len(decided.create))
         failures = (
-            await self._control.delete(daemonset, [*decided.ended, *decided.delete], writes),
-            await self._control.create(daemonset, places, make, writes),
+            await self._control.delete_pods(daemonset, [*decided.ended, *decided.delete], writes),
+            await self._control.create_pods(daemonset, places, make, writes),
         )
         await self._write_status(daemonset, decided.status, writes)
         for failure in filter(None, failures):
             raise failure[1]
         live = {f"{daemonset.metadata.name}-{(pod.metadata.labels or {}).get(HASH)}" for pod in candidates}
-        await self._history.trim(daemonset, history, live, writes)
-        self._pacing.pause(key, max(len(candidates), len(self._nodes.items)))
+        await self._history.truncate_history(daemonset, history, live, writes)
+        self._pacing.start_pause(key, max(len(candidates), len(self._nodes.items)))
         return decided.again_s
 
-    def _note_ended(self, key: str, daemonset: DaemonSet, ended: Iterable[Pod], now_s: float) -> None:
+    def _record_finished_pods(self, key: str, daemonset: DaemonSet, ended: Iterable[Pod], now_s: float) -> None:
         for pod in ended:
-            node, phase = daemon_pods.node_of(pod), pod_rules.phase(pod).lower()
+            node, phase = daemon_pods.target_node_name(pod), pod_rules.phase(pod).lower()
             what, type_ = ("kill", WARNING) if phase == "failed" else ("delete", NORMAL)
             why = f"Found {phase} daemon pod {key_of(pod)} on node {node}, will try to {what} it"
-            self._control.tell(daemonset, type_, f"{phase.capitalize()}DaemonPod", why)
+            self._control.emit_event(daemonset, type_, f"{phase.capitalize()}DaemonPod", why)
             until_s, wait_s = self._resting.setdefault(key, {}).get(node, (0.0, _RETRY_FIRST_S))
             if now_s - until_s > 2 * _RETRY_MAX_S:
                 wait_s = _RETRY_FIRST_S
@@ -188,19 +192,21 @@ def _can_change_eligibility(type_: str, old: Any, new: Any) -> bool:
     return type_ != "MODIFIED" or old.metadata.labels != new.metadata.labels or old.spec.taints != new.spec.taints
 
 
-def _replace_ended(actions: Plan, live: Sequence[Pod], resting: Mapping[str, float], now_s: float) -> None:
+def _replace_finished_pods(
+    actions: DaemonSetPlan, live: Sequence[Pod], resting: Mapping[str, float], now_s: float
+) -> None:
     """Adds finished pods to the deletions, or sets when they may be deleted."""
     for pod in live:
         if pod_rules.phase(pod) not in ("Succeeded", "Failed"):
             continue
-        wait_s = resting.get(daemon_pods.node_of(pod), 0.0) - now_s
+        wait_s = resting.get(daemon_pods.target_node_name(pod), 0.0) - now_s
         if wait_s <= 0:
             actions.ended.append(pod)
         else:
             actions.again_s = min(wait_s, actions.again_s or wait_s)
 
 
-def _status(daemonset: DaemonSet, places: Sequence[DaemonNode], misplaced: int) -> dict[str, int]:
+def _daemonset_status(daemonset: DaemonSet, places: Sequence[NodeWithDaemonPods], misplaced: int) -> dict[str, int]:
     assert daemonset.metadata is not None
     available = sum(place.is_available for place in places)
     return {
@@ -208,14 +214,14 @@ def _status(daemonset: DaemonSet, places: Sequence[DaemonNode], misplaced: int) 
         "currentNumberScheduled": sum(bool(place.pods) for place in places),
         "numberMisscheduled": misplaced,
         "numberReady": sum(bool(place.pods) and pod_rules.is_ready(place.pods[0]) for place in places),
-        "updatedNumberScheduled": sum(bool(place.pods) and place.is_new(place.pods[0]) for place in places),
+        "updatedNumberScheduled": sum(bool(place.pods) and place.is_pod_updated(place.pods[0]) for place in places),
         "numberAvailable": available,
         "numberUnavailable": len(places) - available,
         "observedGeneration": daemonset.metadata.generation or 0,
     }
 
 
-def _age(pod: Pod) -> tuple[bool, str, str]:
+def _pod_sort_key(pod: Pod) -> tuple[bool, str, str]:
     """Returns the sort key for the pods of a node: scheduled ones first, then the oldest."""
     assert pod.metadata is not None
     return not (pod.spec and pod.spec.nodeName), str(pod.metadata.creationTimestamp), pod.metadata.name or ""

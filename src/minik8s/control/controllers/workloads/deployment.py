@@ -2,10 +2,10 @@
 
     Deployment ──plan──▶ Actions ──▶ create / scale / annotate / delete ReplicaSets, write status
 
-`plan` returns only the next step. Each step changes a ReplicaSet, and that change triggers the next reconcile. A
-ReplicaSet is named DEPLOYMENT-HASH after its template, so a repeated create (after a lost response, or by two leaders)
-finds the existing one. `kubectl rollout undo` needs no code here: it writes the old template, whose ReplicaSet is then
-found again.
+`plan_deployment` returns only the next step. Each step changes a ReplicaSet, and that change triggers the next
+reconcile. A ReplicaSet is named DEPLOYMENT-HASH after its template, so a repeated create (after a lost response, or by
+two leaders) finds the existing one. `kubectl rollout undo` needs no code here: it writes the old template, whose
+ReplicaSet is then found again.
 """
 
 from collections.abc import Iterable, Sequence
@@ -21,17 +21,21 @@ from minik8s.api.meta_v1 import controller_of, key_of
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.adoption import adopt_and_release
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.controller_refs import claim, controller_key, owner_reference
-from minik8s.control.controllers.shared.selection import OwnerIndex
+from minik8s.control.controllers.shared.controller_refs import claim_objects, controller_key, owner_reference
+from minik8s.control.controllers.shared.selector_indexes import OwnerIndex
 from minik8s.control.controllers.workloads import deployment_revisions, rollout
-from minik8s.control.controllers.workloads.deployment_status import StatusPlan, failure_of, status_of
+from minik8s.control.controllers.workloads.deployment_status import (
+    StatusPlan,
+    calculate_status,
+    creation_failure_status,
+)
 
 
 @dataclass(slots=True)
-class Actions:
+class DeploymentActions:
     """The next step of a Deployment: changes of its ReplicaSets and its status."""
 
     create: dict[str, Any] | None = None  # a ReplicaSet
@@ -43,50 +47,52 @@ class Actions:
     status: StatusPlan | None = None
 
 
-def plan(
+def plan_deployment(
     deployment: Deployment,
     replicasets: Sequence[ReplicaSet],
     *,
     old_pods_exist: bool,
     collisions: int = 0,
     now_s: float,
-) -> Actions:
+) -> DeploymentActions:
     """Returns the next step.
 
     `replicasets` are those that the Deployment owns. `old_pods_exist`: ReplicaSets of earlier templates still have
     pods.
     """
     assert deployment.spec is not None and deployment.metadata is not None
-    actions = Actions()
-    bounds = rollout.bounds_of(deployment)
+    actions = DeploymentActions()
+    bounds = rollout.rollout_bounds(deployment)
     recreate = rollout.is_recreate(deployment)
-    new = deployment_revisions.newest(deployment, replicasets)
+    new = deployment_revisions.find_new_replicaset(deployment, replicasets)
     old = [replicaset for replicaset in replicasets if replicaset is not new]
     revision = max((deployment_revisions.revision_of(replicaset) for replicaset in old), default=0) + 1
     rollout_to = ""
     if deployment.metadata.deletionTimestamp is None:
-        if deployment.spec.paused or rollout.is_resized(bounds, replicasets):
-            sizes = rollout.resize(bounds, new, old, rolling=not recreate)
+        if deployment.spec.paused or rollout.is_scaling_event(bounds, replicasets):
+            sizes = rollout.scale_proportionally(bounds, new, old, rolling=not recreate)
             by_name = {replicaset.metadata.name: replicaset for replicaset in replicasets}
-            actions.scale = {name: n for name, n in sizes.items() if not _is_scaled(by_name[name], bounds, n)}
+            actions.scale = {name: n for name, n in sizes.items() if not _is_scaled_to(by_name[name], bounds, n)}
         elif recreate and (
-            old_sizes := {replicaset.metadata.name: 0 for replicaset in old if rollout.size(replicaset) > 0}
+            old_sizes := {replicaset.metadata.name: 0 for replicaset in old if rollout.desired_replicas(replicaset) > 0}
         ):
             actions.scale = old_sizes
         elif new is None:
             if not (recreate and old_pods_exist):
-                actions.create = _replicaset(deployment, bounds, old, revision=revision, collisions=collisions)
+                actions.create = _new_replicaset_document(
+                    deployment, bounds, old, revision=revision, collisions=collisions
+                )
                 actions.revision = revision
         elif not (recreate and old_pods_exist):
-            actions.scale = rollout.scale_up(bounds, new, old) or rollout.scale_down(bounds, new, old)
+            actions.scale = rollout.scale_up_new(bounds, new, old) or rollout.scale_down_old(bounds, new, old)
         if new is not None and not deployment.spec.paused:
-            rollout_to = _annotate(actions, deployment, bounds, new, revision=revision)
+            rollout_to = _plan_annotations(actions, deployment, bounds, new, revision=revision)
     created = actions.create["metadata"]["name"] if actions.create else ""
-    actions.status = status_of(
+    actions.status = calculate_status(
         deployment, bounds, new, old, collisions=collisions, created=created, rollout_to=rollout_to, now_s=now_s
     )
-    if deployment.spec.paused or _is_complete(bounds, actions.status.status):
-        actions.delete = _expired(deployment, old)
+    if deployment.spec.paused or _is_rollout_complete(bounds, actions.status.status):
+        actions.delete = _replicasets_to_clean_up(deployment, old)
     return actions
 
 
@@ -105,7 +111,7 @@ class DeploymentController:
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(DEPLOYMENTS, lambda deployment: [key_of(deployment)]),
-            Watch(REPLICASETS, self._owners.keys),
+            Watch(REPLICASETS, self._owners.owner_keys),
             Watch(COMPACT_PODS, self._keys_of_pod),
         )
 
@@ -114,7 +120,7 @@ class DeploymentController:
         if deployment is None:
             return None
         assert deployment.metadata is not None
-        claimed = claim(deployment, self._owners.candidates(deployment))
+        claimed = claim_objects(deployment, self._owners.controlled_or_adoptable(deployment))
         await adopt_and_release(
             self._context.client,
             deployment,
@@ -124,9 +130,9 @@ class DeploymentController:
             let_go=claimed.release,
             writes=writes,
         )
-        new = deployment_revisions.newest(deployment, claimed.owned)
+        new = deployment_revisions.find_new_replicaset(deployment, claimed.owned)
         old = [replicaset for replicaset in claimed.owned if replicaset is not new]
-        actions = plan(
+        actions = plan_deployment(
             deployment,
             claimed.owned,
             old_pods_exist=rollout.is_recreate(deployment) and any(map(self._has_unfinished_pods, old)),
@@ -135,18 +141,18 @@ class DeploymentController:
         )
         if claimed.adopt:
             return None  # the adopted ReplicaSets trigger another reconcile
-        await self._act(deployment, claimed.owned, actions, writes)
+        await self._apply_actions(deployment, claimed.owned, actions, writes)
         return actions.status.again_s if actions.status else None
 
-    async def _act(
-        self, deployment: Deployment, replicasets: Sequence[ReplicaSet], actions: Actions, writes: Writes
+    async def _apply_actions(
+        self, deployment: Deployment, replicasets: Sequence[ReplicaSet], actions: DeploymentActions, writes: Writes
     ) -> None:
         assert deployment.metadata is not None
         namespace = deployment.metadata.namespace or ""
         by_name = {replicaset.metadata.name: replicaset for replicaset in replicasets}
         if actions.create is not None:
-            await self._create(deployment, actions.create, writes)
-        bounds = rollout.bounds_of(deployment)
+            await self._create_replicaset(deployment, actions.create, writes)
+        bounds = rollout.rollout_bounds(deployment)
         for name in sorted({*actions.scale, *actions.annotate, *actions.steady}, key=str):
             replicaset = by_name[name]
             annotations = actions.annotate.get(name, {})
@@ -155,14 +161,14 @@ class DeploymentController:
             patch: dict[str, Any] = {"metadata": meta, "spec": {}}
             if name in actions.steady:
                 patch["spec"]["minReadySeconds"] = actions.steady[name]
-            desired, current = actions.scale.get(name), rollout.size(replicaset)
+            desired, current = actions.scale.get(name), rollout.desired_replicas(replicaset)
             if desired is not None:
-                annotations = annotations | deployment_revisions.scale_annotations(bounds.replicas, bounds.maximum)
+                annotations = annotations | deployment_revisions.scale_annotations(bounds.replicas, bounds.max_pods)
                 patch["spec"]["replicas"] = desired
             patch["metadata"]["annotations"] = annotations
             await writes.patch(REPLICASETS, name, patch, namespace=namespace)
             if desired is not None and desired != current:
-                self._report_scaled(deployment, name, current, desired)
+                self._emit_scaling_event(deployment, name, current, desired)
         if actions.revision and actions.revision != deployment_revisions.revision_of(deployment):
             annotation = {"annotations": {deployment_revisions.REVISION: str(actions.revision)}}
             await writes.patch(
@@ -177,21 +183,21 @@ class DeploymentController:
         if actions.status is not None:
             await self._write_status(deployment, actions.status.status, writes)
 
-    async def _create(self, deployment: Deployment, document: dict[str, Any], writes: Writes) -> None:
+    async def _create_replicaset(self, deployment: Deployment, document: dict[str, Any], writes: Writes) -> None:
         name, namespace = document["metadata"]["name"], document["metadata"]["namespace"]
         try:
             await writes.create(REPLICASETS, document)
         except StatusError as error:
             if error.reason != "AlreadyExists":
                 message = f'Failed to create new replica set "{name}": {error.message}'
-                self._emit(deployment, WARNING, "ReplicaSetCreateError", message)
-                if failed := failure_of(deployment, message, self._context.clock.now_s()):
+                self._emit_event(deployment, WARNING, "ReplicaSetCreateError", message)
+                if failed := creation_failure_status(deployment, message, self._context.clock.now_s()):
                     await self._write_status(deployment, failed, writes)
                 raise
             live = await self._context.client.get(REPLICASETS, name, namespace=namespace)
             controller = controller_of(live)
             is_ours = controller is not None and controller.uid == deployment.metadata.uid
-            if is_ours and deployment_revisions.newest(deployment, [live]) is not None:
+            if is_ours and deployment_revisions.find_new_replicaset(deployment, [live]) is not None:
                 return  # created by an earlier request; the cache will show it
             # As upstream: the name is taken, by a hash collision or a foreign object. collisionCount changes the next
             # name.
@@ -199,7 +205,7 @@ class DeploymentController:
             await self._write_status(deployment, {"collisionCount": collisions}, writes)
             raise
         if replicas := document["spec"]["replicas"]:
-            self._report_scaled(deployment, name, 0, replicas)
+            self._emit_scaling_event(deployment, name, 0, replicas)
 
     async def _write_status(self, deployment: Deployment, status: dict[str, Any], writes: Writes) -> None:
         before = msgspec.to_builtins(deployment.status) if deployment.status else {}
@@ -210,7 +216,7 @@ class DeploymentController:
         await writes.patch(DEPLOYMENTS, meta.name, patch, namespace=meta.namespace, subresource="status")
 
     def _has_unfinished_pods(self, replicaset: ReplicaSet) -> bool:
-        pods = self._pod_owners.controlled(replicaset).values()
+        pods = self._pod_owners.controlled_by(replicaset).values()
         return any(pod_rules.phase(pod) not in ("Succeeded", "Failed") for pod in pods)
 
     def _keys_of_pod(self, pod: Pod) -> Iterable[str]:
@@ -222,16 +228,16 @@ class DeploymentController:
         deployment = self._deployments.get(key) if key else None
         return [key] if key and deployment and rollout.is_recreate(deployment) else ()
 
-    def _report_scaled(self, deployment: Deployment, name: str, before: int, after: int) -> None:
+    def _emit_scaling_event(self, deployment: Deployment, name: str, before: int, after: int) -> None:
         way = "up" if after > before else "down"
         message = f"Scaled {way} replica set {name} from {before} to {after}"
-        self._emit(deployment, NORMAL, "ScalingReplicaSet", message)
+        self._emit_event(deployment, NORMAL, "ScalingReplicaSet", message)
 
-    def _emit(self, deployment: Deployment, type_: str, reason: str, message: str) -> None:
+    def _emit_event(self, deployment: Deployment, type_: str, reason: str, message: str) -> None:
         self._context.events.event(deployment, type_, reason, message, component="deployment-controller")
 
 
-def _replicaset(
+def _new_replicaset_document(
     deployment: Deployment, bounds: rollout.RolloutBounds, old: Sequence[ReplicaSet], *, revision: int, collisions: int
 ) -> dict[str, Any]:
     """Returns the ReplicaSet for the current template, as large as the rollout allows."""
@@ -244,13 +250,13 @@ def _replicaset(
     selector = msgspec.to_builtins(deployment.spec.selector)
     selector["matchLabels"] = {**(selector.get("matchLabels") or {}), deployment_revisions.TEMPLATE_HASH: letters}
     spec = {
-        "replicas": min(rollout.room(bounds, old), bounds.replicas),
+        "replicas": min(rollout.surge_room(bounds, old), bounds.replicas),
         "selector": selector,
         "template": template,
         "minReadySeconds": deployment.spec.minReadySeconds or 0,
     }
-    annotations = deployment_revisions.annotations_for(
-        deployment, None, revision=revision, desired=bounds.replicas, maximum=bounds.maximum
+    annotations = deployment_revisions.new_replicaset_annotations(
+        deployment, None, revision=revision, desired=bounds.replicas, maximum=bounds.max_pods
     )
     return {
         "metadata": {
@@ -264,19 +270,19 @@ def _replicaset(
     }
 
 
-def _annotate(
-    actions: Actions, deployment: Deployment, bounds: rollout.RolloutBounds, new: ReplicaSet, *, revision: int
+def _plan_annotations(
+    actions: DeploymentActions, deployment: Deployment, bounds: rollout.RolloutBounds, new: ReplicaSet, *, revision: int
 ) -> str:
     """Adds annotation updates for `new` to the actions. Returns its name if a rollout to it begins now."""
     assert new.metadata is not None and new.metadata.name is not None
     revision = max(revision, deployment_revisions.revision_of(new))
-    desired = deployment_revisions.desired_of(new)
-    annotations = deployment_revisions.annotations_for(
+    desired = deployment_revisions.annotated_desired_replicas(new)
+    annotations = deployment_revisions.new_replicaset_annotations(
         deployment,
         new,
         revision=revision,
         desired=bounds.replicas if desired is None else desired,
-        maximum=deployment_revisions.maximum_of(new) or bounds.maximum,
+        maximum=deployment_revisions.annotated_max_replicas(new) or bounds.max_pods,
     )
     if annotations != (new.metadata.annotations or {}):
         actions.annotate[new.metadata.name] = annotations
@@ -297,16 +303,19 @@ def _annotate(
     return new.metadata.name if is_news else ""
 
 
-def _is_scaled(replicaset: ReplicaSet, bounds: rollout.RolloutBounds, replicas: int) -> bool:
+def _is_scaled_to(replicaset: ReplicaSet, bounds: rollout.RolloutBounds, replicas: int) -> bool:
     """Whether the ReplicaSet has this size, and its annotations have the Deployment's size."""
-    return rollout.size(replicaset) == replicas and deployment_revisions.desired_of(replicaset) == bounds.replicas
+    return (
+        rollout.desired_replicas(replicaset) == replicas
+        and deployment_revisions.annotated_desired_replicas(replicaset) == bounds.replicas
+    )
 
 
-def _is_complete(bounds: rollout.RolloutBounds, status: dict[str, Any]) -> bool:
+def _is_rollout_complete(bounds: rollout.RolloutBounds, status: dict[str, Any]) -> bool:
     return bool(bounds.replicas == status["updatedReplicas"] == status["replicas"] == status["availableReplicas"])
 
 
-def _expired(deployment: Deployment, old: Sequence[ReplicaSet]) -> list[ReplicaSet]:
+def _replicasets_to_clean_up(deployment: Deployment, old: Sequence[ReplicaSet]) -> list[ReplicaSet]:
     """Returns the oldest empty ReplicaSets beyond revisionHistoryLimit."""
     assert deployment.spec is not None
     limit = deployment.spec.revisionHistoryLimit
@@ -323,7 +332,7 @@ def _expired(deployment: Deployment, old: Sequence[ReplicaSet]) -> list[ReplicaS
     return [
         replicaset
         for replicaset in old[: max(0, len(old) - limit)]
-        if rollout.size(replicaset) == 0
+        if rollout.desired_replicas(replicaset) == 0
         and not (replicaset.status and replicaset.status.replicas)
-        and rollout.is_settled(replicaset)
+        and rollout.is_status_current(replicaset)
     ]

@@ -8,7 +8,7 @@ import msgspec
 
 from minik8s.api.apps_v1 import Deployment, ReplicaSet
 from minik8s.api.core_v1 import PodTemplateSpec
-from minik8s.control.controllers.shared.template_equality import first_like
+from minik8s.control.controllers.shared.template_equality import find_equivalent_template
 
 REVISION = "deployment.kubernetes.io/revision"
 REVISION_HISTORY = "deployment.kubernetes.io/revision-history"
@@ -42,18 +42,18 @@ def template_hash(owner: Any, collisions: int = 0) -> str:
     return "".join(letters)
 
 
-def newest(deployment: Deployment, replicasets: Iterable[ReplicaSet]) -> ReplicaSet | None:
+def find_new_replicaset(deployment: Deployment, replicasets: Iterable[ReplicaSet]) -> ReplicaSet | None:
     """Returns the ReplicaSet with the Deployment's current template; the oldest if there are several."""
     assert deployment.spec is not None
-    template, candidates = _bare_template(deployment.spec.template), by_age(replicasets)
+    template, candidates = _without_hash_label(deployment.spec.template), sort_oldest_first(replicasets)
     for replicaset in candidates:
         assert replicaset.spec is not None
-        if _bare_template(replicaset.spec.template) == template:
+        if _without_hash_label(replicaset.spec.template) == template:
             return replicaset
-    return first_like(_unlabelled(deployment), candidates, _unlabelled)
+    return find_equivalent_template(_owner_template_without_hash(deployment), candidates, _owner_template_without_hash)
 
 
-def by_age(replicasets: Iterable[ReplicaSet]) -> list[ReplicaSet]:
+def sort_oldest_first(replicasets: Iterable[ReplicaSet]) -> list[ReplicaSet]:
     """Returns the ReplicaSets, the oldest first."""
     return sorted(
         replicasets, key=lambda replicaset: (str(replicaset.metadata.creationTimestamp), replicaset.metadata.name)
@@ -66,7 +66,7 @@ def revision_of(obj: Any) -> int:
     return int(text) if text.isdigit() else 0
 
 
-def annotations_for(
+def new_replicaset_annotations(
     deployment: Deployment, replicaset: ReplicaSet | None, *, revision: int, desired: int, maximum: int
 ) -> dict[str, str]:
     """Returns the annotations for the ReplicaSet of the current template."""
@@ -92,23 +92,23 @@ def scale_annotations(desired: int, maximum: int) -> dict[str, str]:
     return {DESIRED_REPLICAS: str(desired), MAX_REPLICAS: str(maximum)}
 
 
-def desired_of(replicaset: ReplicaSet) -> int | None:
+def annotated_desired_replicas(replicaset: ReplicaSet) -> int | None:
     """Returns the Deployment's replicas when this ReplicaSet was last scaled."""
-    return _number(replicaset, DESIRED_REPLICAS)
+    return _integer_annotation(replicaset, DESIRED_REPLICAS)
 
 
-def maximum_of(replicaset: ReplicaSet) -> int | None:
+def annotated_max_replicas(replicaset: ReplicaSet) -> int | None:
     """Returns the Deployment's replicas + maxSurge when this ReplicaSet was last scaled."""
-    return _number(replicaset, MAX_REPLICAS)
+    return _integer_annotation(replicaset, MAX_REPLICAS)
 
 
-def _number(replicaset: ReplicaSet, annotation: str) -> int | None:
+def _integer_annotation(replicaset: ReplicaSet, annotation: str) -> int | None:
     annotations: Mapping[str, str] = (replicaset.metadata.annotations if replicaset.metadata else None) or {}
     text = annotations.get(annotation, "")
     return int(text) if text.isdigit() else None
 
 
-def _bare_template(template: Any) -> Any:
+def _without_hash_label(template: Any) -> Any:
     """Returns a template without the label that ReplicaSets add to it."""
     document = msgspec.to_builtins(template)
     meta = document.get("metadata") or {}
@@ -116,7 +116,7 @@ def _bare_template(template: Any) -> Any:
     return document | {"metadata": {key: value for key, value in meta.items() if key != "labels"} | {"labels": labels}}
 
 
-def _unlabelled(owner: Deployment | ReplicaSet) -> PodTemplateSpec:
+def _owner_template_without_hash(owner: Deployment | ReplicaSet) -> PodTemplateSpec:
     """Returns the owner's template as a model, without that label."""
     assert owner.spec is not None
-    return msgspec.convert(_bare_template(owner.spec.template), PodTemplateSpec)
+    return msgspec.convert(_without_hash_label(owner.spec.template), PodTemplateSpec)

@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.apps_v1 import Deployment, DeploymentStatus, ReplicaSet
-from minik8s.control.controllers.workloads.rollout import RolloutBounds, size
+from minik8s.control.controllers.workloads.rollout import RolloutBounds, desired_replicas
 
 NEW_AVAILABLE = "NewReplicaSetAvailable"
 DEADLINE_EXCEEDED = "ProgressDeadlineExceeded"
@@ -29,7 +29,7 @@ class StatusPlan(msgspec.Struct, frozen=True):
     again_s: float | None
 
 
-def status_of(
+def calculate_status(
     deployment: Deployment,
     bounds: RolloutBounds,
     new: ReplicaSet | None,
@@ -53,14 +53,14 @@ def status_of(
         "updatedReplicas": new.status.replicas if new and new.status else 0,
         "readyReplicas": sum((replicaset.status and replicaset.status.readyReplicas) or 0 for replicaset in everyone),
         "availableReplicas": total_available,
-        "unavailableReplicas": max(0, sum(map(size, everyone)) - total_available),
-        "terminatingReplicas": _terminating(everyone),
+        "unavailableReplicas": max(0, sum(map(desired_replicas, everyone)) - total_available),
+        "terminatingReplicas": _terminating_replicas(everyone),
         "collisionCount": collisions or None,
     }
     before = deployment.status or DeploymentStatus()
     conditions = {condition.type: msgspec.to_builtins(condition) for condition in before.conditions or ()}
-    is_available = total_available >= bounds.minimum
-    _set(
+    is_available = total_available >= bounds.min_available
+    _set_condition(
         conditions,
         "Available",
         "True" if is_available else "False",
@@ -68,23 +68,23 @@ def status_of(
         "Deployment has minimum availability." if is_available else "Deployment does not have minimum availability.",
         now_s,
     )
-    again_s = _set_progress(conditions, deployment, bounds, new, counts, created, rollout_to, now_s)
-    _set_failure(conditions, new, old, now_s)
+    again_s = _set_progressing_condition(conditions, deployment, bounds, new, counts, created, rollout_to, now_s)
+    _set_failure_condition(conditions, new, old, now_s)
     return StatusPlan(counts | {"conditions": list(conditions.values())}, again_s)
 
 
-def failure_of(deployment: Deployment, message: str, now_s: float) -> dict[str, Any] | None:
+def creation_failure_status(deployment: Deployment, message: str, now_s: float) -> dict[str, Any] | None:
     """Returns the status when a ReplicaSet cannot be created; None if the Deployment has no progress deadline."""
     assert deployment.spec is not None
     if deployment.spec.progressDeadlineSeconds in (None, _NO_DEADLINE):
         return None
     before = deployment.status or DeploymentStatus()
     conditions = {condition.type: msgspec.to_builtins(condition) for condition in before.conditions or ()}
-    _set(conditions, "Progressing", "False", "ReplicaSetCreateError", message, now_s)
+    _set_condition(conditions, "Progressing", "False", "ReplicaSetCreateError", message, now_s)
     return {"conditions": list(conditions.values())}
 
 
-def _terminating(replicasets: Sequence[ReplicaSet]) -> int | None:
+def _terminating_replicas(replicasets: Sequence[ReplicaSet]) -> int | None:
     """Returns the number of terminating pods; None if a ReplicaSet's status does not have it."""
     statuses = [
         replicaset.status for replicaset in replicasets if replicaset.status and replicaset.status.observedGeneration
@@ -93,7 +93,7 @@ def _terminating(replicasets: Sequence[ReplicaSet]) -> int | None:
     return None if None in counts else sum(count or 0 for count in counts)
 
 
-def _set_progress(
+def _set_progressing_condition(
     conditions: dict[str, Condition],
     deployment: Deployment,
     bounds: RolloutBounds,
@@ -111,15 +111,19 @@ def _set_progress(
     current = conditions.get("Progressing")
     if deployment.spec.paused:
         if current is None or current.get("reason") not in ("DeploymentPaused", DEADLINE_EXCEEDED):
-            _set(conditions, "Progressing", "Unknown", "DeploymentPaused", "Deployment is paused", now_s)
+            _set_condition(conditions, "Progressing", "Unknown", "DeploymentPaused", "Deployment is paused", now_s)
         return None
     if current is not None and current.get("reason") == "DeploymentPaused":
-        _set(conditions, "Progressing", "Unknown", "DeploymentResumed", "Deployment is resumed", now_s)
+        _set_condition(conditions, "Progressing", "Unknown", "DeploymentResumed", "Deployment is resumed", now_s)
     elif created:
-        _set(conditions, "Progressing", "True", "NewReplicaSetCreated", f'Created new replica set "{created}"', now_s)
+        _set_condition(
+            conditions, "Progressing", "True", "NewReplicaSetCreated", f'Created new replica set "{created}"', now_s
+        )
         return float(deadline_s)
     elif rollout_to:
-        _set(conditions, "Progressing", "True", "FoundNewReplicaSet", f'Found new replica set "{rollout_to}"', now_s)
+        _set_condition(
+            conditions, "Progressing", "True", "FoundNewReplicaSet", f'Found new replica set "{rollout_to}"', now_s
+        )
     current = conditions.get("Progressing")
     subject = (
         f'ReplicaSet "{new.metadata.name}"' if new and new.metadata else f'Deployment "{deployment.metadata.name}"'
@@ -127,32 +131,36 @@ def _set_progress(
     if counts["replicas"] == counts["updatedReplicas"] and current is not None and current["reason"] == NEW_AVAILABLE:
         return None
     if bounds.replicas == counts["updatedReplicas"] == counts["replicas"] == counts["availableReplicas"]:
-        _set(conditions, "Progressing", "True", NEW_AVAILABLE, f"{subject} has successfully progressed.", now_s)
+        _set_condition(
+            conditions, "Progressing", "True", NEW_AVAILABLE, f"{subject} has successfully progressed.", now_s
+        )
         return None
     if rollout_to:
         return float(deadline_s)
     if current is None or _has_progressed(deployment.status or DeploymentStatus(), counts):
         # Any progress restarts the deadline.
         conditions.setdefault("Progressing", {})["lastUpdateTime"] = ""
-        _set(conditions, "Progressing", "True", "ReplicaSetUpdated", f"{subject} is progressing.", now_s)
+        _set_condition(conditions, "Progressing", "True", "ReplicaSetUpdated", f"{subject} is progressing.", now_s)
         return float(deadline_s)
     if current["reason"] in (NEW_AVAILABLE, DEADLINE_EXCEEDED):
         return None
-    left_s = _seconds(current.get("lastUpdateTime")) + deadline_s - now_s
+    left_s = _parse_timestamp_s(current.get("lastUpdateTime")) + deadline_s - now_s
     if left_s > 0:
         return left_s + 1
-    _set(conditions, "Progressing", "False", DEADLINE_EXCEEDED, f"{subject} has timed out progressing.", now_s)
+    _set_condition(
+        conditions, "Progressing", "False", DEADLINE_EXCEEDED, f"{subject} has timed out progressing.", now_s
+    )
     return None
 
 
-def _set_failure(
+def _set_failure_condition(
     conditions: dict[str, Condition], new: ReplicaSet | None, old: Sequence[ReplicaSet], now_s: float
 ) -> None:
     """Copies the condition ReplicaFailure from the ReplicaSets, first of all from the new one."""
     for replicaset in [*([new] if new else []), *old]:
         for failure in (replicaset.status and replicaset.status.conditions) or ():
             if failure.type == "ReplicaFailure" and failure.status == "True":
-                _set(conditions, "ReplicaFailure", "True", failure.reason or "", failure.message or "", now_s)
+                _set_condition(conditions, "ReplicaFailure", "True", failure.reason or "", failure.message or "", now_s)
                 return
     conditions.pop("ReplicaFailure", None)
 
@@ -167,7 +175,9 @@ def _has_progressed(before: DeploymentStatus, counts: dict[str, Any]) -> bool:
     )
 
 
-def _set(conditions: dict[str, Condition], type_: str, status: str, reason: str, message: str, now_s: float) -> None:
+def _set_condition(
+    conditions: dict[str, Condition], type_: str, status: str, reason: str, message: str, now_s: float
+) -> None:
     """Sets a condition. Its times change only with its status or reason, as in upstream's SetDeploymentCondition."""
     before = conditions.get(type_)
     if before and (before.get("status"), before.get("reason")) == (status, reason) and before.get("lastUpdateTime"):
@@ -184,5 +194,5 @@ def _set(conditions: dict[str, Condition], type_: str, status: str, reason: str,
     }
 
 
-def _seconds(text: str | None) -> float:
+def _parse_timestamp_s(text: str | None) -> float:
     return datetime.fromisoformat(text).timestamp() if text else 0.0

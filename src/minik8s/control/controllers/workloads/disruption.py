@@ -1,6 +1,6 @@
 """The disruption controller: computes how many pods each PodDisruptionBudget allows to evict now.
 
-As upstream. `measure` computes the numbers. For each eviction, the apiserver (pods/eviction) decreases
+As upstream. `compute_budget_counts` computes the numbers. For each eviction, the apiserver (pods/eviction) decreases
 `disruptionsAllowed` and adds the pod to `disruptedPods`, so that a pod about to be deleted does not count as healthy.
 Every write of this controller requires the resourceVersion that it was computed from, so no disruption is allowed
 twice.
@@ -21,12 +21,12 @@ from minik8s.api.syntax.selectors import from_label_selector
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.pacing import Pacing
-from minik8s.control.controllers.shared.selection import LabelIndex, SelectorIndex
+from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing
+from minik8s.control.controllers.shared.selector_indexes import LabelIndex, SelectorIndex
 from minik8s.control.controllers.workloads import expected_pod_counts
-from minik8s.control.controllers.workloads.expected_pod_counts import ExpectedPodCounts, NoScale, Size
+from minik8s.control.controllers.workloads.expected_pod_counts import ExpectedPodCounts, Size, WorkloadScaleUnknown
 from minik8s.kit.time.clock import timestamp
 
 # As upstream: how long an evicted pod is expected to be deleted. After that it counts as healthy again.
@@ -43,7 +43,7 @@ Scale = Callable[[OwnerReference, str], Size | None]
 """A function that returns the size of the workload that a reference in a namespace names; None if unknown."""
 
 
-class BudgetCounts(msgspec.Struct, frozen=True):
+class DisruptionBudgetCounts(msgspec.Struct, frozen=True):
     """The pod counts of a PodDisruptionBudget, as written to its status."""
 
     expected: int
@@ -53,7 +53,7 @@ class BudgetCounts(msgspec.Struct, frozen=True):
     again_s: float | None  # seconds until an eviction without a deletion expires
 
     @property
-    def allowed(self) -> int:
+    def disruptions_allowed(self) -> int:
         """Returns how many pods may be evicted.
 
         0 if no pods are expected: the first pods of a workload may not be counted yet.
@@ -61,23 +61,29 @@ class BudgetCounts(msgspec.Struct, frozen=True):
         return max(self.healthy - self.desired, 0) if self.expected > 0 else 0
 
 
-def measure(budget: PodDisruptionBudget, pods: Sequence[Pod], scale: Scale, *, now_s: float) -> BudgetCounts:
-    """Computes the counts of a budget. `pods` are the pods it selects. Raises NoScale."""
+def compute_budget_counts(
+    budget: PodDisruptionBudget, pods: Sequence[Pod], scale: Scale, *, now_s: float
+) -> DisruptionBudgetCounts:
+    """Computes the counts of a budget. `pods` are the pods it selects. Raises WorkloadScaleUnknown."""
     spec, status = budget.spec, budget.status
     expected, desired = len(pods), 0
     if spec and spec.maxUnavailable is not None:
-        expected = _expected(pods, scale)
-        desired = max(expected - _share(spec.maxUnavailable, expected), 0)
+        expected = _expected_pod_count(pods, scale)
+        desired = max(expected - _resolve_int_or_percent(spec.maxUnavailable, expected), 0)
     elif spec and spec.minAvailable is not None:
         if isinstance(spec.minAvailable, str):
-            expected = _expected(pods, scale)
-        desired = _share(spec.minAvailable, expected)
+            expected = _expected_pod_count(pods, scale)
+        desired = _resolve_int_or_percent(spec.minAvailable, expected)
     there = {pod.metadata.name: pod for pod in pods if not pod_rules.is_terminating(pod)}
     disrupted_pods = (status.disruptedPods if status else None) or {}
-    left_s = {name: _seconds(at) + DELETION_TIMEOUT_S - now_s for name, at in disrupted_pods.items() if name in there}
+    left_s = {
+        name: _epoch_seconds(at) + DELETION_TIMEOUT_S - now_s for name, at in disrupted_pods.items() if name in there
+    }
     disrupted = {name: disrupted_pods[name] for name, left in left_s.items() if left >= 0}
     healthy = sum(pod_rules.is_ready(pod) for name, pod in there.items() if name not in disrupted)
-    return BudgetCounts(expected, desired, healthy, disrupted, min((left_s[name] for name in disrupted), default=None))
+    return DisruptionBudgetCounts(
+        expected, desired, healthy, disrupted, min((left_s[name] for name in disrupted), default=None)
+    )
 
 
 class DisruptionController:
@@ -88,16 +94,16 @@ class DisruptionController:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._budgets = context.informer(PODDISRUPTIONBUDGETS)
-        self._budgets.add_index("namespace", _namespaces)
+        self._budgets.add_index("namespace", _namespace_index_keys)
         self._selectors = SelectorIndex(self._budgets)
         self._pods = LabelIndex(context.informer(COMPACT_PODS))
-        self._pacing = Pacing(context.clock, pause_per_object_s=50e-6)
+        self._pacing = ReconcilePacing(context.clock, pause_per_object_s=50e-6)
         self._sizes = ExpectedPodCounts(context)
 
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(PODDISRUPTIONBUDGETS, lambda budget: [key_of(budget)]),
-            Watch(COMPACT_PODS, self._selectors.keys),
+            Watch(COMPACT_PODS, self._selectors.selecting_keys),
             *(Watch(kind, self._keys_in_namespace, _can_change_size) for kind in expected_pod_counts.KINDS),
         )
 
@@ -106,21 +112,21 @@ class DisruptionController:
         if budget is None or budget.metadata is None:
             self._pacing.forget(key)
             return None
-        if left_s := self._pacing.left_s(key):
+        if left_s := self._pacing.pause_left_s(key):
             return left_s
         now_s = self._context.clock.now_s()
         selector = budget.spec.selector if budget.spec else None
-        pods = self._pods.matching(budget.metadata.namespace or "", from_label_selector(selector))
+        pods = self._pods.matching_objects(budget.metadata.namespace or "", from_label_selector(selector))
         before: dict[str, Any] = msgspec.to_builtins(budget.status) if budget.status else {}
         try:
-            sizes = await self._sizes.of(pods) if _counts_sets(budget) else {}
-            counts = measure(budget, pods, lambda owner, _: sizes.get(owner.uid), now_s=now_s)
-        except (NoScale, StatusError) as error:
+            sizes = await self._sizes.workload_sizes(pods) if _needs_workload_scale(budget) else {}
+            counts = compute_budget_counts(budget, pods, lambda owner, _: sizes.get(owner.uid), now_s=now_s)
+        except (WorkloadScaleUnknown, StatusError) as error:
             # Fail safe: allow no evictions. As upstream, observedGeneration stays unchanged.
             after = before | {"disruptionsAllowed": 0}
             verdict = ("False", "SyncFailed", str(error))
             message = f"Failed to calculate the number of expected pods: {error}"
-            self._emit(budget, WARNING, "CalculateExpectedPodCountFailed", message)
+            self._emit_event(budget, WARNING, "CalculateExpectedPodCountFailed", message)
             again_s: float | None = _RETRY_S
         else:
             self._report_of_pods(budget, pods)
@@ -129,20 +135,22 @@ class DisruptionController:
                 "currentHealthy": counts.healthy,
                 "desiredHealthy": counts.desired,
                 "expectedPods": counts.expected,
-                "disruptionsAllowed": counts.allowed,
+                "disruptionsAllowed": counts.disruptions_allowed,
                 "observedGeneration": budget.metadata.generation or 0,
             }
             if counts.disrupted:
                 after["disruptedPods"] = counts.disrupted
-            verdict = ("True", "SufficientPods", "") if counts.allowed else ("False", "InsufficientPods", "")
+            verdict = (
+                ("True", "SufficientPods", "") if counts.disruptions_allowed else ("False", "InsufficientPods", "")
+            )
         generation = after.get("observedGeneration") or 0
-        after["conditions"] = self._conditions(before.get("conditions") or [], verdict, generation)
+        after["conditions"] = self._updated_conditions(before.get("conditions") or [], verdict, generation)
         if after != {field: value for field, value in before.items() if value is not None}:
-            await self._write(key, budget, before, after, writes)
-        self._pacing.pause(key, len(pods))
+            await self._write_status(key, budget, before, after, writes)
+        self._pacing.start_pause(key, len(pods))
         return again_s
 
-    async def _write(
+    async def _write_status(
         self, key: str, budget: PodDisruptionBudget, before: dict[str, Any], after: dict[str, Any], writes: Writes
     ) -> None:
         assert budget.metadata is not None
@@ -153,7 +161,7 @@ class DisruptionController:
         patch = {"metadata": meta, "status": status}
         await writes.patch(PODDISRUPTIONBUDGETS, name, patch, namespace=namespace, subresource="status")
 
-    def _conditions(
+    def _updated_conditions(
         self, before: list[dict[str, Any]], verdict: tuple[str, str, str], generation: int
     ) -> list[dict[str, Any]]:
         type_, (status, reason, message) = "DisruptionAllowed", verdict
@@ -175,12 +183,14 @@ class DisruptionController:
     def _report_of_pods(self, budget: PodDisruptionBudget, pods: Sequence[Pod]) -> None:
         """Emits an event if a budget selects no pods, or needs the size of a workload for pods without a controller."""
         if not pods:
-            self._emit(budget, NORMAL, "NoPods", "No matching pods found")
-        elif _counts_sets(budget) and any(controller_of(pod) is None for pod in pods):
+            self._emit_event(budget, NORMAL, "NoPods", "No matching pods found")
+        elif _needs_workload_scale(budget) and any(controller_of(pod) is None for pod in pods):
             assert budget.spec is not None
-            self._emit(budget, WARNING, "UnmanagedPods", _UNMANAGED.format(_shown(budget.spec.selector)))
+            self._emit_event(
+                budget, WARNING, "UnmanagedPods", _UNMANAGED.format(_format_selector(budget.spec.selector))
+            )
 
-    def _emit(self, budget: PodDisruptionBudget, type_: str, reason: str, message: str) -> None:
+    def _emit_event(self, budget: PodDisruptionBudget, type_: str, reason: str, message: str) -> None:
         self._context.events.event(budget, type_, reason, message, component=_COMPONENT)
 
 
@@ -189,13 +199,13 @@ def _can_change_size(type_: str, old: Any, new: Any) -> bool:
     return type_ != "MODIFIED" or old.spec != new.spec or old.metadata.ownerReferences != new.metadata.ownerReferences
 
 
-def _counts_sets(budget: PodDisruptionBudget) -> bool:
+def _needs_workload_scale(budget: PodDisruptionBudget) -> bool:
     """Whether the budget depends on the size of the pods' workloads: maxUnavailable, or a percentage."""
     spec = budget.spec
     return spec is not None and (spec.maxUnavailable is not None or isinstance(spec.minAvailable, str))
 
 
-def _shown(selector: Any) -> str:
+def _format_selector(selector: Any) -> str:
     """Returns a LabelSelector in the form of upstream's messages."""
     labels = "".join(f"{key}: {value}," for key, value in sorted(((selector and selector.matchLabels) or {}).items()))
     expressions = "".join(
@@ -206,7 +216,7 @@ def _shown(selector: Any) -> str:
     return f"&LabelSelector{{{parts}}}"
 
 
-def _expected(pods: Iterable[Pod], scale: Scale) -> int:
+def _expected_pod_count(pods: Iterable[Pod], scale: Scale) -> int:
     """Returns the total size of the workloads that the pods belong to. Pods without a controller do not count."""
     sizes: dict[str, int] = {}
     for pod in pods:
@@ -216,18 +226,18 @@ def _expected(pods: Iterable[Pod], scale: Scale) -> int:
             continue
         size = scale(owner, pod.metadata.namespace or "")
         if size is None:
-            raise NoScale(f'found no controllers for pod "{pod.metadata.name}"')
+            raise WorkloadScaleUnknown(f'found no controllers for pod "{pod.metadata.name}"')
         sizes[size[0]] = size[1]
     return sum(sizes.values())
 
 
-def _share(amount: int | str, whole: int) -> int:
+def _resolve_int_or_percent(amount: int | str, whole: int) -> int:
     return math.ceil(int(amount.removesuffix("%")) * whole / 100) if isinstance(amount, str) else amount
 
 
-def _seconds(at: Any) -> float:
+def _epoch_seconds(at: Any) -> float:
     return (at if isinstance(at, datetime) else datetime.fromisoformat(at)).timestamp()
 
 
-def _namespaces(obj: Any) -> Iterable[str]:
+def _namespace_index_keys(obj: Any) -> Iterable[str]:
     return [obj.metadata.namespace or ""]

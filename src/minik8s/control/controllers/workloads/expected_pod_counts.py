@@ -11,7 +11,7 @@ from minik8s.api.apps_v1 import DEPLOYMENTS, REPLICASETS, STATEFULSETS
 from minik8s.api.core_v1 import REPLICATIONCONTROLLERS, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import OwnerReference, controller_of
-from minik8s.control.controllers.autoscaling.scale_targets import ScaleTargets
+from minik8s.control.controllers.autoscaling.scale_targets import ScaleClient
 from minik8s.control.controllers.shared.context import Context
 
 KINDS = (REPLICASETS, STATEFULSETS, REPLICATIONCONTROLLERS, DEPLOYMENTS)
@@ -21,7 +21,7 @@ Size = tuple[str, int]
 """The UID of a workload, and its number of replicas."""
 
 
-class NoScale(Exception):
+class WorkloadScaleUnknown(Exception):
     """The size of a pod's workload is unknown. The message is upstream's."""
 
 
@@ -30,10 +30,13 @@ class ExpectedPodCounts:
 
     def __init__(self, context: Context) -> None:
         self._informers = {(kind.group, kind.name): context.informer(kind) for kind in KINDS}
-        self._targets = ScaleTargets(context)
+        self._targets = ScaleClient(context)
 
-    async def of(self, pods: Iterable[Pod]) -> dict[str, Size | None]:
-        """Returns the workload and its size by controller UID; None if it is gone. Raises NoScale and StatusError."""
+    async def workload_sizes(self, pods: Iterable[Pod]) -> dict[str, Size | None]:
+        """Returns the workload and its size by controller UID; None if it is gone.
+
+        Raises WorkloadScaleUnknown and StatusError.
+        """
         sizes: dict[str, Size | None] = {}
         for pod in pods:
             assert pod.metadata is not None
@@ -43,33 +46,37 @@ class ExpectedPodCounts:
         return sizes
 
     def _cached_size(self, owner: OwnerReference, namespace: str) -> Size | None:
-        owner_object = self._find(owner, namespace)
+        owner_object = self._find_workload(owner, namespace)
         if owner_object is None:
             return None
         above = controller_of(owner_object) if owner.kind == REPLICASETS.name else None
         if above is not None and above.kind == DEPLOYMENTS.name:
-            owner_object = self._find(above, namespace)
+            owner_object = self._find_workload(above, namespace)
         return (
             (owner_object.metadata.uid, 1 if owner_object.spec.replicas is None else owner_object.spec.replicas)
             if owner_object
             else None
         )
 
-    def _find(self, owner: OwnerReference, namespace: str) -> Any:
+    def _find_workload(self, owner: OwnerReference, namespace: str) -> Any:
         informer = self._informers.get((owner.apiVersion.rpartition("/")[0], owner.kind))
         workload = informer.get(f"{namespace}/{owner.name}") if informer else None
         return workload if workload is not None and workload.metadata.uid == owner.uid else None
 
     async def _read_size(self, owner: OwnerReference, namespace: str) -> Size | None:
         try:
-            scale = await self._targets.read(owner, namespace)
+            scale = await self._targets.read_scale(owner, namespace)
         except StatusError as error:
             if error.reason != "NotFound":
                 raise
-            if not self._targets.is_known(owner):
-                raise NoScale(f'no matches for kind "{owner.kind}" in version "{owner.apiVersion}"') from None
+            if not self._targets.is_known_kind(owner):
+                raise WorkloadScaleUnknown(
+                    f'no matches for kind "{owner.kind}" in version "{owner.apiVersion}"'
+                ) from None
             if not self._targets.has_scale(owner):
-                raise NoScale(f"{self._targets.resource_of(owner)} does not implement the scale subresource") from None
+                raise WorkloadScaleUnknown(
+                    f"{self._targets.resource_of(owner)} does not implement the scale subresource"
+                ) from None
             return None
         replicas = scale.get("spec", {}).get("replicas", 0)
         return (owner.uid, replicas) if scale["metadata"].get("uid") == owner.uid else None

@@ -17,17 +17,17 @@ from minik8s.api.core_v1 import Pod
 from minik8s.api.meta_v1 import controller_of, key_of
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
-from minik8s.control.controllers.shared import pods as pod_rules
-from minik8s.control.controllers.shared.concurrent_writes import write_each
+from minik8s.control.controllers.shared import pod_states as pod_rules
+from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.controller_refs import claim, controller_key
-from minik8s.control.controllers.shared.pacing import Pacing, computed
+from minik8s.control.controllers.shared.controller_refs import claim_objects, controller_key
 from minik8s.control.controllers.shared.pod_control import BURST, PodControl
-from minik8s.control.controllers.shared.selection import OwnerIndex
+from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing, compute_in_thread_if_large
+from minik8s.control.controllers.shared.selector_indexes import OwnerIndex
 from minik8s.control.controllers.workloads import job_completion, job_pods
 from minik8s.control.controllers.workloads.job_completion import FINAL
-from minik8s.control.controllers.workloads.job_pod_counts import JobPodCounts, tally
-from minik8s.control.controllers.workloads.job_status import Event, status_of
+from minik8s.control.controllers.workloads.job_pod_counts import JobPodCounts, count_job_pods
+from minik8s.control.controllers.workloads.job_status import Event, calculate_status
 
 # As upstream: the delay before a failed pod is replaced. It doubles with each further failure.
 _RETRY_FIRST_S = 10
@@ -36,7 +36,7 @@ _OURS = "kubernetes.io/job-controller"
 
 
 @dataclass(slots=True)
-class Plan:
+class JobPlan:
     """The pods to create, delete, adopt and release for one Job, its new status, and events."""
 
     adopt: Sequence[Pod] = ()
@@ -51,26 +51,26 @@ class Plan:
     again_s: float | None = None
 
 
-def plan(job: Job, pods: Iterable[Pod], *, pending_deletions: Collection[str] = (), now_s: float) -> Plan:
+def plan_job(job: Job, pods: Iterable[Pod], *, pending_deletions: Collection[str] = (), now_s: float) -> JobPlan:
     """Returns what to do now.
 
     `pods` are the pods of the namespace that may belong to the Job. `pending_deletions` is explained in `pod_control`.
     """
     assert job.spec is not None and job.metadata is not None
-    claimed = claim(job, pods)
+    claimed = claim_objects(job, pods)
     if claimed.adopt:
-        return Plan(claimed.adopt, claimed.release)  # adopted pods count from the next reconcile on
-    condition = job_completion.condition_of(job, *FINAL)
-    counts = tally(job, claimed.owned, end=condition.type if condition else "")
-    end = job_completion.ending(job, claimed.owned, counts, now_s=now_s)
-    decided = Plan(release=claimed.release, counted=counts.counted)
+        return JobPlan(claimed.adopt, claimed.release)  # adopted pods count from the next reconcile on
+    condition = job_completion.find_true_condition(job, *FINAL)
+    counts = count_job_pods(job, claimed.owned, end=condition.type if condition else "")
+    end = job_completion.decide_completion(job, claimed.owned, counts, now_s=now_s)
+    decided = JobPlan(release=claimed.release, counted=counts.counted)
     if end is not None:
         decided.stop = counts.active
     else:
-        _resize(decided, job, claimed.owned, counts, pending_deletions=pending_deletions, now_s=now_s)
+        _plan_pod_changes(decided, job, claimed.owned, counts, pending_deletions=pending_deletions, now_s=now_s)
         waits = [decided.again_s, job_completion.deadline_in_s(job, now_s)]
         decided.again_s = min((wait for wait in waits if wait is not None), default=None)
-    decided.status, decided.events = status_of(job, counts, end, now_s=now_s)
+    decided.status, decided.events = calculate_status(job, counts, end, now_s=now_s)
     return decided
 
 
@@ -84,7 +84,7 @@ class JobController:
         self._jobs = context.informer(JOBS)
         self._pods = context.informer(COMPACT_PODS)
         self._owners = OwnerIndex(self._jobs, self._pods)
-        self._pacing = Pacing(context.clock, pause_per_object_s=50e-6)
+        self._pacing = ReconcilePacing(context.clock, pause_per_object_s=50e-6)
         self._pods.add_index("job", _job_keys)
         self._control = PodControl(context, JOBS, component="job-controller")
 
@@ -95,45 +95,49 @@ class JobController:
         job = self._jobs.get(key)
         if job is not None and job.spec is not None and job.spec.managedBy not in (None, _OURS):
             return None
-        if left_s := self._pacing.left_s(key):
+        if left_s := self._pacing.pause_left_s(key):
             return left_s
         await self._let_orphans_go(key, job, writes)
-        if job is None or _is_over(job):
-            self._control.forget(key)
-            self._pacing.pause(key, len(self._pods.store.indexed("job", key)))
+        if job is None or _is_finished_or_deleted(job):
+            self._control.forget_owner(key)
+            self._pacing.start_pause(key, len(self._pods.store.indexed("job", key)))
             return None
-        candidates = self._owners.candidates(job)
+        candidates = self._owners.controlled_or_adoptable(job)
         pending_deletions = self._control.pending_deletions(key, candidates)
-        decide = partial(plan, job, candidates, pending_deletions=pending_deletions, now_s=self._context.clock.now_s())
-        decided = await computed(len(candidates), decide)
-        await self._control.claim(job, decided.adopt, decided.release, writes, finalizer=job_pods.FINALIZER)
+        decide = partial(
+            plan_job, job, candidates, pending_deletions=pending_deletions, now_s=self._context.clock.now_s()
+        )
+        decided = await compute_in_thread_if_large(len(candidates), decide)
+        await self._control.adopt_and_release(job, decided.adopt, decided.release, writes, finalizer=job_pods.FINALIZER)
 
         def make(place: str, suffix: str) -> dict[str, Any]:
             replaced = decided.replaced.get(int(place)) if place else None
-            return job_pods.document(job, place, suffix, replaced=replaced)
+            return job_pods.job_pod_document(job, place, suffix, replaced=replaced)
 
-        failure = await self._control.create(job, decided.create, make, writes)
-        failure = await self._control.delete(job, decided.delete, writes, finalizer=job_pods.FINALIZER) or failure
-        failure = await self._control.delete(job, decided.stop, writes) or failure
+        failure = await self._control.create_pods(job, decided.create, make, writes)
+        failure = await self._control.delete_pods(job, decided.delete, writes, finalizer=job_pods.FINALIZER) or failure
+        failure = await self._control.delete_pods(job, decided.stop, writes) or failure
         await self._write_status(job, decided, writes)
-        await write_each(decided.counted, lambda pod: self._control.drop_finalizer(pod, job_pods.FINALIZER, writes))
+        await write_concurrently(
+            decided.counted, lambda pod: self._control.drop_finalizer(pod, job_pods.FINALIZER, writes)
+        )
         if failure:
             raise failure[1]
-        self._pacing.pause(key, len(candidates))
+        self._pacing.start_pause(key, len(candidates))
         return decided.again_s
 
-    async def _write_status(self, job: Job, decided: Plan, writes: Writes) -> None:
+    async def _write_status(self, job: Job, decided: JobPlan, writes: Writes) -> None:
         assert job.metadata is not None
         meta = job.metadata
         if decided.status is not None:
             patch = {"metadata": {"uid": meta.uid, "resourceVersion": meta.resourceVersion}, "status": decided.status}
             await writes.patch(JOBS, meta.name or "", patch, namespace=meta.namespace or "", subresource="status")
         for type_, reason, message in decided.events:
-            self._control.tell(job, type_, reason, message)
+            self._control.emit_event(job, type_, reason, message)
 
     async def _let_orphans_go(self, key: str, job: Job | None, writes: Writes) -> None:
         """Removes the finalizer from pods whose Job is gone or has finished, and deletes pods created too late."""
-        is_running = job is not None and not _is_over(job)
+        is_running = job is not None and not _is_finished_or_deleted(job)
 
         def is_ours(pod: Pod) -> bool:
             owner = controller_of(pod)
@@ -142,24 +146,24 @@ class JobController:
         async def drop_finalizer(pod: Pod) -> None:
             await self._control.drop_finalizer(pod, job_pods.FINALIZER, writes)
             if is_ours(pod) and job_completion.is_finished(job) and pod_rules.is_active(pod):
-                await self._control.delete(job, [pod], writes)
+                await self._control.delete_pods(job, [pod], writes)
 
         pods = self._pods.by_index("job", key)
-        await write_each(
+        await write_concurrently(
             [pod for pod in pods if not is_running or (controller_of(pod) and not is_ours(pod))], drop_finalizer
         )
 
     def _keys_of_pod(self, pod: Pod) -> Iterable[str]:
-        return _job_keys(pod) if controller_of(pod) else [*_job_keys(pod), *self._owners.keys(pod)]
+        return _job_keys(pod) if controller_of(pod) else [*_job_keys(pod), *self._owners.owner_keys(pod)]
 
 
-def _is_over(job: Job) -> bool:
+def _is_finished_or_deleted(job: Job) -> bool:
     assert job.metadata is not None
     return job.metadata.deletionTimestamp is not None or job_completion.is_finished(job)
 
 
-def _resize(
-    actions: Plan,
+def _plan_pod_changes(
+    actions: JobPlan,
     job: Job,
     pods: Sequence[Pod],
     counts: JobPodCounts,
@@ -173,15 +177,15 @@ def _resize(
     if job.spec.suspend:
         desired = 0
     elif job.spec.completions is None:
-        desired = len(counts.active) if counts.all_succeeded else parallelism
+        desired = len(counts.active) if counts.total_succeeded else parallelism
     else:
-        desired = min(job.spec.completions - counts.all_succeeded, parallelism)
+        desired = min(job.spec.completions - counts.total_succeeded, parallelism)
     surplus = len(counts.active) - max(desired, 0)
-    repeated = _repeated(job, counts.active) if job_pods.is_indexed(job) else []
+    repeated = _duplicate_index_pods(job, counts.active) if job_pods.is_indexed(job) else []
     if repeated or surplus > 0:
         uids = {pod.metadata.uid for pod in repeated}
         other_pods = [pod for pod in counts.active if pod.metadata.uid not in uids]
-        ranked = pod_rules.latest(other_pods)
+        ranked = pod_rules.in_job_deletion_order(other_pods)
         ranked.sort(
             key=lambda pod: pod.metadata.uid not in pending_deletions
         )  # a stable sort: otherwise keeps the ranking
@@ -193,27 +197,33 @@ def _resize(
     if job.spec.backoffLimitPerIndex is None:
         actions.again_s = _retry_in_s(job, pods, now_s) or None
         if not actions.again_s:
-            actions.create = list(map(str, _free(job, counts, missing))) if job_pods.is_indexed(job) else [""] * missing
+            actions.create = (
+                list(map(str, _first_pending_indexes(job, counts, missing)))
+                if job_pods.is_indexed(job)
+                else [""] * missing
+            )
         return
     actions.replaced = counts.replaced
-    waits = {index: _index_in_s(counts.replaced.get(index), now_s) for index in _free(job, counts, missing)}
+    waits = {
+        index: _index_in_s(counts.replaced.get(index), now_s) for index in _first_pending_indexes(job, counts, missing)
+    }
     actions.create = [str(index) for index, wait_s in waits.items() if not wait_s]
     actions.again_s = min((wait_s for wait_s in waits.values() if wait_s), default=None)
 
 
-def _free(job: Job, counts: JobPodCounts, count: int) -> list[int]:
+def _first_pending_indexes(job: Job, counts: JobPodCounts, count: int) -> list[int]:
     """Returns the first `count` indexes that have not ended and have no pod."""
     assert job.spec is not None
     busy = [*counts.active, *(counts.terminating if job_pods.replaces_only_failed(job) else ())]
-    taken = counts.indexes | counts.failed_indexes | {job_pods.index_of(job, pod) for pod in busy}
+    taken = counts.indexes | counts.failed_indexes | {job_pods.completion_index_of(job, pod) for pod in busy}
     return list(islice((index for index in range(job.spec.completions or 0) if index not in taken), count))
 
 
-def _repeated(job: Job, active: Sequence[Pod]) -> list[Pod]:
+def _duplicate_index_pods(job: Job, active: Sequence[Pod]) -> list[Pod]:
     """Returns pods whose index another pod has, or that have no valid index."""
     surplus, seen = [], set[int]()
     for pod in sorted(active, key=lambda pod: not pod_rules.is_ready(pod)):
-        index = job_pods.index_of(job, pod)
+        index = job_pods.completion_index_of(job, pod)
         if index is None or index in seen:
             surplus.append(pod)
         else:
@@ -226,8 +236,8 @@ def _retry_in_s(job: Job, pods: Sequence[Pod], now_s: float) -> float:
 
     The delay depends on the failures since the last success.
     """
-    failed = sorted(job_pods.finished_s(pod) for pod in pods if job_pods.has_failed(job, pod))
-    succeeded = [job_pods.finished_s(pod) for pod in pods if pod_rules.phase(pod) == "Succeeded"]
+    failed = sorted(job_pods.finish_time_s(pod) for pod in pods if job_pods.has_failed(job, pod))
+    succeeded = [job_pods.finish_time_s(pod) for pod in pods if pod_rules.phase(pod) == "Succeeded"]
     recent = [at_s for at_s in failed if at_s > max(succeeded, default=0)]
     return _backoff_s(len(recent), recent[-1], now_s) if recent else 0
 
@@ -235,7 +245,7 @@ def _retry_in_s(job: Job, pods: Sequence[Pod], now_s: float) -> float:
 def _index_in_s(replaced: Pod | None, now_s: float) -> float:
     if replaced is None:
         return 0
-    return _backoff_s(job_pods.failures_before(replaced) + 1, job_pods.finished_s(replaced), now_s)
+    return _backoff_s(job_pods.index_failure_count(replaced) + 1, job_pods.finish_time_s(replaced), now_s)
 
 
 def _backoff_s(failures: int, last_s: float, now_s: float) -> float:
@@ -247,6 +257,6 @@ def _job_keys(pod: Pod) -> list[str]:
     """Returns the Job that owns a pod, or that owned it and has left its finalizer."""
     key = controller_key(pod, JOBS)
     name = (pod.metadata.labels or {}).get(job_pods.JOB_NAME)
-    if key is None and name and controller_of(pod) is None and job_pods.is_tracked(pod):
+    if key is None and name and controller_of(pod) is None and job_pods.has_tracking_finalizer(pod):
         key = f"{pod.metadata.namespace}/{name}"
     return [key] if key else []

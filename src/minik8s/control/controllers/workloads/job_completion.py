@@ -1,4 +1,4 @@
-"""Decides when a Job is complete or has failed, and why. Pure; called by `job.plan`.
+"""Decides when a Job is complete or has failed, and why. Pure; called by `job.plan_job`.
 
 As upstream, a Job ends in two steps. First, the condition SuccessCriteriaMet or FailureTarget announces the result
 while the remaining pods are stopped and counted. Then Complete or Failed repeats it. The first result is final.
@@ -10,7 +10,7 @@ import msgspec
 
 from minik8s.api.batch_v1 import Job, JobCondition, SuccessPolicyRule
 from minik8s.api.core_v1 import Pod
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.workloads import completion_indexes, job_pods
 from minik8s.control.controllers.workloads.job_pod_counts import JobPodCounts
 
@@ -27,7 +27,7 @@ class JobCompletion(msgspec.Struct, frozen=True):
     message: str
 
 
-def condition_of(job: Job, *types: str) -> JobCondition | None:
+def find_true_condition(job: Job, *types: str) -> JobCondition | None:
     """Returns the first condition of one of the types that is True."""
     conditions = (job.status and job.status.conditions) or ()
     return next((condition for condition in conditions if condition.type in types and condition.status == "True"), None)
@@ -35,15 +35,15 @@ def condition_of(job: Job, *types: str) -> JobCondition | None:
 
 def is_finished(job: Job) -> bool:
     """Whether the Job is complete or has failed."""
-    return condition_of(job, "Complete", "Failed") is not None
+    return find_true_condition(job, "Complete", "Failed") is not None
 
 
-def ending(job: Job, pods: Sequence[Pod], tally: JobPodCounts, *, now_s: float) -> JobCompletion | None:
+def decide_completion(job: Job, pods: Sequence[Pod], tally: JobPodCounts, *, now_s: float) -> JobCompletion | None:
     """Returns the result of the Job if it has to end; otherwise None. Checks the reasons in upstream's order."""
-    condition = condition_of(job, MET, TARGET)
+    condition = find_true_condition(job, MET, TARGET)
     if condition is not None:
         return JobCompletion(condition.type, condition.reason or "", condition.message or "")
-    return _failure(job, pods, tally, now_s=now_s) or _success(job, tally)
+    return _check_failure(job, pods, tally, now_s=now_s) or _check_success(job, tally)
 
 
 def deadline_in_s(job: Job, now_s: float) -> float | None:
@@ -55,14 +55,14 @@ def deadline_in_s(job: Job, now_s: float) -> float | None:
     return job.spec.activeDeadlineSeconds - (now_s - started.timestamp() if started else 0)
 
 
-def _failure(job: Job, pods: Sequence[Pod], tally: JobPodCounts, *, now_s: float) -> JobCompletion | None:
+def _check_failure(job: Job, pods: Sequence[Pod], tally: JobPodCounts, *, now_s: float) -> JobCompletion | None:
     assert job.spec is not None
     failed = [pod for pod in pods if job_pods.has_failed(job, pod)] if job.spec.podFailurePolicy else []
     for verdict in (job_pods.failure_action(job, pod) for pod in failed):
         if verdict.action == "FailJob":
             return JobCompletion(TARGET, "PodFailurePolicy", verdict.message)
     limit = 6 if job.spec.backoffLimit is None else job.spec.backoffLimit
-    if tally.all_failed > limit or _restarts(job, pods) >= max(limit, 1):
+    if tally.total_failed > limit or _container_restart_count(job, pods) >= max(limit, 1):
         return JobCompletion(TARGET, "BackoffLimitExceeded", "Job has reached the specified backoff limit")
     left_s = deadline_in_s(job, now_s)
     if left_s is not None and left_s <= 0:
@@ -77,30 +77,30 @@ def _failure(job: Job, pods: Sequence[Pod], tally: JobPodCounts, *, now_s: float
     return None
 
 
-def _success(job: Job, tally: JobPodCounts) -> JobCompletion | None:
+def _check_success(job: Job, tally: JobPodCounts) -> JobCompletion | None:
     assert job.spec is not None
     for number, rule in enumerate(job.spec.successPolicy.rules if job.spec.successPolicy else ()):
-        if _is_met(rule, tally.indexes, job.spec.completions or 0):
+        if _is_success_rule_met(rule, tally.indexes, job.spec.completions or 0):
             return JobCompletion(MET, "SuccessPolicy", f"Matched rules at index {number}")
     # Without spec.completions, one success is enough, and running pods may finish.
     needed = 1 if job.spec.completions is None else job.spec.completions
-    if tally.all_succeeded >= needed and not tally.active:
+    if tally.total_succeeded >= needed and not tally.active:
         return JobCompletion(MET, "CompletionsReached", "Reached expected number of succeeded pods")
     return None
 
 
-def _is_met(rule: SuccessPolicyRule, succeeded: set[int], completions: int) -> bool:
+def _is_success_rule_met(rule: SuccessPolicyRule, succeeded: set[int], completions: int) -> bool:
     if not succeeded:
         return False
     if rule.succeededIndexes is None:
         return rule.succeededCount is not None and len(succeeded) >= rule.succeededCount
-    spans = list(completion_indexes.spans(rule.succeededIndexes, completions))
+    spans = list(completion_indexes.parse_ranges(rule.succeededIndexes, completions))
     total = sum(map(len, spans))
     matching = sum(any(index in span for span in spans) for index in succeeded)
     return bool(total) and matching >= min(total, rule.succeededCount or total)
 
 
-def _restarts(job: Job, pods: Sequence[Pod]) -> int:
+def _container_restart_count(job: Job, pods: Sequence[Pod]) -> int:
     """Returns the number of container restarts in running pods, which count as failures."""
     assert job.spec is not None
     if job.spec.template.spec is None or job.spec.template.spec.restartPolicy != "OnFailure":

@@ -1,6 +1,6 @@
 """Counts the pods of a Job by state, together with those that its status has counted before.
 
-Pure; called by `job.plan`.
+Pure; called by `job.plan_job`.
 
 A finished pod is counted in three steps, each of which can be repeated, so that no pod is lost or counted twice. First
 its UID is added to status.uncountedTerminatedPods. Then its finalizer is removed. Then the UID is removed, and
@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from minik8s.api.batch_v1 import Job
 from minik8s.api.core_v1 import Pod
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.workloads import completion_indexes, job_pods
 
 # As upstream: the maximum number of UIDs in the status.
@@ -37,31 +37,31 @@ class JobPodCounts:
     counted: list[Pod] = field(default_factory=list)  # pods whose finalizer can be removed once the status is written
 
     @property
-    def all_succeeded(self) -> int:
+    def total_succeeded(self) -> int:
         """The number of succeeded pods, including those that are not finally counted yet."""
         return self.succeeded + len(self.new_succeeded) + self.unnoted
 
     @property
-    def all_failed(self) -> int:
+    def total_failed(self) -> int:
         return self.failed + len(self.new_failed)
 
 
-def tally(job: Job, pods: Sequence[Pod], *, end: str) -> JobPodCounts:
+def count_job_pods(job: Job, pods: Sequence[Pod], *, end: str) -> JobPodCounts:
     """Counts the pods of a Job.
 
     `pods` are those that the Job owns. `end` is the type of the condition that announces its result, or "".
     """
-    counts = _counted(job, {pod.metadata.uid for pod in pods if job_pods.is_tracked(pod)})
+    counts = _counts_from_status(job, {pod.metadata.uid for pod in pods if job_pods.has_tracking_finalizer(pod)})
     counts.active = [pod for pod in pods if pod_rules.is_active(pod)]
     counts.terminating = [
         pod for pod in pods if pod_rules.is_terminating(pod) and pod_rules.phase(pod) not in ("Succeeded", "Failed")
     ]
-    tracked = [pod for pod in pods if job_pods.is_tracked(pod)]
+    tracked = [pod for pod in pods if job_pods.has_tracking_finalizer(pod)]
     if job_pods.is_indexed(job):
-        succeeded = (job_pods.index_of(job, pod) for pod in tracked if pod_rules.phase(pod) == "Succeeded")
+        succeeded = (job_pods.completion_index_of(job, pod) for pod in tracked if pod_rules.phase(pod) == "Succeeded")
         counts.indexes |= {index for index in succeeded if index is not None}
         counts.succeeded = len(counts.indexes)
-        _judge_indexes(job, tracked, counts)
+        _classify_failed_indexes(job, tracked, counts)
     kept = set() if end else {pod.metadata.uid for pod in counts.replaced.values()}
     for pod in tracked:
         if len(counts.new_succeeded) + len(counts.new_failed) >= _UNCOUNTED_MAX:
@@ -69,14 +69,14 @@ def tally(job: Job, pods: Sequence[Pod], *, end: str) -> JobPodCounts:
         has_ended = pod_rules.phase(pod) == "Succeeded" or job_pods.has_failed(job, pod)
         if (has_ended and pod.metadata.uid not in kept) or (end and pod_rules.is_terminating(pod)):
             counts.counted.append(pod)
-            _count(job, pod, counts, end=end)
+            _count_finished_pod(job, pod, counts, end=end)
     if not job_pods.is_indexed(job):
         noted = {*counts.new_succeeded, *counts.new_failed}
         counts.unnoted = sum(pod_rules.phase(pod) == "Succeeded" and pod.metadata.uid not in noted for pod in tracked)
     return counts
 
 
-def _counted(job: Job, tracked: set[str]) -> JobPodCounts:
+def _counts_from_status(job: Job, tracked: set[str]) -> JobPodCounts:
     """Returns the counts in the status. Pods that have lost their finalizer are now finally counted."""
     assert job.spec is not None
     status = job.status
@@ -94,7 +94,7 @@ def _counted(job: Job, tracked: set[str]) -> JobPodCounts:
     return counts
 
 
-def _count(job: Job, pod: Pod, counts: JobPodCounts, *, end: str) -> None:
+def _count_finished_pod(job: Job, pod: Pod, counts: JobPodCounts, *, end: str) -> None:
     """Adds the UID of a finished pod to the uncounted ones, if it counts as succeeded or failed."""
     assert pod.metadata is not None
     uid = pod.metadata.uid or ""
@@ -106,24 +106,24 @@ def _count(job: Job, pod: Pod, counts: JobPodCounts, *, end: str) -> None:
         return
     # Pods that are stopped because the Job has succeeded do not count as failed; those of a failed Job do.
     has_failed = pod_rules.phase(pod) == "Failed" if end == "SuccessCriteriaMet" else job_pods.has_failed(job, pod)
-    is_valid = not job_pods.is_indexed(job) or job_pods.index_of(job, pod) is not None
+    is_valid = not job_pods.is_indexed(job) or job_pods.completion_index_of(job, pod) is not None
     if is_valid and (has_failed or end == "FailureTarget") and job_pods.failure_action(job, pod).action != "Ignore":
         counts.new_failed.append(uid)
 
 
-def _judge_indexes(job: Job, tracked: Sequence[Pod], counts: JobPodCounts) -> None:
+def _classify_failed_indexes(job: Job, tracked: Sequence[Pod], counts: JobPodCounts) -> None:
     """With backoffLimitPerIndex: finds the indexes that have failed finally, and those that need another pod."""
     assert job.spec is not None
     limit = job.spec.backoffLimitPerIndex
     if limit is None:
         return
-    failed = [(index, pod) for pod in tracked if (index := job_pods.index_of(job, pod)) is not None]
+    failed = [(index, pod) for pod in tracked if (index := job_pods.completion_index_of(job, pod)) is not None]
     failed = [(index, pod) for index, pod in failed if job_pods.has_failed(job, pod)]
     for index, pod in failed:
         action = job_pods.failure_action(job, pod).action
-        if action == "FailIndex" or (action != "Ignore" and job_pods.failures_before(pod) >= limit):
+        if action == "FailIndex" or (action != "Ignore" and job_pods.index_failure_count(pod) >= limit):
             counts.failed_indexes.add(index)
-    settled = counts.indexes | counts.failed_indexes | {job_pods.index_of(job, pod) for pod in counts.active}
-    for index, pod in sorted(failed, key=lambda entry: job_pods.finished_s(entry[1])):
+    settled = counts.indexes | counts.failed_indexes | {job_pods.completion_index_of(job, pod) for pod in counts.active}
+    for index, pod in sorted(failed, key=lambda entry: job_pods.finish_time_s(entry[1])):
         if index not in settled:
             counts.replaced[index] = pod

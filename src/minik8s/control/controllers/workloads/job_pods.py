@@ -6,8 +6,8 @@ import msgspec
 
 from minik8s.api.batch_v1 import JOBS, Job, PodFailurePolicyOnExitCodesRequirement
 from minik8s.api.core_v1 import Pod
-from minik8s.control.controllers.shared import pods as pod_rules
-from minik8s.control.controllers.shared.pod_control import generated, pod_document
+from minik8s.control.controllers.shared import pod_states as pod_rules
+from minik8s.control.controllers.shared.pod_control import generate_name, pod_document
 
 # Keeps a pod until the Job's status has counted it.
 FINALIZER = "batch.kubernetes.io/job-tracking"
@@ -37,7 +37,7 @@ def replaces_only_failed(job: Job) -> bool:
     return job.spec.podReplacementPolicy == "Failed" or job.spec.podFailurePolicy is not None
 
 
-def is_tracked(pod: Pod) -> bool:
+def has_tracking_finalizer(pod: Pod) -> bool:
     """Whether the pod has the Job's finalizer, so that the status may not have counted it yet."""
     return pod.metadata is not None and FINALIZER in (pod.metadata.finalizers or ())
 
@@ -53,16 +53,16 @@ def has_failed(job: Job, pod: Pod) -> bool:
     return pod_rules.is_terminating(pod) and phase != "Succeeded"
 
 
-def index_of(job: Job, pod: Pod) -> int | None:
+def completion_index_of(job: Job, pod: Pod) -> int | None:
     """Returns the pod's completion index; None if it has none, or one that the Job does not have."""
     assert job.spec is not None
-    index = _number(pod, INDEX, default=-1)
+    index = _integer_annotation(pod, INDEX, default=-1)
     return index if 0 <= index < (job.spec.completions or 0) else None
 
 
-def failures_before(pod: Pod) -> int:
+def index_failure_count(pod: Pod) -> int:
     """Returns the number of counted failures of the pod's index before this pod."""
-    return _number(pod, FAILURES)
+    return _integer_annotation(pod, FAILURES)
 
 
 def failure_action(job: Job, pod: Pod) -> PodFailureAction:
@@ -73,23 +73,23 @@ def failure_action(job: Job, pod: Pod) -> PodFailureAction:
     for number, rule in enumerate(policy.rules if policy else ()):
         why = ""
         if rule.onExitCodes is not None:
-            if failed_container := _exit_code(pod, rule.onExitCodes):
+            if failed_container := _matching_exit_code(pod, rule.onExitCodes):
                 why = f"Container {failed_container[0]} for pod {name} failed with exit code {failed_container[1]}"
-        elif condition_type := _condition_type(pod, rule.onPodConditions):
+        elif condition_type := _matching_condition_type(pod, rule.onPodConditions):
             why = f"Pod {name} has condition {condition_type}"
         if why:
             return PodFailureAction(rule.action, f"{why} matching {rule.action} rule at index {number}")
     return PodFailureAction()
 
 
-def finished_s(pod: Pod) -> float:
+def finish_time_s(pod: Pod) -> float:
     """Returns when the pod finished, in seconds since the epoch, from its containers, conditions or deletion."""
     assert pod.metadata is not None
-    states = [status.state and status.state.terminated for status in _statuses(pod)]
+    states = [status.state and status.state.terminated for status in _container_statuses(pod)]
     times = [state.finishedAt for state in states if state and state.finishedAt]
     if times and len(times) == len(states):
         return max(times).timestamp()
-    ready = pod_rules.condition(pod, "Ready")
+    ready = pod_rules.find_condition(pod, "Ready")
     if ready is not None and ready.status == "False" and ready.lastTransitionTime:
         return ready.lastTransitionTime.timestamp()
     if pod.metadata.deletionTimestamp:
@@ -97,14 +97,14 @@ def finished_s(pod: Pod) -> float:
     return pod.metadata.creationTimestamp.timestamp() if pod.metadata.creationTimestamp else 0.0
 
 
-def document(job: Job, place: str, suffix: str, *, replaced: Pod | None = None) -> dict[str, Any]:
+def job_pod_document(job: Job, place: str, suffix: str, *, replaced: Pod | None = None) -> dict[str, Any]:
     """Returns the pod for an index, or for "" in a Job without indexes.
 
     `replaced` is the last failed pod of the index, with backoffLimitPerIndex.
     """
     assert job.spec is not None and job.metadata is not None
     name = job.metadata.name or ""
-    pod = pod_document(job, JOBS, generated(f"{name}-", suffix))
+    pod = pod_document(job, JOBS, generate_name(f"{name}-", suffix))
     meta, spec = pod["metadata"], pod["spec"]
     meta["finalizers"] = [*(finalizer for finalizer in meta["finalizers"] if finalizer != FINALIZER), FINALIZER]
     if not place:
@@ -121,31 +121,31 @@ def document(job: Job, place: str, suffix: str, *, replaced: Pod | None = None) 
             source = {"fieldRef": {"fieldPath": f"metadata.labels['{INDEX}']"}}
             variables.append({"name": "JOB_COMPLETION_INDEX", "valueFrom": source})
     if job.spec.backoffLimitPerIndex is not None:
-        meta["annotations"] |= _failures(job, replaced)
+        meta["annotations"] |= _failure_count_annotations(job, replaced)
     return pod
 
 
-def _failures(job: Job, replaced: Pod | None) -> dict[str, str]:
+def _failure_count_annotations(job: Job, replaced: Pod | None) -> dict[str, str]:
     counted, ignored = 0, 0
     if replaced is not None:
         is_ignored = failure_action(job, replaced).action == "Ignore"
-        counted = failures_before(replaced) + (not is_ignored)
-        ignored = _number(replaced, IGNORED_FAILURES) + is_ignored
+        counted = index_failure_count(replaced) + (not is_ignored)
+        ignored = _integer_annotation(replaced, IGNORED_FAILURES) + is_ignored
     return {FAILURES: str(counted)} | ({IGNORED_FAILURES: str(ignored)} if ignored else {})
 
 
-def _number(pod: Pod, annotation: str, *, default: int = 0) -> int:
+def _integer_annotation(pod: Pod, annotation: str, *, default: int = 0) -> int:
     text = ((pod.metadata and pod.metadata.annotations) or {}).get(annotation, "")
     return int(text) if text.isascii() and text.isdigit() and len(text) < 10 else default
 
 
-def _statuses(pod: Pod) -> list[Any]:
+def _container_statuses(pod: Pod) -> list[Any]:
     return list((pod.status and pod.status.containerStatuses) or ())
 
 
-def _exit_code(pod: Pod, requirement: PodFailurePolicyOnExitCodesRequirement) -> tuple[str, int] | None:
+def _matching_exit_code(pod: Pod, requirement: PodFailurePolicyOnExitCodesRequirement) -> tuple[str, int] | None:
     """Returns the first (container, exit code) that matches the rule."""
-    for status in [*_statuses(pod), *((pod.status and pod.status.initContainerStatuses) or ())]:
+    for status in [*_container_statuses(pod), *((pod.status and pod.status.initContainerStatuses) or ())]:
         ended = status.state and status.state.terminated
         if not ended or not ended.exitCode or (requirement.containerName or status.name) != status.name:
             continue
@@ -154,7 +154,7 @@ def _exit_code(pod: Pod, requirement: PodFailurePolicyOnExitCodesRequirement) ->
     return None
 
 
-def _condition_type(pod: Pod, patterns: Any) -> str:
+def _matching_condition_type(pod: Pod, patterns: Any) -> str:
     accepted = {(pattern.type, pattern.status or "True") for pattern in patterns or ()}
     conditions = (pod.status and pod.status.conditions) or ()
     return next((condition.type for condition in conditions if (condition.type, condition.status) in accepted), "")

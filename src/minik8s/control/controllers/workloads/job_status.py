@@ -1,6 +1,6 @@
 """Computes the status of a Job (counts, conditions and times), and the events for its changes.
 
-Pure; called by `job.plan`.
+Pure; called by `job.plan_job`.
 """
 
 from collections.abc import Sequence
@@ -11,7 +11,7 @@ import msgspec
 
 from minik8s.api.batch_v1 import Job
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.workloads import completion_indexes
 from minik8s.control.controllers.workloads.job_completion import FINAL, MET, JobCompletion
 from minik8s.control.controllers.workloads.job_pod_counts import JobPodCounts
@@ -20,7 +20,7 @@ Event = tuple[str, str, str]
 """The type, reason and message of an event."""
 
 
-def status_of(
+def calculate_status(
     job: Job, counts: JobPodCounts, end: JobCompletion | None, *, now_s: float
 ) -> tuple[dict[str, Any] | None, Sequence[Event]]:
     """Returns the new status, or None if it is unchanged, and the events for the changes."""
@@ -42,24 +42,26 @@ def status_of(
     if job.spec.backoffLimitPerIndex is not None:
         status["failedIndexes"] = completion_indexes.render(counts.failed_indexes)
     if end is None:
-        has_turned = _suspend(events, conditions, suspended=bool(job.spec.suspend), now=now)
+        has_turned = _set_suspended_condition(events, conditions, suspended=bool(job.spec.suspend), now=now)
         if job.spec.suspend and has_turned:
             status["startTime"] = None  # As upstream: scheduling directives can be changed without a startTime.
         elif not job.spec.suspend and (has_turned or not before.get("startTime")):
             status["startTime"] = now
     else:
-        _set(conditions, end.type, "True", end.reason, end.message, now)
+        _set_condition(conditions, end.type, "True", end.reason, end.message, now)
         if not before.get("startTime"):
             status["startTime"] = now
         uncounted = counts.new_succeeded or counts.new_failed or counts.counted
         if not (counts.active or counts.terminating or uncounted):
-            _finish(events, job, status, conditions, end, now)
+            _set_finished_status(events, job, status, conditions, end, now)
     status["conditions"] = conditions or None
-    is_news = any(_pruned(value) != _pruned(before.get(name)) for name, value in status.items())
+    is_news = any(
+        _without_empty_fields(value) != _without_empty_fields(before.get(name)) for name, value in status.items()
+    )
     return (status if is_news else None), events
 
 
-def _finish(
+def _set_finished_status(
     events: list[Event],
     job: Job,
     status: dict[str, Any],
@@ -67,7 +69,7 @@ def _finish(
     end: JobCompletion,
     now: str,
 ) -> None:
-    _set(conditions, FINAL[end.type], "True", end.reason, end.message, now)
+    _set_condition(conditions, FINAL[end.type], "True", end.reason, end.message, now)
     if end.type == MET:
         status["completionTime"] = now
         if job.spec and job.spec.completions is not None and (status["succeeded"] or 0) > job.spec.completions:
@@ -78,22 +80,26 @@ def _finish(
         events.append((WARNING, end.reason, end.message))
 
 
-def _suspend(events: list[Event], conditions: list[dict[str, Any]], *, suspended: bool, now: str) -> bool:
+def _set_suspended_condition(
+    events: list[Event], conditions: list[dict[str, Any]], *, suspended: bool, now: str
+) -> bool:
     """Sets the condition Suspended, and returns whether it has changed."""
     if suspended:
-        is_suspended = _set(conditions, "Suspended", "True", "JobSuspended", "Job suspended", now)
+        is_suspended = _set_condition(conditions, "Suspended", "True", "JobSuspended", "Job suspended", now)
         if is_suspended:
             events.append((NORMAL, "Suspended", "Job suspended"))
         return is_suspended
     if not any(condition["type"] == "Suspended" for condition in conditions):
         return False
-    is_resumed = _set(conditions, "Suspended", "False", "JobResumed", "Job resumed", now)
+    is_resumed = _set_condition(conditions, "Suspended", "False", "JobResumed", "Job resumed", now)
     if is_resumed:
         events.append((NORMAL, "Resumed", "Job resumed"))
     return is_resumed
 
 
-def _set(conditions: list[dict[str, Any]], type_: str, status: str, reason: str, message: str, now: str) -> bool:
+def _set_condition(
+    conditions: list[dict[str, Any]], type_: str, status: str, reason: str, message: str, now: str
+) -> bool:
     """Sets a condition, and returns whether it has changed."""
     fields = {"type": type_, "status": status, "reason": reason, "message": message}
     old = next((condition for condition in conditions if condition["type"] == type_), None)
@@ -107,7 +113,7 @@ def _set(conditions: list[dict[str, Any]], type_: str, status: str, reason: str,
     return True
 
 
-def _pruned(value: Any) -> Any:
+def _without_empty_fields(value: Any) -> Any:
     """Returns a value without empty fields, for comparison."""
     if isinstance(value, dict):
         return {name: item for name, item in value.items() if item is not None} or None

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from minik8s.api.core_v1 import Pod
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 
 Labels = tuple[tuple[str, str], ...]
 
@@ -19,29 +19,29 @@ class ReplicaCounts:
         self.ready = 0
         self.terminating = 0
         for pod in pods:
-            self.count(pod, 1)
+            self.count_pod(pod, 1)
 
-    def count(self, pod: Pod, change: int) -> None:
+    def count_pod(self, pod: Pod, change: int) -> None:
         """Adds a pod (1) or removes it (-1)."""
         labels = tuple((pod.metadata.labels or {}).items())
-        _change(self.pods, labels, change)
+        _adjust_count(self.pods, labels, change)
         if not pod_rules.is_active(pod):
-            self.terminating += change * pod_rules.is_ending(pod)
+            self.terminating += change * pod_rules.is_terminating_unfinished(pod)
             return
-        _change(self.active, labels, change)
+        _adjust_count(self.active, labels, change)
         if (since_s := pod_rules.ready_since_s(pod)) is not None:
             self.ready += change
-            _change(self.ready_since_s, since_s, change)
+            _adjust_count(self.ready_since_s, since_s, change)
 
     def replicas(self) -> int:
         """Returns the number of active pods."""
         return sum(self.active.values())
 
-    def labeled(self, labels: Mapping[str, str]) -> int:
+    def fully_labeled_replicas(self, labels: Mapping[str, str]) -> int:
         """Returns the number of active pods that have all of these labels."""
         return sum(count for own, count in self.active.items() if labels.items() <= set(own))
 
-    def unavailable(self, min_ready_s: int, now_s: float) -> tuple[int, float | None]:
+    def ready_but_unavailable(self, min_ready_s: int, now_s: float) -> tuple[int, float | None]:
         """Returns the number of ready pods that are not available yet, and the seconds until the next one is."""
         if not min_ready_s:
             return 0, None
@@ -50,7 +50,7 @@ class ReplicaCounts:
         return sum(self.ready_since_s[since_s] for since_s in recent), again_s
 
 
-def _change(counts: dict[Any, int], key: Any, change: int) -> None:
+def _adjust_count(counts: dict[Any, int], key: Any, change: int) -> None:
     if count := counts.get(key, 0) + change:
         counts[key] = count
     else:

@@ -1,7 +1,7 @@
 """The ReplicaSet controller: keeps the number of pods equal to spec.replicas.
 
-`plan` decides which pods to create or delete, and `pod_control` carries it out. The controller counts pods as they
-change. While a ReplicaSet grows or keeps its size, `plan_from_counts` decides without looking at any pod.
+`plan_replicaset` decides which pods to create or delete, and `pod_control` carries it out. The controller counts pods
+as they change. While a ReplicaSet grows or keeps its size, `plan_from_counts` decides without looking at any pod.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -17,12 +17,12 @@ from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import controller_of, key_of
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.controller_refs import claim, selector_of
-from minik8s.control.controllers.shared.pacing import Pacing, computed
-from minik8s.control.controllers.shared.pod_control import BURST, Failure, PodControl, generated, pod_document
-from minik8s.control.controllers.shared.selection import OwnerIndex
+from minik8s.control.controllers.shared.controller_refs import claim_objects, selector_of
+from minik8s.control.controllers.shared.pod_control import BURST, Failure, PodControl, generate_name, pod_document
+from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing, compute_in_thread_if_large
+from minik8s.control.controllers.shared.selector_indexes import OwnerIndex
 from minik8s.control.controllers.workloads.replica_counts import ReplicaCounts
 from minik8s.kit.time.clock import timestamp
 
@@ -32,7 +32,7 @@ _PAUSE_PER_POD_S = 50e-6
 _STATUS_PAUSE_S = 0.25
 
 
-class Plan(msgspec.Struct, frozen=True):
+class ReplicaSetPlan(msgspec.Struct, frozen=True):
     """The pods to create, delete, adopt and release for one ReplicaSet, and its new status."""
 
     adopt: Sequence[Pod] = ()
@@ -43,14 +43,14 @@ class Plan(msgspec.Struct, frozen=True):
     again_s: float | None = None  # when the next pod becomes available
 
 
-def plan(
+def plan_replicaset(
     replicaset: ReplicaSet,
     pods: Iterable[Pod],
     *,
     related: Iterable[Pod],
     pending_deletions: Collection[str] = (),
     now_s: float,
-) -> Plan:
+) -> ReplicaSetPlan:
     """Returns what to do now.
 
     `pods` are the pods of the namespace that may belong to the ReplicaSet. `related` are those of the same Deployment,
@@ -58,37 +58,39 @@ def plan(
     outcome; they are deleted first.
     """
     assert replicaset.spec is not None and replicaset.metadata is not None
-    claimed = claim(replicaset, pods)
+    claimed = claim_objects(replicaset, pods)
     counts = ReplicaCounts(claimed.owned)
     decided = replace(plan_from_counts(replicaset, counts, now_s=now_s), adopt=claimed.adopt, release=claimed.release)
     if claimed.adopt:
         return replace(decided, create=0)  # Adopted pods count from the next reconcile on.
     # Each plan ranks all pods, so a very large ReplicaSet deletes more than BURST of them.
-    surplus = min(_surplus(replicaset, counts), max(BURST, counts.replicas() // 20))
+    surplus = min(_surplus_pod_count(replicaset, counts), max(BURST, counts.replicas() // 20))
     if surplus <= 0:
         return decided
     active = [pod for pod in claimed.owned if pod_rules.is_active(pod)]
     doubtful = [pod for pod in active if pod.metadata.uid in pending_deletions]
     others = [pod for pod in active if pod.metadata.uid not in pending_deletions]
-    if _desired(replicaset):  # As upstream, the order does not matter if all pods are deleted.
-        others = pod_rules.victims(others, surplus, related=related, now_s=now_s)
+    if _desired_replicas(replicaset):  # As upstream, the order does not matter if all pods are deleted.
+        others = pod_rules.pods_to_delete(others, surplus, related=related, now_s=now_s)
     return replace(decided, delete=[*doubtful, *others][:surplus])
 
 
-def plan_from_counts(replicaset: ReplicaSet, counts: ReplicaCounts, *, now_s: float) -> Plan:
+def plan_from_counts(replicaset: ReplicaSet, counts: ReplicaCounts, *, now_s: float) -> ReplicaSetPlan:
     """Returns the status of a ReplicaSet with the counted pods, and how many to create."""
     assert replicaset.spec is not None and replicaset.metadata is not None
     template = replicaset.spec.template.metadata if replicaset.spec.template else None
-    unavailable, again_s = counts.unavailable(replicaset.spec.minReadySeconds or 0, now_s)
+    unavailable, again_s = counts.ready_but_unavailable(replicaset.spec.minReadySeconds or 0, now_s)
     status = {
         "replicas": counts.replicas(),
-        "fullyLabeledReplicas": counts.labeled((template.labels if template else None) or {}),
+        "fullyLabeledReplicas": counts.fully_labeled_replicas((template.labels if template else None) or {}),
         "readyReplicas": counts.ready,
         "availableReplicas": counts.ready - unavailable,
         "terminatingReplicas": counts.terminating,
         "observedGeneration": replicaset.metadata.generation or 0,
     }
-    return Plan(create=min(max(-_surplus(replicaset, counts), 0), BURST), status=status, again_s=again_s)
+    return ReplicaSetPlan(
+        create=min(max(-_surplus_pod_count(replicaset, counts), 0), BURST), status=status, again_s=again_s
+    )
 
 
 class ReplicaSetController:
@@ -106,66 +108,66 @@ class ReplicaSetController:
         self._context = context
         self._replicasets = context.informer(self.kind)
         self._pods = context.informer(COMPACT_PODS)
-        self._pods.add_handler(self._count)
+        self._pods.add_handler(self._update_pod_counts)
         self._owners = OwnerIndex(self._replicasets, self._pods)
         self._replicasets.add_index("controller", _controller_uids)
         self._counts: dict[tuple[str, str], ReplicaCounts] = {}  # by the namespace and UID of the controller
-        self._plan_pacing = Pacing(context.clock, pause_per_object_s=_PAUSE_PER_POD_S)
-        self._status_pacing = Pacing(context.clock, pause_per_object_s=0.0, pause_min_s=_STATUS_PAUSE_S)
+        self._plan_pacing = ReconcilePacing(context.clock, pause_per_object_s=_PAUSE_PER_POD_S)
+        self._status_pacing = ReconcilePacing(context.clock, pause_per_object_s=0.0, pause_min_s=_STATUS_PAUSE_S)
         self._control = PodControl(context, self.kind, component=self.component)
 
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(self.kind, lambda replicaset: [key_of(replicaset)]),
-            Watch(COMPACT_PODS, self._owners.keys, can_change_replicas),
+            Watch(COMPACT_PODS, self._owners.owner_keys, can_change_replicas),
         )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         replicaset = self._replicasets.get(key)
         if replicaset is None:
-            self._control.forget(key)
+            self._control.forget_owner(key)
             self._plan_pacing.forget(key)
             self._status_pacing.forget(key)
             return None
-        counts, now_s = self._counts_of(replicaset), self._context.clock.now_s()
+        counts, now_s = self._replica_counts_of(replicaset), self._context.clock.now_s()
         if self._do_counts_suffice(replicaset, counts):
             decided, examined = plan_from_counts(replicaset, counts, now_s=now_s), 0
-            if _is_progress(replicaset, decided) and (left_s := self._status_pacing.left_s(key)):
+            if _only_reports_progress(replicaset, decided) and (left_s := self._status_pacing.pause_left_s(key)):
                 return left_s
-        elif left_s := self._plan_pacing.left_s(key):
+        elif left_s := self._plan_pacing.pause_left_s(key):
             return left_s
         else:
-            pods = self._owners.candidates(replicaset)
+            pods = self._owners.controlled_or_adoptable(replicaset)
             pending = self._control.pending_deletions(key, pods)
-            related = list(self._related(replicaset))
+            related = list(self._related_pods(replicaset))
             examined = max(len(pods), len(related))
-            decide = partial(plan, replicaset, pods, related=related, pending_deletions=pending, now_s=now_s)
-            decided = await computed(examined, decide)
-        await self._control.claim(replicaset, decided.adopt, decided.release, writes)
+            decide = partial(plan_replicaset, replicaset, pods, related=related, pending_deletions=pending, now_s=now_s)
+            decided = await compute_in_thread_if_large(examined, decide)
+        await self._control.adopt_and_release(replicaset, decided.adopt, decided.release, writes)
 
         def make(place: str, suffix: str) -> dict[str, Any]:
-            return pod_document(replicaset, self.kind, generated(f"{replicaset.metadata.name}-", suffix))
+            return pod_document(replicaset, self.kind, generate_name(f"{replicaset.metadata.name}-", suffix))
 
-        failure = await self._control.create(replicaset, [""] * decided.create, make, writes)
-        failure = failure or await self._control.delete(replicaset, decided.delete, writes)
+        failure = await self._control.create_pods(replicaset, [""] * decided.create, make, writes)
+        failure = failure or await self._control.delete_pods(replicaset, decided.delete, writes)
         # Write the status even if creating or deleting pods failed.
         await self._write_status(replicaset, decided.status, failure, writes)
         if failure:
             raise failure[1]
-        self._plan_pacing.pause(key, examined)
+        self._plan_pacing.start_pause(key, examined)
         return decided.again_s
 
-    def _count(self, type_: str, old: Pod | None, new: Pod) -> None:
+    def _update_pod_counts(self, type_: str, old: Pod | None, new: Pod) -> None:
         """Updates the counts for an event of a pod."""
         for pod, change in ((old, -1), (None if type_ == "DELETED" else new, 1)):
             if pod is not None and (controller := controller_of(pod)) and controller.kind == self.kind.name:
                 key = pod.metadata.namespace, controller.uid
                 counts = self._counts.get(key) or self._counts.setdefault(key, ReplicaCounts())
-                counts.count(pod, change)
+                counts.count_pod(pod, change)
                 if not counts.pods:
                     del self._counts[key]
 
-    def _counts_of(self, replicaset: ReplicaSet) -> ReplicaCounts:
+    def _replica_counts_of(self, replicaset: ReplicaSet) -> ReplicaCounts:
         return self._counts.get((replicaset.metadata.namespace, replicaset.metadata.uid)) or ReplicaCounts()
 
     def _do_counts_suffice(self, replicaset: ReplicaSet, counts: ReplicaCounts) -> bool:
@@ -174,17 +176,17 @@ class ReplicaSetController:
             return True
         selector = selector_of(replicaset)
         return (
-            _surplus(replicaset, counts) <= 0
-            and sum(counts.pods.values()) == len(self._owners.controlled(replicaset))
+            _surplus_pod_count(replicaset, counts) <= 0
+            and sum(counts.pods.values()) == len(self._owners.controlled_by(replicaset))
             and all(selector is not None and selector.matches(dict(labels)) for labels in counts.pods)
-            and all(map(pod_rules.is_terminating, self._owners.orphans(replicaset)))
+            and all(map(pod_rules.is_terminating, self._owners.matching_orphans(replicaset)))
         )
 
-    def _related(self, replicaset: ReplicaSet) -> Iterator[Pod]:
+    def _related_pods(self, replicaset: ReplicaSet) -> Iterator[Pod]:
         """Yields the pods of all ReplicaSets of the same Deployment; as upstream, none without a Deployment."""
         for uid in _controller_uids(replicaset):
             for sibling in self._replicasets.by_index("controller", uid):
-                yield from self._owners.controlled(sibling).values()
+                yield from self._owners.controlled_by(sibling).values()
 
     async def _write_status(
         self,
@@ -193,7 +195,7 @@ class ReplicaSetController:
         failure: Failure | None,
         writes: Writes,
     ) -> None:
-        conditions = self._conditions(replicaset, failure)
+        conditions = self._updated_conditions(replicaset, failure)
         old = replicaset.status
         if not self.tells_terminating:
             counts = {name: count for name, count in counts.items() if name != "terminatingReplicas"}
@@ -203,9 +205,11 @@ class ReplicaSetController:
         meta = replicaset.metadata
         patch = {"metadata": {"uid": meta.uid}, "status": status}
         await writes.patch(self.kind, meta.name, patch, namespace=meta.namespace, subresource="status")
-        self._status_pacing.pause(key_of(replicaset), counts["replicas"] + (counts.get("terminatingReplicas") or 0))
+        self._status_pacing.start_pause(
+            key_of(replicaset), counts["replicas"] + (counts.get("terminatingReplicas") or 0)
+        )
 
-    def _conditions(self, replicaset: ReplicaSet, failure: Failure | None) -> list[dict[str, Any]]:
+    def _updated_conditions(self, replicaset: ReplicaSet, failure: Failure | None) -> list[dict[str, Any]]:
         old = [
             msgspec.to_builtins(condition) for condition in (replicaset.status and replicaset.status.conditions) or ()
         ]
@@ -222,28 +226,28 @@ class ReplicaSetController:
 
 def can_change_replicas(type_: str, old: Any, new: Any) -> bool:
     """Whether an event of a pod can change the number of replicas, or of those that are ready."""
-    return type_ != "MODIFIED" or _replica_parts(old) != _replica_parts(new)
+    return type_ != "MODIFIED" or _replica_relevant_fields(old) != _replica_relevant_fields(new)
 
 
-def _desired(replicaset: ReplicaSet) -> int:
+def _desired_replicas(replicaset: ReplicaSet) -> int:
     assert replicaset.spec is not None
     return 1 if replicaset.spec.replicas is None else replicaset.spec.replicas
 
 
-def _surplus(replicaset: ReplicaSet, counts: ReplicaCounts) -> int:
+def _surplus_pod_count(replicaset: ReplicaSet, counts: ReplicaCounts) -> int:
     """Returns how many pods to delete; negative: to create."""
-    return 0 if replicaset.metadata.deletionTimestamp is not None else counts.replicas() - _desired(replicaset)
+    return 0 if replicaset.metadata.deletionTimestamp is not None else counts.replicas() - _desired_replicas(replicaset)
 
 
-def _is_progress(replicaset: ReplicaSet, decided: Plan) -> bool:
+def _only_reports_progress(replicaset: ReplicaSet, decided: ReplicaSetPlan) -> bool:
     """Whether a plan only reports that pods are on their way, which can wait for a moment."""
     status = decided.status
     is_observed = replicaset.status is not None and replicaset.status.observedGeneration == status["observedGeneration"]
-    is_complete = status["availableReplicas"] == _desired(replicaset) and not status["terminatingReplicas"]
+    is_complete = status["availableReplicas"] == _desired_replicas(replicaset) and not status["terminatingReplicas"]
     return is_observed and not decided.create and not is_complete
 
 
-def _replica_parts(pod: Pod) -> tuple[Any, ...]:
+def _replica_relevant_fields(pod: Pod) -> tuple[Any, ...]:
     assert pod.metadata is not None
     meta = pod.metadata
     return (

@@ -16,9 +16,9 @@ from minik8s.api.meta_v1 import controller_of, document_of
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.shared.adoption import adopt_and_release
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.controller_refs import claim, controller_key, owner_reference
-from minik8s.control.controllers.shared.selection import OwnerIndex
-from minik8s.control.controllers.shared.template_equality import first_like, template_of
+from minik8s.control.controllers.shared.controller_refs import claim_objects, controller_key, owner_reference
+from minik8s.control.controllers.shared.selector_indexes import OwnerIndex
+from minik8s.control.controllers.shared.template_equality import find_equivalent_template, template_of
 from minik8s.control.controllers.workloads.deployment_revisions import template_hash
 
 # The label of pods with the revision of their template.
@@ -32,22 +32,24 @@ class WorkloadRevisions(msgspec.Struct, frozen=True):
     old: list[ControllerRevision]  # the oldest first
 
     @property
-    def next(self) -> int:
+    def next_revision_number(self) -> int:
         """Returns the number that the current revision should have."""
         return max((revision.revision for revision in self.old), default=0) + 1
 
 
 def history_of(owner: Any, revisions: Iterable[ControllerRevision]) -> WorkloadRevisions:
     """Returns the owner's revisions in order."""
-    current_data = snapshot(owner)
+    current_data = template_restore_patch(owner)
     by_age = sorted(revisions, key=lambda revision: (revision.revision, revision.metadata.name))
     current = next((revision for revision in reversed(by_age) if revision.data == current_data), None)
     if current is None:
-        current = first_like(owner.spec.template, reversed(by_age), lambda revision: template_of(revision.data))
+        current = find_equivalent_template(
+            owner.spec.template, reversed(by_age), lambda revision: template_of(revision.data)
+        )
     return WorkloadRevisions(current, [revision for revision in by_age if revision is not current])
 
 
-def expired(
+def revisions_beyond_limit(
     owner: Any, history: WorkloadRevisions, live: Collection[str], *, keeps_live: bool = False
 ) -> list[ControllerRevision]:
     """Returns the oldest revisions beyond revisionHistoryLimit, except those named in `live`.
@@ -61,7 +63,7 @@ def expired(
     return unused[: max(0, surplus)] if limit >= 0 else []
 
 
-def snapshot(owner: Any) -> dict[str, Any]:
+def template_restore_patch(owner: Any) -> dict[str, Any]:
     """Returns the strategic merge patch that restores the owner's present template.
 
     Its keys are sorted as upstream's, because kube-controller-manager compares bytes and would see a different
@@ -85,16 +87,16 @@ class RevisionHistory:
         self._revisions = context.informer(CONTROLLERREVISIONS)
         self._owners = OwnerIndex(context.informer(kind), self._revisions)
 
-    def watch(self) -> Watch:
+    def revision_watch(self) -> Watch:
         """Returns the watch on revisions for the owner's controller."""
-        return Watch(CONTROLLERREVISIONS, self._keys)
+        return Watch(CONTROLLERREVISIONS, self._owner_keys)
 
-    async def keep(self, owner: Any, writes: Writes) -> WorkloadRevisions:
+    async def sync_revisions(self, owner: Any, writes: Writes) -> WorkloadRevisions:
         """Returns the owner's history.
 
         Creates or renumbers the revision of the current template, so that it is the newest.
         """
-        claimed = claim(owner, self._owners.candidates(owner))
+        claimed = claim_objects(owner, self._owners.controlled_or_adoptable(owner))
         await adopt_and_release(
             self._client,
             owner,
@@ -106,25 +108,30 @@ class RevisionHistory:
         )
         history = history_of(owner, [*claimed.owned, *claimed.adopt])
         if history.current is None:
-            return WorkloadRevisions(await self._create(owner, history.next, writes), history.old)
-        if history.current.revision < history.next:
+            return WorkloadRevisions(
+                await self._create_revision(owner, history.next_revision_number, writes), history.old
+            )
+        if history.current.revision < history.next_revision_number:
             meta = history.current.metadata
-            patch = {"metadata": {"uid": meta.uid, "resourceVersion": meta.resourceVersion}, "revision": history.next}
+            patch = {
+                "metadata": {"uid": meta.uid, "resourceVersion": meta.resourceVersion},
+                "revision": history.next_revision_number,
+            }
             await writes.patch(CONTROLLERREVISIONS, meta.name, patch, namespace=meta.namespace)
         return history
 
-    async def trim(
+    async def truncate_history(
         self, owner: Any, history: WorkloadRevisions, live: Collection[str], writes: Writes, *, keeps_live: bool = False
     ) -> None:
         """Deletes old revisions.
 
-        `live` has the names of revisions that pods use; `keeps_live` is explained in `expired`.
+        `live` has the names of revisions that pods use; `keeps_live` is explained in `revisions_beyond_limit`.
         """
-        for revision in expired(owner, history, live, keeps_live=keeps_live):
+        for revision in revisions_beyond_limit(owner, history, live, keeps_live=keeps_live):
             meta = revision.metadata
             await writes.delete(CONTROLLERREVISIONS, meta.name, namespace=meta.namespace, uid=meta.uid)
 
-    async def _create(self, owner: Any, number: int, writes: Writes) -> ControllerRevision:
+    async def _create_revision(self, owner: Any, number: int, writes: Writes) -> ControllerRevision:
         collisions = (owner.status and owner.status.collisionCount) or 0
         letters = template_hash(owner, collisions)
         template = owner.spec.template.metadata
@@ -136,7 +143,7 @@ class RevisionHistory:
             "annotations": owner.metadata.annotations or {},
             "ownerReferences": [owner_reference(owner, self._kind)],
         }
-        document = {"metadata": meta, "data": snapshot(owner), "revision": number}
+        document = {"metadata": meta, "data": template_restore_patch(owner), "revision": number}
         try:
             return await writes.create(CONTROLLERREVISIONS, document)
         except StatusError as error:
@@ -152,6 +159,6 @@ class RevisionHistory:
             await writes.patch(self._kind, owner.metadata.name, patch, namespace=namespace, subresource="status")
             raise
 
-    def _keys(self, revision: ControllerRevision) -> Iterable[str]:
+    def _owner_keys(self, revision: ControllerRevision) -> Iterable[str]:
         key = controller_key(revision, self._kind)
         return [key] if key else ()

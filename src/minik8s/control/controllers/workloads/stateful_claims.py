@@ -10,11 +10,11 @@ from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.control.controllers.shared.context import Context
 from minik8s.control.controllers.shared.pod_control import PodControl
-from minik8s.control.controllers.shared.pods import is_terminating
+from minik8s.control.controllers.shared.pod_states import is_terminating
 from minik8s.control.controllers.workloads import stateful_pods
 
 
-class StatefulClaims:
+class StatefulSetClaimControl:
     """Creates the claims of a StatefulSet's pods, and updates their ownerReferences.
 
     `stateful_pods` defines their content.
@@ -24,20 +24,20 @@ class StatefulClaims:
         self._claims = context.informer(PERSISTENTVOLUMECLAIMS)
         self._control = control
 
-    async def make(self, statefulset: StatefulSet, ordinal: int, writes: Writes) -> bool:
+    async def create_missing_claims(self, statefulset: StatefulSet, ordinal: int, writes: Writes) -> bool:
         """Creates the missing claims of an ordinal. Returns whether its pod may be created now."""
         assert statefulset.metadata is not None
         name = f"{statefulset.metadata.name}-{ordinal}"
         owners = stateful_pods.claim_owners(statefulset, None, surplus=False)
         for document in stateful_pods.claims_for(statefulset, ordinal).values():
-            claim = self._find(document)
+            claim = self._find_claim(document)
             if claim is None:
-                await self._create(statefulset, ordinal, document, owners, writes)
+                await self._create_claim(statefulset, ordinal, document, owners, writes)
             elif claim.metadata.deletionTimestamp or _goes_with_a_pod(statefulset, name, claim):
                 return False  # being deleted with its former pod; its deletion triggers another reconcile
             else:
                 self._report_of_other_controller(statefulset, name, claim)
-                await _own(statefulset, name, None, claim, owners, writes)
+                await _set_claim_owners(statefulset, name, None, claim, owners, writes)
         return True
 
     async def update_owners(
@@ -54,28 +54,28 @@ class StatefulClaims:
             if is_terminating(pod):
                 continue
             try:
-                await self._settle_one(statefulset, pod.metadata.name, pod, writes, surplus=surplus)
+                await self._update_pod_claim_owners(statefulset, pod.metadata.name, pod, writes, surplus=surplus)
             except StatusError as error:
                 refusals[pod.metadata.name] = error
         return refusals
 
-    async def _settle_one(
+    async def _update_pod_claim_owners(
         self, statefulset: StatefulSet, name: str, pod: Pod, writes: Writes, *, surplus: bool
     ) -> None:
         ordinal = stateful_pods.ordinal_of(statefulset, name)
         assert ordinal is not None
         owners = stateful_pods.claim_owners(statefulset, pod, surplus=surplus)
         for document in stateful_pods.claims_for(statefulset, ordinal).values():
-            if claim := self._find(document):
+            if claim := self._find_claim(document):
                 if surplus:
                     self._report_of_other_controller(statefulset, name, claim)
-                await _own(statefulset, name, pod, claim, owners, writes)
+                await _set_claim_owners(statefulset, name, pod, claim, owners, writes)
 
     def _report_of_other_controller(self, statefulset: StatefulSet, name: str, claim: PersistentVolumeClaim) -> None:
         """Emits a warning if the retention policy does not apply because another controller owns the claim."""
         assert claim.metadata is not None
         if stateful_pods.deletes_claims(statefulset) and stateful_pods.has_other_controller(statefulset, name, claim):
-            self._control.tell(
+            self._control.emit_event(
                 statefulset,
                 WARNING,
                 "ConflictingController",
@@ -83,10 +83,10 @@ class StatefulClaims:
                 "controller, the retention policy is ignored for this claim",
             )
 
-    def _find(self, document: dict[str, Any]) -> PersistentVolumeClaim | None:
+    def _find_claim(self, document: dict[str, Any]) -> PersistentVolumeClaim | None:
         return self._claims.get(f"{document['metadata']['namespace']}/{document['metadata']['name']}")
 
-    async def _create(
+    async def _create_claim(
         self,
         statefulset: StatefulSet,
         ordinal: int,
@@ -102,11 +102,11 @@ class StatefulClaims:
             await writes.create(PERSISTENTVOLUMECLAIMS, document)
         except StatusError as error:
             if error.reason != "AlreadyExists":
-                self._control.tell(
+                self._control.emit_event(
                     statefulset, WARNING, "FailedCreate", f"{what} for {where} failed error: {error.message}"
                 )
             raise
-        self._control.tell(statefulset, NORMAL, "SuccessfulCreate", f"{what} {where} success")
+        self._control.emit_event(statefulset, NORMAL, "SuccessfulCreate", f"{what} {where} success")
 
 
 def _goes_with_a_pod(statefulset: StatefulSet, name: str, claim: PersistentVolumeClaim) -> bool:
@@ -118,7 +118,7 @@ def _goes_with_a_pod(statefulset: StatefulSet, name: str, claim: PersistentVolum
     return any((reference.kind, reference.name) == ("Pod", name) for reference in claim.metadata.ownerReferences or ())
 
 
-async def _own(
+async def _set_claim_owners(
     statefulset: StatefulSet,
     name: str,
     pod: Pod | None,
@@ -129,7 +129,7 @@ async def _own(
     """Makes `owners` the only owners of a claim among the set and the pod of this name."""
     assert claim.metadata is not None
     meta = claim.metadata
-    references = stateful_pods.claim_references(statefulset, name, pod, claim, owners)
+    references = stateful_pods.updated_claim_references(statefulset, name, pod, claim, owners)
     if references is None:
         return
     change = {"uid": meta.uid, "resourceVersion": meta.resourceVersion, "ownerReferences": references or None}

@@ -27,7 +27,7 @@ def ordinal_of(statefulset: StatefulSet, name: str) -> int | None:
     return int(match[2]) if match and match[1] == statefulset.metadata.name else None
 
 
-def makes(statefulset: StatefulSet, claim: PersistentVolumeClaim) -> bool:
+def is_claim_of_set(statefulset: StatefulSet, claim: PersistentVolumeClaim) -> bool:
     """Whether a claim's name is one that the set's volumeClaimTemplates produce."""
     assert statefulset.spec is not None and claim.metadata is not None
     for template in statefulset.spec.volumeClaimTemplates or ():
@@ -44,7 +44,7 @@ def revision_of(pod: Pod) -> str:
     return (pod.metadata.labels or {}).get(HASH, "")
 
 
-def document(statefulset: StatefulSet, ordinal: int, *, template: Any, revision: str) -> dict[str, Any]:
+def stateful_pod_document(statefulset: StatefulSet, ordinal: int, *, template: Any, revision: str) -> dict[str, Any]:
     """Returns the pod of an ordinal, from the template of a revision."""
     assert statefulset.metadata is not None and statefulset.spec is not None
     name = f"{statefulset.metadata.name}-{ordinal}"
@@ -108,10 +108,12 @@ def has_other_controller(statefulset: StatefulSet, pod_name: str, claim: Persist
     """Whether a claim has a controller other than the set and the pod of that name."""
     assert claim.metadata is not None
     references = claim.metadata.ownerReferences or ()
-    return any(reference.controller and not _is_own(statefulset, pod_name, reference) for reference in references)
+    return any(
+        reference.controller and not _refers_to_set_or_pod(statefulset, pod_name, reference) for reference in references
+    )
 
 
-def claim_references(
+def updated_claim_references(
     statefulset: StatefulSet,
     pod_name: str,
     pod: Pod | None,
@@ -125,7 +127,7 @@ def claim_references(
     """
     assert claim.metadata is not None
     references = claim.metadata.ownerReferences or []
-    own = [reference for reference in references if _is_own(statefulset, pod_name, reference)]
+    own = [reference for reference in references if _refers_to_set_or_pod(statefulset, pod_name, reference)]
     living = {each.metadata.uid for each in (statefulset, pod) if each is not None and each.metadata is not None}
     if any(reference.uid not in living for reference in own):
         return None
@@ -136,7 +138,7 @@ def claim_references(
     return [*(msgspec.to_builtins(reference) for reference in references if reference not in own), *owners]
 
 
-def _is_own(statefulset: StatefulSet, pod_name: str, reference: OwnerReference) -> bool:
+def _refers_to_set_or_pod(statefulset: StatefulSet, pod_name: str, reference: OwnerReference) -> bool:
     """Whether a reference names the set or the pod, with any UID."""
     assert statefulset.metadata is not None
     return (reference.apiVersion, reference.kind, reference.name) in (

@@ -20,20 +20,20 @@ from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
-from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.controller_refs import claim
-from minik8s.control.controllers.shared.pacing import Pacing
+from minik8s.control.controllers.shared.controller_refs import claim_objects
 from minik8s.control.controllers.shared.pod_control import BURST, PodControl
-from minik8s.control.controllers.shared.selection import OwnerIndex
+from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing
+from minik8s.control.controllers.shared.selector_indexes import OwnerIndex
 from minik8s.control.controllers.workloads import stateful_pods
 from minik8s.control.controllers.workloads.revision_history import RevisionHistory, WorkloadRevisions
-from minik8s.control.controllers.workloads.stateful_claims import StatefulClaims
+from minik8s.control.controllers.workloads.stateful_claims import StatefulSetClaimControl
 from minik8s.control.controllers.workloads.stateful_pods import revision_of
 
 
 @dataclass(slots=True)
-class Plan:
+class StatefulSetPlan:
     """The pods to create, delete, adopt and release for one StatefulSet, and its new status."""
 
     adopt: Sequence[Pod] = ()
@@ -46,7 +46,9 @@ class Plan:
     again_s: float | None = None
 
 
-def plan(statefulset: StatefulSet, pods: Iterable[Pod], *, current: str, update: str, now_s: float) -> Plan:
+def plan_statefulset(
+    statefulset: StatefulSet, pods: Iterable[Pod], *, current: str, update: str, now_s: float
+) -> StatefulSetPlan:
     """Returns what to do now.
 
     `update` is the revision of the current template, and `current` the one that is being replaced by a rollout.
@@ -54,25 +56,29 @@ def plan(statefulset: StatefulSet, pods: Iterable[Pod], *, current: str, update:
     assert statefulset.spec is not None and statefulset.metadata is not None
     numbers = ((stateful_pods.ordinal_of(statefulset, pod.metadata.name), pod) for pod in pods)
     by_name = {pod.metadata.name: number for number, pod in numbers if number is not None}
-    claimed = claim(statefulset, [pod for pod in pods if pod.metadata.name in by_name])
+    claimed = claim_objects(statefulset, [pod for pod in pods if pod.metadata.name in by_name])
     if claimed.adopt:
-        return Plan(claimed.adopt, claimed.release)  # adopted pods count from the next reconcile on
+        return StatefulSetPlan(claimed.adopt, claimed.release)  # adopted pods count from the next reconcile on
     start = (statefulset.spec.ordinals and statefulset.spec.ordinals.start) or 0
     count = 1 if statefulset.spec.replicas is None else statefulset.spec.replicas
     owned = {by_name[pod.metadata.name]: pod for pod in claimed.owned}
     ordinals = range(start, start + count)
     min_ready_s = statefulset.spec.minReadySeconds or 0
     waits = {number: _available_in_s(pod, min_ready_s, now_s) for number, pod in owned.items()}
-    actions = Plan(release=claimed.release, again_s=min((wait for wait in waits.values() if wait), default=None))
+    actions = StatefulSetPlan(
+        release=claimed.release, again_s=min((wait for wait in waits.values() if wait), default=None)
+    )
     actions.kept = [pod for number, pod in owned.items() if number in ordinals]
     actions.surplus = [owned[number] for number in sorted(owned, reverse=True) if number not in ordinals]
     ready = {number for number, wait in waits.items() if wait == 0}
-    actions.status = _status(statefulset, owned, ready, len(ordinals), current=current, update=update)
+    actions.status = _statefulset_status(statefulset, owned, ready, len(ordinals), current=current, update=update)
     is_ordered = statefulset.spec.podManagementPolicy != "Parallel"
-    is_complete = _grow(actions, ordinals, owned, ready, is_ordered=is_ordered)
+    is_complete = _plan_scale_up(actions, ordinals, owned, ready, is_ordered=is_ordered)
     _choose_revisions(actions, statefulset, start, current=current, update=update)
-    if is_complete and _shrink(actions, ready={owned[number].metadata.name for number in ready}, is_ordered=is_ordered):
-        _roll(actions, statefulset, ordinals, owned, ready, update=update)
+    if is_complete and _plan_scale_down(
+        actions, ready={owned[number].metadata.name for number in ready}, is_ordered=is_ordered
+    ):
+        _plan_rolling_update(actions, statefulset, ordinals, owned, ready, update=update)
     return actions
 
 
@@ -89,67 +95,75 @@ class StatefulSetController:
         self._statefulsets = context.informer(STATEFULSETS)
         self._pods = context.informer(COMPACT_PODS)
         self._owners = OwnerIndex(self._statefulsets, self._pods)
-        self._pacing = Pacing(context.clock, pause_per_object_s=100e-6)
-        self._control = PodControl(context, STATEFULSETS, component="statefulset-controller", wording=_wording)
-        self._claims = StatefulClaims(context, self._control)
+        self._pacing = ReconcilePacing(context.clock, pause_per_object_s=100e-6)
+        self._control = PodControl(
+            context, STATEFULSETS, component="statefulset-controller", wording=_pod_event_message
+        )
+        self._claims = StatefulSetClaimControl(context, self._control)
         self._history = RevisionHistory(context, STATEFULSETS, label="controller.kubernetes.io/hash")
 
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(STATEFULSETS, lambda statefulset: [key_of(statefulset)]),
-            Watch(COMPACT_PODS, self._owners.keys),
+            Watch(COMPACT_PODS, self._owners.owner_keys),
             Watch(PERSISTENTVOLUMECLAIMS, self._keys_of_claim),
-            self._history.watch(),
+            self._history.revision_watch(),
         )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         statefulset = self._statefulsets.get(key)
         if statefulset is None:
-            self._control.forget(key)
+            self._control.forget_owner(key)
             self._pacing.forget(key)
             return None
         assert statefulset.metadata is not None
         if statefulset.metadata.deletionTimestamp is not None:
             return None
-        if left_s := self._pacing.left_s(key):
+        if left_s := self._pacing.pause_left_s(key):
             return left_s
-        candidates = self._owners.candidates(statefulset)
+        candidates = self._owners.controlled_or_adoptable(statefulset)
         if await self._control.repeat_deletions(statefulset, candidates, writes):
             return None  # the changed pods trigger another reconcile
-        history = await self._history.keep(statefulset, writes)
-        revisions = _by_name(history)
+        history = await self._history.sync_revisions(statefulset, writes)
+        revisions = _templates_by_revision(history)
         assert history.current is not None and history.current.metadata is not None
         update = history.current.metadata.name or ""
         current_revision = (statefulset.status and statefulset.status.currentRevision) or ""
         current = current_revision if current_revision in revisions else update
-        decided = plan(statefulset, candidates, current=current, update=update, now_s=self._context.clock.now_s())
-        await self._control.claim(statefulset, decided.adopt, decided.release, writes)
+        decided = plan_statefulset(
+            statefulset, candidates, current=current, update=update, now_s=self._context.clock.now_s()
+        )
+        await self._control.adopt_and_release(statefulset, decided.adopt, decided.release, writes)
         if decided.adopt:
             return None
-        await self._act(statefulset, decided, revisions, writes)
+        await self._apply_plan(statefulset, decided, revisions, writes)
         live = {revision_of(pod) for pod in candidates} | {current, update}
-        await self._history.trim(statefulset, history, live, writes, keeps_live=True)
-        self._pacing.pause(key, len(candidates))
+        await self._history.truncate_history(statefulset, history, live, writes, keeps_live=True)
+        self._pacing.start_pause(key, len(candidates))
         return decided.again_s
 
-    async def _act(self, statefulset: StatefulSet, decided: Plan, revisions: Mapping[str, Any], writes: Writes) -> None:
+    async def _apply_plan(
+        self, statefulset: StatefulSet, decided: StatefulSetPlan, revisions: Mapping[str, Any], writes: Writes
+    ) -> None:
         def make(place: str, suffix: str) -> dict[str, Any]:
             revision = decided.create[int(place)]
-            return stateful_pods.document(statefulset, int(place), template=revisions[revision], revision=revision)
+            return stateful_pods.stateful_pod_document(
+                statefulset, int(place), template=revisions[revision], revision=revision
+            )
 
         refusals = await self._claims.update_owners(statefulset, decided.kept, writes, surplus=False)
         refusals |= await self._claims.update_owners(statefulset, decided.surplus, writes, surplus=True)
         # Keep pods whose claims could not be updated: the claims would be kept or deleted against the retention policy.
         delete = [pod for pod in decided.delete if pod.metadata is None or pod.metadata.name not in refusals]
         ready = []
-        for number in (*decided.create, *_pending(statefulset, decided.kept)):
+        for number in (*decided.create, *_pending_ordinals(statefulset, decided.kept)):
             try:
-                if await self._claims.make(statefulset, number, writes) and number in decided.create:
+                if await self._claims.create_missing_claims(statefulset, number, writes) and number in decided.create:
                     ready.append(str(number))
             except StatusError as error:
                 refusals[str(number)] = error
-        failure = await self._control.create(statefulset, ready, make, writes)
-        failure = failure or await self._control.delete(statefulset, delete, writes)
+        failure = await self._control.create_pods(statefulset, ready, make, writes)
+        failure = failure or await self._control.delete_pods(statefulset, delete, writes)
         await self._write_status(statefulset, decided.status, writes)
         if failure:
             raise failure[1]
@@ -168,11 +182,13 @@ class StatefulSetController:
 
     def _keys_of_claim(self, one: PersistentVolumeClaim) -> Iterable[str]:
         for key, statefulset in self._statefulsets.items.items():
-            if statefulset.metadata.namespace == one.metadata.namespace and stateful_pods.makes(statefulset, one):
+            if statefulset.metadata.namespace == one.metadata.namespace and stateful_pods.is_claim_of_set(
+                statefulset, one
+            ):
                 yield key
 
 
-def _pending(statefulset: StatefulSet, pods: Iterable[Pod]) -> Iterable[int]:
+def _pending_ordinals(statefulset: StatefulSet, pods: Iterable[Pod]) -> Iterable[int]:
     """Returns the ordinals of Pending pods, which may wait for a deleted claim."""
     for pod in pods:
         assert pod.metadata is not None
@@ -181,7 +197,9 @@ def _pending(statefulset: StatefulSet, pods: Iterable[Pod]) -> Iterable[int]:
             yield number
 
 
-def _grow(actions: Plan, ordinals: range, owned: Mapping[int, Pod], ready: set[int], *, is_ordered: bool) -> bool:
+def _plan_scale_up(
+    actions: StatefulSetPlan, ordinals: range, owned: Mapping[int, Pod], ready: set[int], *, is_ordered: bool
+) -> bool:
     """Adds the ordinals to create and finished pods to replace to the plan.
 
     Returns whether other changes may follow.
@@ -199,13 +217,15 @@ def _grow(actions: Plan, ordinals: range, owned: Mapping[int, Pod], ready: set[i
     return True
 
 
-def _choose_revisions(actions: Plan, statefulset: StatefulSet, start: int, *, current: str, update: str) -> None:
+def _choose_revisions(
+    actions: StatefulSetPlan, statefulset: StatefulSet, start: int, *, current: str, update: str
+) -> None:
     """Sets the revision of each new pod. Below the partition of a rolling update, that is the previous one."""
-    partition = _partition(statefulset)
+    partition = _update_partition(statefulset)
     actions.create = {number: current if number - start < partition else update for number in actions.create}
 
 
-def _shrink(actions: Plan, *, ready: Collection[str], is_ordered: bool) -> bool:
+def _plan_scale_down(actions: StatefulSetPlan, *, ready: Collection[str], is_ordered: bool) -> bool:
     """Adds surplus pods to delete to the plan, the highest first. Returns whether there are none."""
     staying = [pod for pod in actions.surplus if not pod_rules.is_terminating(pod)]
     if not is_ordered:
@@ -218,8 +238,14 @@ def _shrink(actions: Plan, *, ready: Collection[str], is_ordered: bool) -> bool:
     return not actions.surplus
 
 
-def _roll(
-    actions: Plan, statefulset: StatefulSet, ordinals: range, owned: Mapping[int, Pod], ready: set[int], *, update: str
+def _plan_rolling_update(
+    actions: StatefulSetPlan,
+    statefulset: StatefulSet,
+    ordinals: range,
+    owned: Mapping[int, Pod],
+    ready: set[int],
+    *,
+    update: str,
 ) -> None:
     """Adds the highest pod of an old revision to the deletions, unless a pod above it is unavailable.
 
@@ -229,7 +255,7 @@ def _roll(
     strategy = statefulset.spec.updateStrategy
     if strategy is not None and strategy.type == "OnDelete":
         return
-    for number in reversed(ordinals[_partition(statefulset) :]):
+    for number in reversed(ordinals[_update_partition(statefulset) :]):
         pod = owned.get(number)
         if pod is not None and revision_of(pod) != update and pod_rules.is_active(pod):
             actions.delete.append(pod)
@@ -238,12 +264,12 @@ def _roll(
             return
 
 
-def _partition(statefulset: StatefulSet) -> int:
+def _update_partition(statefulset: StatefulSet) -> int:
     strategy = statefulset.spec.updateStrategy if statefulset.spec else None
     return (strategy and strategy.rollingUpdate and strategy.rollingUpdate.partition) or 0
 
 
-def _status(
+def _statefulset_status(
     statefulset: StatefulSet, owned: Mapping[int, Pod], ready: set[int], desired: int, *, current: str, update: str
 ) -> dict[str, Any]:
     assert statefulset.metadata is not None and statefulset.spec is not None
@@ -271,16 +297,16 @@ def _available_in_s(pod: Pod, min_ready_s: int, now_s: float) -> float | None:
     return None if not pod_rules.is_active(pod) else pod_rules.available_in_s(pod, min_ready_s, now_s)
 
 
-def _by_name(history: WorkloadRevisions) -> dict[str, Any]:
+def _templates_by_revision(history: WorkloadRevisions) -> dict[str, Any]:
     """Returns the pod templates of all revisions, by revision name."""
     revisions = [*history.old, *([history.current] if history.current else [])]
-    return {revision.metadata.name: _template(revision.data) for revision in revisions}
+    return {revision.metadata.name: _revision_template(revision.data) for revision in revisions}
 
 
-def _template(data: Any) -> dict[str, Any]:
+def _revision_template(data: Any) -> dict[str, Any]:
     return {name: value for name, value in data["spec"]["template"].items() if name != "$patch"}
 
 
-def _wording(verb: str, owner: Any, pod: str, error: str) -> str:
+def _pod_event_message(verb: str, owner: Any, pod: str, error: str) -> str:
     outcome = f"failed error: {error}" if error else "successful"
     return f"{verb.capitalize()} Pod {pod} in StatefulSet {owner.metadata.name} {outcome}"

@@ -3,21 +3,21 @@
 import msgspec
 
 
-class Args(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
+class PluginArgs(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     """The base class of plugin arguments."""
 
     apiVersion: str = ""
     kind: str = ""
 
 
-class DefaultPreemptionArgs(Args, frozen=True):
+class DefaultPreemptionArgs(PluginArgs, frozen=True):
     """How many candidate nodes preemption compares. None: as many as do not delay other pods."""
 
     minCandidateNodesPercentage: int | None = None
     minCandidateNodesAbsolute: int | None = None
 
 
-class InterPodAffinityArgs(Args, frozen=True):
+class InterPodAffinityArgs(PluginArgs, frozen=True):
     """How much the affinity terms of scheduled pods count for a new pod."""
 
     hardPodAffinityWeight: int = 1
@@ -45,7 +45,7 @@ class Selector(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     nodeSelectorTerms: tuple[Term, ...] = ()
 
 
-class Preference(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
+class PreferredTerm(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     """A PreferredSchedulingTerm: a node selector term with a weight."""
 
     weight: int = 0
@@ -56,36 +56,36 @@ class AddedAffinity(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     """A NodeAffinity that a profile adds to all pods."""
 
     requiredDuringSchedulingIgnoredDuringExecution: Selector | None = None
-    preferredDuringSchedulingIgnoredDuringExecution: tuple[Preference, ...] = ()
+    preferredDuringSchedulingIgnoredDuringExecution: tuple[PreferredTerm, ...] = ()
 
 
-class NodeAffinityArgs(Args, frozen=True):
+class NodeAffinityArgs(PluginArgs, frozen=True):
     """The node affinity that applies to every pod, in addition to its own."""
 
     addedAffinity: AddedAffinity | None = None
 
 
-class Weight(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
+class ResourceWeight(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     """A ResourceSpec: the weight of a resource when nodes are scored. 0 counts as 1."""
 
     name: str = ""
     weight: int = 0
 
 
-class Point(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
+class ShapePoint(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     """A point of a scoring function: the score (0 to 10) for a utilization (0 to 100)."""
 
     utilization: int = 0
     score: int = 0
 
 
-class Shape(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
+class ScoringShape(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     """A function that scores nodes by their resource utilization, given by points on a line."""
 
-    shape: tuple[Point, ...] = ()
+    shape: tuple[ShapePoint, ...] = ()
 
 
-CPU_AND_MEMORY = (Weight("cpu", 1), Weight("memory", 1))
+CPU_AND_MEMORY = (ResourceWeight("cpu", 1), ResourceWeight("memory", 1))
 LEAST_ALLOCATED, MOST_ALLOCATED, BY_SHAPE = "LeastAllocated", "MostAllocated", "RequestedToCapacityRatio"
 
 
@@ -93,11 +93,11 @@ class ScoringStrategy(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     """How nodes are scored by resources: least allocated, most allocated, or by a custom function."""
 
     type: str = ""
-    resources: tuple[Weight, ...] = ()
-    requestedToCapacityRatio: Shape | None = None
+    resources: tuple[ResourceWeight, ...] = ()
+    requestedToCapacityRatio: ScoringShape | None = None
 
 
-class NodeResourcesFitArgs(Args, frozen=True):
+class NodeResourcesFitArgs(PluginArgs, frozen=True):
     """The resources that the scheduler ignores, and how nodes are scored by free resources."""
 
     ignoredResources: tuple[str, ...] = ()
@@ -105,10 +105,10 @@ class NodeResourcesFitArgs(Args, frozen=True):
     scoringStrategy: ScoringStrategy = ScoringStrategy(LEAST_ALLOCATED)
 
 
-class NodeResourcesBalancedAllocationArgs(Args, frozen=True):
+class NodeResourcesBalancedAllocationArgs(PluginArgs, frozen=True):
     """The resources whose utilization should be balanced."""
 
-    resources: tuple[Weight, ...] = ()
+    resources: tuple[ResourceWeight, ...] = ()
 
 
 class DefaultConstraint(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
@@ -124,31 +124,31 @@ class DefaultConstraint(msgspec.Struct, forbid_unknown_fields=True, frozen=True)
     matchLabelKeys: tuple[str, ...] = ()
 
 
-class PodTopologySpreadArgs(Args, frozen=True):
+class PodTopologySpreadArgs(PluginArgs, frozen=True):
     """How pods without topology spread constraints are spread."""
 
     defaultConstraints: tuple[DefaultConstraint, ...] = ()
     defaultingType: str = "System"
 
 
-class VolumeBindingArgs(Args, frozen=True):
+class VolumeBindingArgs(PluginArgs, frozen=True):
     """How long a pod waits for its volumes, and a scoring function that is not supported.
 
     Without a timeout, a pod waits for a short time, so that other pods are not delayed.
     """
 
     bindTimeoutSeconds: int | None = None
-    shape: tuple[Point, ...] | None = None
+    shape: tuple[ShapePoint, ...] | None = None
 
 
-class DynamicResourcesArgs(Args, frozen=True):
+class DynamicResourcesArgs(PluginArgs, frozen=True):
     """The timeouts of the plugin DynamicResources."""
 
     filterTimeout: str = "10s"  # ignored: the number of tried devices is limited instead
     bindingTimeout: str = "10m"  # for drivers that have to prepare devices before the pod is bound
 
 
-ALL: dict[str, type[Args]] = {
+ALL: dict[str, type[PluginArgs]] = {
     class_.__name__.removesuffix("Args"): class_
     for class_ in (
         DefaultPreemptionArgs,

@@ -5,7 +5,7 @@ from functools import singledispatch
 from typing import Any
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import label_key_faults, label_value_faults
+from minik8s.api.syntax.names import label_key_errors, label_value_errors
 from minik8s.api.validation_causes import duplicate, forbidden, invalid, not_supported, required
 from minik8s.control.scheduler.config import plugin_args
 from minik8s.control.scheduler.config.plugin_args import BY_SHAPE, LEAST_ALLOCATED, MOST_ALLOCATED
@@ -16,13 +16,13 @@ _OPERATORS = ("In", "NotIn", "Exists", "DoesNotExist", "Gt", "Lt")
 
 
 @singledispatch
-def faults_in(args: Any, path: str) -> Iterable[Cause]:
+def validate_plugin_args(args: Any, path: str) -> Iterable[Cause]:
     """Returns all errors in the arguments of one plugin. Users' plugins check their own arguments."""
     return ()
 
 
-@faults_in.register
-def _preemption(args: plugin_args.DefaultPreemptionArgs, path: str) -> Iterator[Cause]:
+@validate_plugin_args.register
+def _validate_preemption(args: plugin_args.DefaultPreemptionArgs, path: str) -> Iterator[Cause]:
     percentage, absolute = args.minCandidateNodesPercentage, args.minCandidateNodesAbsolute
     if percentage is not None and not 0 <= percentage <= 100:
         yield invalid(f"{path}.minCandidateNodesPercentage", percentage, "not in valid range [0, 100]")
@@ -34,34 +34,34 @@ def _preemption(args: plugin_args.DefaultPreemptionArgs, path: str) -> Iterator[
             yield invalid(f"{path}.{left}", 0, f"cannot be zero at the same time as {right}")
 
 
-@faults_in.register
-def _pod_affinity(args: plugin_args.InterPodAffinityArgs, path: str) -> Iterator[Cause]:
+@validate_plugin_args.register
+def _validate_pod_affinity(args: plugin_args.InterPodAffinityArgs, path: str) -> Iterator[Cause]:
     if not 0 <= args.hardPodAffinityWeight <= 100:
         yield invalid(f"{path}.hardPodAffinityWeight", args.hardPodAffinityWeight, "not in valid range [0, 100]")
 
 
-@faults_in.register
-def _node_affinity(args: plugin_args.NodeAffinityArgs, path: str) -> Iterator[Cause]:
+@validate_plugin_args.register
+def _validate_node_affinity(args: plugin_args.NodeAffinityArgs, path: str) -> Iterator[Cause]:
     if args.addedAffinity is None:
         return
     required_, preferred = (f"{path}.addedAffinity.{kind}DuringSchedulingIgnoredDuringExecution" for kind in _KINDS)
     selector = args.addedAffinity.requiredDuringSchedulingIgnoredDuringExecution
     for at, term in enumerate(selector.nodeSelectorTerms if selector else ()):
-        yield from _term(term, f"{required_}.nodeSelectorTerms[{at}]")
+        yield from _validate_selector_term(term, f"{required_}.nodeSelectorTerms[{at}]")
     for at, wish in enumerate(args.addedAffinity.preferredDuringSchedulingIgnoredDuringExecution):
-        yield from _term(wish.preference, f"{preferred}[{at}]")
+        yield from _validate_selector_term(wish.preference, f"{preferred}[{at}]")
 
 
 _KINDS = ("required", "preferred")
 
 
-def _term(term: plugin_args.Term, path: str) -> Iterator[Cause]:
+def _validate_selector_term(term: plugin_args.Term, path: str) -> Iterator[Cause]:
     for at, requirement in enumerate(term.matchExpressions):
         here, operator, values = f"{path}.matchExpressions[{at}]", requirement.operator, list(requirement.values)
         if operator not in _OPERATORS:
             yield not_supported(f"{here}.operator", operator, _OPERATORS)
             continue
-        yield from (invalid(f"{here}.key", requirement.key, why) for why in label_key_faults(requirement.key))
+        yield from (invalid(f"{here}.key", requirement.key, why) for why in label_key_errors(requirement.key))
         if operator in ("In", "NotIn") and not values:
             yield invalid(f"{here}.values", values, "for 'in', 'notin' operators, values set can't be empty")
         elif operator in ("Exists", "DoesNotExist") and values:
@@ -75,7 +75,7 @@ def _term(term: plugin_args.Term, path: str) -> Iterator[Cause]:
                     yield invalid(f"{here}.values[{number}]", value, why)
         for number, value in enumerate(values):
             yield from (
-                invalid(f"{here}.values[{number}][{requirement.key}]", value, why) for why in label_value_faults(value)
+                invalid(f"{here}.values[{number}][{requirement.key}]", value, why) for why in label_value_errors(value)
             )
     for at, requirement in enumerate(term.matchFields):
         here = f"{path}.matchFields[{at}]"
@@ -85,8 +85,8 @@ def _term(term: plugin_args.Term, path: str) -> Iterator[Cause]:
             yield invalid(f"{here}.values", list(requirement.values), "must have one element")
 
 
-@faults_in.register
-def _balance(args: plugin_args.NodeResourcesBalancedAllocationArgs, path: str) -> Iterator[Cause]:
+@validate_plugin_args.register
+def _validate_balanced_args(args: plugin_args.NodeResourcesBalancedAllocationArgs, path: str) -> Iterator[Cause]:
     seen = set()
     for at, resource in enumerate(args.resources):
         if resource.name in seen:
@@ -96,15 +96,15 @@ def _balance(args: plugin_args.NodeResourcesBalancedAllocationArgs, path: str) -
             yield invalid(f"{path}.resources[{at}].weight", resource.weight, "must be 1")
 
 
-@faults_in.register
-def _fit(args: plugin_args.NodeResourcesFitArgs, path: str) -> Iterator[Cause]:
+@validate_plugin_args.register
+def _validate_resources_fit(args: plugin_args.NodeResourcesFitArgs, path: str) -> Iterator[Cause]:
     for at, name in enumerate(args.ignoredResources):
-        yield from (invalid(f"{path}.ignoredResources[{at}]", name, why) for why in label_key_faults(name))
+        yield from (invalid(f"{path}.ignoredResources[{at}]", name, why) for why in label_key_errors(name))
     for at, group in enumerate(args.ignoredResourceGroups):
         here = f"{path}.ignoredResourceGroups[{at}]"
         if "/" in group:
             yield invalid(here, group, "resource group name can't contain '/'")
-        yield from (invalid(here, group, why) for why in label_key_faults(group))
+        yield from (invalid(here, group, why) for why in label_key_errors(group))
     strategy, here = args.scoringStrategy, f"{path}.scoringStrategy"
     if strategy.type not in _STRATEGIES:
         yield not_supported(f"{here}.type", strategy.type, _STRATEGIES)
@@ -119,10 +119,10 @@ def _fit(args: plugin_args.NodeResourcesFitArgs, path: str) -> Iterator[Cause]:
     elif line is None:
         yield required(here, "must be specified when type is RequestedToCapacityRatio")
     else:
-        yield from _shape(line.shape, f"{here}.shape")
+        yield from _validate_shape(line.shape, f"{here}.shape")
 
 
-def _shape(points: Sequence[plugin_args.Point], path: str) -> Iterator[Cause]:
+def _validate_shape(points: Sequence[plugin_args.ShapePoint], path: str) -> Iterator[Cause]:
     if not points:
         yield required(path, "at least one point must be specified")
     for at in range(1, len(points)):
@@ -137,8 +137,8 @@ def _shape(points: Sequence[plugin_args.Point], path: str) -> Iterator[Cause]:
             yield invalid(f"{path}[{at}].score", point.score, "not in valid range [0, 10]")
 
 
-@faults_in.register
-def _spread(args: plugin_args.PodTopologySpreadArgs, path: str) -> Iterator[Cause]:
+@validate_plugin_args.register
+def _validate_topology_spread(args: plugin_args.PodTopologySpreadArgs, path: str) -> Iterator[Cause]:
     if args.defaultingType not in ("System", "List"):
         yield not_supported(f"{path}.defaultingType", args.defaultingType, ("System", "List"))
     elif args.defaultingType == "System" and args.defaultConstraints:
@@ -151,7 +151,7 @@ def _spread(args: plugin_args.PodTopologySpreadArgs, path: str) -> Iterator[Caus
         if not constraint.topologyKey:
             yield required(f"{here}.topologyKey", "can not be empty")
         else:
-            errors = label_key_faults(constraint.topologyKey)
+            errors = label_key_errors(constraint.topologyKey)
             yield from (invalid(f"{here}.topologyKey", constraint.topologyKey, why) for why in errors)
         if not action:
             yield required(f"{here}.whenUnsatisfiable", "can not be empty")
@@ -165,8 +165,8 @@ def _spread(args: plugin_args.PodTopologySpreadArgs, path: str) -> Iterator[Caus
         seen.add((constraint.topologyKey, action))
 
 
-@faults_in.register
-def _volumes(args: plugin_args.VolumeBindingArgs, path: str) -> Iterator[Cause]:
+@validate_plugin_args.register
+def _validate_volume_binding(args: plugin_args.VolumeBindingArgs, path: str) -> Iterator[Cause]:
     if (wait_s := args.bindTimeoutSeconds) is not None and wait_s < 0:
         why = "invalid BindTimeoutSeconds, should not be a negative value"
         yield invalid(f"{path}.bindTimeoutSeconds", wait_s, why)

@@ -1,19 +1,19 @@
 """Validates a scheduler configuration, with upstream's messages. Pure.
 
-`plugin_args_validation` validates the arguments of plugins. `expansion` checks that plugins exist and support their
-extension points.
+`plugin_args_validation` validates the arguments of plugins. `plugin_expansion` checks that plugins exist and support
+their extension points.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
-from minik8s.api.compute_resources.resource_lists import is_extended
+from minik8s.api.compute_resources.resource_lists import is_extended_resource
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.duration import duration_s
-from minik8s.api.syntax.names import label_key_faults
+from minik8s.api.syntax.duration import parse_duration_s
+from minik8s.api.syntax.names import label_key_errors
 from minik8s.api.validation_causes import duplicate, invalid, required
-from minik8s.control.scheduler.config.plugin_args_validation import faults_in
+from minik8s.control.scheduler.config.plugin_args_validation import validate_plugin_args
 from minik8s.control.scheduler.config.schema import (
     API_VERSION,
     Configuration,
@@ -26,40 +26,40 @@ from minik8s.control.scheduler.config.schema import (
 _GONE = frozenset(("AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits"))
 
 
-def faults_of(config: Configuration) -> list[Cause]:
+def validate_configuration(config: Configuration) -> list[Cause]:
     """Returns all errors in a configuration that has its defaults."""
-    return list(_faults(config))
+    return list(_configuration_errors(config))
 
 
-def _faults(config: Configuration) -> Iterator[Cause]:
+def _configuration_errors(config: Configuration) -> Iterator[Cause]:
     if config.clientConnection.burst < 0:
         yield invalid("clientConnection.burst", config.clientConnection.burst, "must be non-negative")
-    yield from _election(config.leaderElection)
+    yield from _validate_leader_election(config.leaderElection)
     if config.parallelism <= 0:
         yield invalid("parallelism", config.parallelism, "should be an integer value greater than zero")
     names = [profile.schedulerName for profile in config.profiles]
     for at, profile in enumerate(config.profiles):
-        yield from _profile(profile, f"profiles[{at}]")
+        yield from _validate_profile(profile, f"profiles[{at}]")
         if (first := names.index(profile.schedulerName)) < at:
             yield duplicate(f"profiles[{at}].schedulerName", f"profiles[{first}].schedulerName")
-    yield from _queue_sort(config.profiles)
-    yield from _percentage("percentageOfNodesToScore", config.percentageOfNodesToScore)
+    yield from _validate_queue_sort(config.profiles)
+    yield from _validate_percentage("percentageOfNodesToScore", config.percentageOfNodesToScore)
     first_s, most_s = config.podInitialBackoffSeconds, config.podMaxBackoffSeconds
     if first_s <= 0:
         yield invalid("podInitialBackoffSeconds", first_s, "must be greater than 0")
     if most_s < first_s:
         yield invalid("podMaxBackoffSeconds", most_s, "must be greater than or equal to PodInitialBackoffSeconds")
-    yield from _extenders(config.extenders)
+    yield from _validate_extenders(config.extenders)
 
 
-def _election(election: LeaderElection) -> Iterator[Cause]:
+def _validate_leader_election(election: LeaderElection) -> Iterator[Cause]:
     if not election.leaderElect:
         return
     lengths_s = {}
     for name in ("leaseDuration", "renewDeadline", "retryPeriod"):
         text = getattr(election, name)
         try:
-            lengths_s[name] = duration_s(text)
+            lengths_s[name] = parse_duration_s(text)
         except ValueError as error:
             yield invalid(f"leaderElection.{name}", text, str(error))
             continue
@@ -74,10 +74,10 @@ def _election(election: LeaderElection) -> Iterator[Cause]:
             yield required(f"leaderElection.{name}")
 
 
-def _profile(profile: Profile, path: str) -> Iterator[Cause]:
+def _validate_profile(profile: Profile, path: str) -> Iterator[Cause]:
     if not profile.schedulerName:
         yield required(f"{path}.schedulerName")
-    yield from _percentage(f"{path}.percentageOfNodesToScore", profile.percentageOfNodesToScore or 0)
+    yield from _validate_percentage(f"{path}.percentageOfNodesToScore", profile.percentageOfNodesToScore or 0)
     gone = f'was invalid in version "v1" (KubeSchedulerConfiguration is version "{API_VERSION}")'
     for point in msgspec.structs.fields(profile.plugins):
         for at, plugin in enumerate(getattr(profile.plugins, point.name).enabled):
@@ -91,10 +91,10 @@ def _profile(profile: Profile, path: str) -> Iterator[Cause]:
         seen.add(config.name)
         if config.name in _GONE:
             yield invalid(here, config.name, gone)
-        yield from faults_in(config.args, f"{here}.args")
+        yield from validate_plugin_args(config.args, f"{here}.args")
 
 
-def _queue_sort(profiles: Sequence[Profile]) -> Iterator[Cause]:
+def _validate_queue_sort(profiles: Sequence[Profile]) -> Iterator[Cause]:
     """Checks that all profiles have the same QueueSort plugin, because they share one queue."""
     first, *rest = profiles
     canon = first.plugins.queueSort
@@ -111,26 +111,26 @@ def _queue_sort(profiles: Sequence[Profile]) -> Iterator[Cause]:
             yield invalid(f"profiles[{at}].pluginConfig.args", name, "queueSort must be the same for all profiles")
 
 
-def _percentage(path: str, value: int) -> Iterator[Cause]:
+def _validate_percentage(path: str, value: int) -> Iterator[Cause]:
     if not 0 <= value <= 100:
         yield invalid(path, value, "not in valid range [0-100]")
 
 
-def _extenders(extenders: Iterable[Extender]) -> Iterator[Cause]:
+def _validate_extenders(extenders: Iterable[Extender]) -> Iterator[Cause]:
     binders, seen = 0, set()
     for at, extender in enumerate(extenders):
         path = f"extenders[{at}]"
         if extender.prioritizeVerb and extender.weight <= 0:
             yield invalid(f"{path}.weight", extender.weight, "must have a positive weight applied to it")
         try:
-            duration_s(extender.httpTimeout)
+            parse_duration_s(extender.httpTimeout)
         except ValueError as error:
             yield invalid(f"{path}.httpTimeout", extender.httpTimeout, str(error))
         binders += bool(extender.bindVerb)
         for number, resource in enumerate(extender.managedResources):
             here, name = f"{path}.managedResources[{number}].name", resource.name
-            wrong = label_key_faults(name)
-            if not wrong and not is_extended(name):
+            wrong = label_key_errors(name)
+            if not wrong and not is_extended_resource(name):
                 wrong = ["is an invalid extended resource name"]
             if name in seen:
                 wrong.append("duplicate extender managed resource name")

@@ -15,16 +15,22 @@ from minik8s.api.nodes.taints import tolerates
 from minik8s.api.resource_v1 import DeviceClass, ResourceClaim
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.scheduler.devices import capacity
-from minik8s.control.scheduler.devices.allocated import AllocatedDevices
+from minik8s.control.scheduler.devices.allocated_devices import AllocatedDevices
+from minik8s.control.scheduler.devices.bipartite_matching import has_distinct_choices
 from minik8s.control.scheduler.devices.constraints import AttributeConstraint
-from minik8s.control.scheduler.devices.distinct_choices import has_distinct_choices
-from minik8s.control.scheduler.devices.inventory import DeviceId, DeviceInventory, OfferedDevice, Pool, is_available
+from minik8s.control.scheduler.devices.inventory import (
+    DeviceId,
+    DeviceInventory,
+    OfferedDevice,
+    Pool,
+    is_available_on_node,
+)
 from minik8s.control.scheduler.devices.requests import (
     DEVICES_MAX,
     AllocationError,
-    Alternatives,
-    ParsedRequest,
-    requests_of,
+    ParsedDeviceRequest,
+    RequestAlternatives,
+    parse_claim_requests,
 )
 
 DeviceSelector = Callable[[OfferedDevice], tuple[bool, int]]
@@ -55,7 +61,7 @@ class InvalidPools(Exception):
 class SelectedDevice:
     """A device that a request gets."""
 
-    request: ParsedRequest
+    request: ParsedDeviceRequest
     device: OfferedDevice
     consumed: Mapping[str, str] | None = None  # capacity; None: the claim has the whole device
 
@@ -74,7 +80,7 @@ class Allocator:
     ) -> None:
         """Raises AllocationError if the claims cannot be allocated on any node."""
         self.claims = claims
-        self.requests = [requests_of(claim, classes) for claim in claims]
+        self.requests = [parse_claim_requests(claim, classes) for claim in claims]
         self.inventory = inventory
         self.allocated = allocated
         self._steps = STEPS_MAX
@@ -101,24 +107,24 @@ class Allocator:
         """
         assert node.metadata is not None
         self._node = node.metadata.name or ""
-        pools = self.inventory.pools(node)
-        search = _Search(self, node, pools)
+        pools = self.inventory.pools_for_node(node)
+        search = _DeviceSearch(self, node, pools)
         if search.run():
             return search.selected
         if any(pool.error for pool in pools):
             raise InvalidPools("invalid resource pools were encountered")
         return None
 
-    def is_selected(self, request: ParsedRequest, device: OfferedDevice) -> bool:
+    def matches_request(self, request: ParsedDeviceRequest, device: OfferedDevice) -> bool:
         """Whether a device has the properties that a request and its class demand."""
-        return self.matches(request.selectors(), device)
+        return self.matches_selectors(request.selectors(), device)
 
-    def matches(self, selectors: Iterable[tuple[str, int, str]], device: OfferedDevice) -> bool:
+    def matches_selectors(self, selectors: Iterable[tuple[str, int, str]], device: OfferedDevice) -> bool:
         """Whether CEL expressions, each with its owner and index, select a device. Raises AllocationError."""
         for owner, index, expression in selectors:
             result = device.matches.get(expression)
             if result is None:
-                result = device.matches.put(expression, self._evaluate(expression, device))
+                result = device.matches.put(expression, self._evaluate_selector(expression, device))
             if isinstance(result, str):
                 raise AllocationError(f"{owner}: selector #{index}: {result}")
             if not result:
@@ -134,18 +140,18 @@ class Allocator:
             }
             for device in self.inventory.devices_of(*key):
                 if self.allocated.is_dedicated(device.id) or self.allocated.is_shared(device.id):
-                    for place, amount in consumption(device):
+                    for place, amount in counter_consumption(device):
                         left[place] = left.get(place, Fraction()) - amount
             self._counters[key] = left
         return self._counters[key]
 
-    def spend(self, steps: int) -> None:
+    def spend_search_steps(self, steps: int) -> None:
         """Counts steps of the search. Raises AllocationError if there were too many."""
         self._steps -= steps
         if self._steps < 0:
             raise AllocationError(f"node {self._node}: timed out trying to allocate devices")
 
-    def _evaluate(self, expression: str, device: OfferedDevice) -> bool | str:
+    def _evaluate_selector(self, expression: str, device: OfferedDevice) -> bool | str:
         """Returns whether an expression selects a device, or why that cannot be determined."""
         try:
             selector = self._selectors.get(expression) or self._compile(expression)
@@ -160,7 +166,7 @@ class Allocator:
         return result
 
 
-def consumption(device: OfferedDevice) -> Iterable[tuple[tuple[str, str], Fraction]]:
+def counter_consumption(device: OfferedDevice) -> Iterable[tuple[tuple[str, str], Fraction]]:
     """Returns the amounts that a device takes from shared counters, by counter set and counter."""
     for name, counters in device.consumes.items():
         for counter, amount in counters.items():
@@ -168,7 +174,7 @@ def consumption(device: OfferedDevice) -> Iterable[tuple[tuple[str, str], Fracti
 
 
 @dataclass(slots=True)
-class _Search:
+class _DeviceSearch:
     """The search for devices on one node. What it selects is undone when it has to go back."""
 
     of: Allocator
@@ -176,7 +182,7 @@ class _Search:
     pools: Sequence[Pool]
     selected: list[list[SelectedDevice]] = field(default_factory=list)
     candidates: list[tuple[Pool, OfferedDevice]] = field(default_factory=list)
-    requests: list[list[Alternatives]] = field(default_factory=list)
+    requests: list[list[RequestAlternatives]] = field(default_factory=list)
     constraints: list[list[AttributeConstraint]] = field(default_factory=list)
     taken: dict[DeviceId, list[int]] = field(default_factory=dict)  # device → claims, by index
     shares: dict[DeviceId, list[Mapping[str, Fraction]]] = field(default_factory=dict)
@@ -195,42 +201,42 @@ class _Search:
                 why = f"number of requested devices {least} exceeds the claim limit of {DEVICES_MAX}"
                 raise AllocationError(f"claim {key_of(claim)}: {why}")
             self.tried_at_check += (least + 1) * len(self.candidates)
-            self.constraints.append(_constraints(claim))
+            self.constraints.append(_claim_constraints(claim))
             self.selected.append([])
         try:
-            return _result_of(self._allocate(0, 0)) == _FOUND
+            return _run_search_steps(self._allocate_requests(0, 0)) == _FOUND
         except _NotEnoughDevices:
             return False
 
-    def _on_this_node(self, alternatives: Alternatives) -> Alternatives:
+    def _on_this_node(self, alternatives: RequestAlternatives) -> RequestAlternatives:
         """Determines the devices of requests for all of them."""
-        if not any(request.takes_all for request in alternatives.requests):
+        if not any(request.wants_all_devices for request in alternatives.requests):
             return alternatives
-        return Alternatives([self._with_devices(each) for each in alternatives.requests], alternatives.is_list)
+        return RequestAlternatives([self._with_devices(each) for each in alternatives.requests], alternatives.is_list)
 
-    def _with_devices(self, request: ParsedRequest) -> ParsedRequest:
-        if not request.takes_all:
+    def _with_devices(self, request: ParsedDeviceRequest) -> ParsedDeviceRequest:
+        if not request.wants_all_devices:
             return request
         for pool in self.pools:
             if pool.is_incomplete or pool.error:
                 state = "being updated" if pool.is_incomplete else "invalid"
                 why = f"asks for all devices, but resource pool {pool} is currently {state}"
                 raise AllocationError(f"claim {request.claim}, request {request.name}: {why}")
-        self.of.spend(len(self.candidates))
+        self.of.spend_search_steps(len(self.candidates))
         chosen = [device for _, device in self.candidates if self._is_suitable(request, device)]
-        return ParsedRequest(request.claim, request.name, request.device_class, request.spec, len(chosen), chosen)
+        return ParsedDeviceRequest(request.claim, request.name, request.device_class, request.spec, len(chosen), chosen)
 
-    def _allocate(self, claim: int, number: int) -> _Steps:
+    def _allocate_requests(self, claim: int, number: int) -> _Steps:
         """Satisfies the request with this number, and all that follow."""
         if claim == len(self.requests):
             return _FOUND
         if number == len(self.requests[claim]):
-            result = yield self._allocate(claim + 1, 0)
+            result = yield self._allocate_requests(claim + 1, 0)
             # Other devices for this claim may help if the next one has alternatives.
             return _NONE if result == _TOO_MANY else result
         results = []
         for request in self.requests[claim][number].requests:
-            if request.takes_all and not request.chosen:
+            if request.wants_all_devices and not request.chosen:
                 results.append(_NONE)
                 continue
             results.append((yield self._allocate_devices(claim, number, request, 0, 0)))
@@ -238,10 +244,12 @@ class _Search:
                 return _FOUND
         return _TOO_MANY if set(results) == {_TOO_MANY} else _NONE
 
-    def _allocate_devices(self, claim: int, number: int, request: ParsedRequest, index: int, start: int) -> _Steps:
+    def _allocate_devices(
+        self, claim: int, number: int, request: ParsedDeviceRequest, index: int, start: int
+    ) -> _Steps:
         """Selects the devices of a request from `index` on, of the candidates from `start` on."""
         if index == request.count:
-            return (yield self._allocate(claim, number + 1))
+            return (yield self._allocate_requests(claim, number + 1))
         if len(self.selected[claim]) + request.count - index > DEVICES_MAX:
             return _TOO_MANY
         if request.chosen is not None:
@@ -252,19 +260,19 @@ class _Search:
             self._count_step()
             if id(request) in self.hopeless:
                 return _NONE
-            if not self._take(claim, request, device):
+            if not self._try_select_device(claim, request, device):
                 continue
             result = yield self._allocate_devices(claim, number, request, index + 1, at + 1)
             if result == _FOUND:
                 return _FOUND
-            self._give_back(claim)
+            self._undo_last_selection(claim)
             if result == _TOO_MANY:
                 return _TOO_MANY
         return _NONE
 
     def _count_step(self) -> None:
         """Counts a device that is tried. Ends a long search if the node has too few devices."""
-        self.of.spend(1)
+        self.of.spend_search_steps(1)
         self.tried += 1
         if self.tried == self.tried_at_check and not self._has_enough_devices():
             raise _NotEnoughDevices
@@ -276,7 +284,7 @@ class _Search:
         """
         options: list[set[int]] = []
         for alternatives in (each for requests in self.requests for each in requests):
-            if any(request.takes_all or request.is_admin for request in alternatives.requests):
+            if any(request.wants_all_devices or request.has_admin_access for request in alternatives.requests):
                 continue
             try:
                 suitable = [(request, self._suitable_devices(request)) for request in alternatives.requests]
@@ -291,36 +299,36 @@ class _Search:
                 options += [union] * min(request.count for request, _ in possible)
         return has_distinct_choices(options)
 
-    def _suitable_devices(self, request: ParsedRequest) -> set[int] | None:
+    def _suitable_devices(self, request: ParsedDeviceRequest) -> set[int] | None:
         """Returns the candidates that a request could get, by index; None if one can be shared."""
         found = set()
         for at, (_, device) in enumerate(self.candidates):
             if device.is_shareable:
-                if self.of.is_selected(request, device):
+                if self.of.matches_request(request, device):
                     return None  # The search may have taken parts of it, which it can give back.
             elif not self.of.allocated.is_dedicated(device.id) and self._is_suitable(request, device):
                 found.add(at)
         return found
 
-    def _is_suitable(self, request: ParsedRequest, device: OfferedDevice) -> bool:
+    def _is_suitable(self, request: ParsedDeviceRequest, device: OfferedDevice) -> bool:
         """Whether a request can get a device, if nobody else has it."""
-        if not self.of.is_selected(request, device):
+        if not self.of.matches_request(request, device):
             return False
-        if device.slice.spec.perDeviceNodeSelection and not is_available(self.node, device.device):
+        if device.slice.spec.perDeviceNodeSelection and not is_available_on_node(self.node, device.device):
             return False
         offer = device.device.capacity or {}
         if not offer and not request.capacity:
             return True
-        consumed = capacity.consumption(request.capacity, offer)
-        return consumed is not None and capacity.fits(consumed, offer, *self._used(device))
+        consumed = capacity.consumed_capacity(request.capacity, offer)
+        return consumed is not None and capacity.fits_capacity(consumed, offer, *self._used_capacities(device))
 
-    def _used(self, device: OfferedDevice) -> Sequence[Mapping[str, Fraction]]:
-        return self.of.allocated.capacity(device.id), *self.shares.get(device.id, ())
+    def _used_capacities(self, device: OfferedDevice) -> Sequence[Mapping[str, Fraction]]:
+        return self.of.allocated.used_capacity(device.id), *self.shares.get(device.id, ())
 
-    def _take(self, claim: int, request: ParsedRequest, device: OfferedDevice) -> bool:
+    def _try_select_device(self, claim: int, request: ParsedDeviceRequest, device: OfferedDevice) -> bool:
         """Selects a device for a request. Returns whether that is possible."""
         users = self.taken.get(device.id, ())
-        if claim in users if request.is_admin else users or self.of.allocated.is_dedicated(device.id):
+        if claim in users if request.has_admin_access else users or self.of.allocated.is_dedicated(device.id):
             return False
         if not self._is_suitable(request, device) or not _is_tolerated(request, device):
             return False
@@ -328,11 +336,11 @@ class _Search:
             return False
         if not self._take_counters(device):
             for constraint in self.constraints[claim]:
-                constraint.remove(request.name)
+                constraint.remove_last_device(request.name)
             return False
         consumed = None
         if device.is_shareable:
-            consumed = capacity.consumption(request.capacity, device.device.capacity or {}) or {}
+            consumed = capacity.consumed_capacity(request.capacity, device.device.capacity or {}) or {}
             amounts = {name: parse(amount) for name, amount in consumed.items()}
             self.shares.setdefault(device.id, []).append(amounts)
         else:
@@ -340,56 +348,56 @@ class _Search:
         self.selected[claim].append(SelectedDevice(request, device, consumed))
         return True
 
-    def _give_back(self, claim: int) -> None:
+    def _undo_last_selection(self, claim: int) -> None:
         """Undoes the last selection for a claim."""
         last = self.selected[claim].pop()
         for constraint in self.constraints[claim]:
-            constraint.remove(last.request.name)
+            constraint.remove_last_device(last.request.name)
         uses = self.shares if last.device.is_shareable else self.taken
         uses[last.device.id].pop()
         if not uses[last.device.id]:
             del uses[last.device.id]
-        if self._counts(last.device):
-            self._count(last.device, -1)
+        if self._consumes_counters(last.device):
+            self._adjust_counters(last.device, -1)
 
-    def _satisfies_constraints(self, claim: int, request: ParsedRequest, device: OfferedDevice) -> bool:
+    def _satisfies_constraints(self, claim: int, request: ParsedDeviceRequest, device: OfferedDevice) -> bool:
         for index, constraint in enumerate(self.constraints[claim]):
-            if constraint.add(device, request.name):
+            if constraint.try_add_device(device, request.name):
                 continue
-            if request.takes_all:
+            if request.wants_all_devices:
                 why = f"cannot add device {device.id} because a claim constraint would not be satisfied"
                 raise AllocationError(f"claim {request.claim}, request {request.name}: {why}")
             for earlier in self.constraints[claim][:index]:
-                earlier.remove(request.name)
+                earlier.remove_last_device(request.name)
             return False
         return True
 
-    def _counts(self, device: OfferedDevice) -> bool:
+    def _consumes_counters(self, device: OfferedDevice) -> bool:
         """Whether a device takes from shared counters: a shared one does so once."""
         is_used = device.is_shareable and (self.of.allocated.is_shared(device.id) or device.id in self.shares)
         return bool(device.consumes) and not is_used
 
     def _take_counters(self, device: OfferedDevice) -> bool:
         """Takes what a device consumes from the shared counters of its pool. Returns whether enough is left."""
-        if not self._counts(device):
+        if not self._consumes_counters(device):
             return True
         pool = next(pool for pool in self.pools if (pool.driver, pool.name) == device.id[:2])
         unused = self.of.unused_counters(pool)
         if any(amount < 0 for amount in unused.values()):
             return False
-        for place, amount in consumption(device):
+        for place, amount in counter_consumption(device):
             if self.counters.get((*device.id[:2], *place), 0) + amount > unused[place]:
                 return False
-        self._count(device, 1)
+        self._adjust_counters(device, 1)
         return True
 
-    def _count(self, device: OfferedDevice, sign: int) -> None:
-        for place, amount in consumption(device):
+    def _adjust_counters(self, device: OfferedDevice, sign: int) -> None:
+        for place, amount in counter_consumption(device):
             key = (*device.id[:2], *place)
             self.counters[key] = self.counters.get(key, Fraction()) + sign * amount
 
 
-def _result_of(search: _Steps) -> str:
+def _run_search_steps(search: _Steps) -> str:
     """Runs a search with all its parts, and returns its result."""
     running, result = [search], None
     while running:
@@ -405,7 +413,7 @@ def _result_of(search: _Steps) -> str:
     return result
 
 
-def _constraints(claim: ResourceClaim) -> list[AttributeConstraint]:
+def _claim_constraints(claim: ResourceClaim) -> list[AttributeConstraint]:
     constraints = []
     devices = claim.spec.devices
     for index, each in enumerate((devices and devices.constraints) or ()):
@@ -417,7 +425,7 @@ def _constraints(claim: ResourceClaim) -> list[AttributeConstraint]:
     return constraints
 
 
-def _is_tolerated(request: ParsedRequest, device: OfferedDevice) -> bool:
+def _is_tolerated(request: ParsedDeviceRequest, device: OfferedDevice) -> bool:
     """Whether a request tolerates the device's taints."""
     return all(
         taint.effect not in ("NoSchedule", "NoExecute")

@@ -8,28 +8,28 @@ from minik8s.api.compute_resources import extended_resources
 from minik8s.api.core_v1 import Node
 from minik8s.api.resource_v1 import DeviceClass
 from minik8s.control.scheduler.devices.allocator import Allocator
-from minik8s.control.scheduler.devices.inventory import is_available
+from minik8s.control.scheduler.devices.inventory import is_available_on_node
 from minik8s.control.scheduler.devices.requests import AllocationError
 from minik8s.control.scheduler.pod_info import Amounts
 
 
 @dataclass(frozen=True, eq=False)
-class ClassDevices:
+class DeviceClassCounter:
     """The devices of a class during one scheduling cycle."""
 
     device_class: DeviceClass
     allocator: Allocator
 
-    def count(self, node: Node) -> tuple[int, int]:
+    def count_on_node(self, node: Node) -> tuple[int, int]:
         """Returns the number of devices on a node, and how many of them are in use."""
         allocated = self.allocator.allocated
         try:
             devices = [
                 device.id
-                for pool in self.allocator.inventory.pools(node)
+                for pool in self.allocator.inventory.pools_for_node(node)
                 for device in pool.devices
-                if (not device.slice.spec.perDeviceNodeSelection or is_available(node, device.device))
-                and self.allocator.matches(self._selectors, device)
+                if (not device.slice.spec.perDeviceNodeSelection or is_available_on_node(node, device.device))
+                and self.allocator.matches_selectors(self._selectors, device)
             ]
         except AllocationError:
             return 0, 0  # The filter of DynamicResources reports the error.

@@ -18,9 +18,9 @@ class AttributeConstraint:
         self._is_distinct = is_distinct
         self._values: list[tuple[str, Any]] = []
 
-    def add(self, device: OfferedDevice, request: str) -> bool:
+    def try_add_device(self, device: OfferedDevice, request: str) -> bool:
         """Adds a device if it meets the constraint. `request` is `gpu`, or `gpu/large` for an alternative."""
-        if not self._concerns(request):
+        if not self._applies_to_request(request):
             return True
         value = attribute_of(device, self._attribute)
         if value is None:
@@ -30,12 +30,12 @@ class AttributeConstraint:
         self._values.append(value)
         return True
 
-    def remove(self, request: str) -> None:
+    def remove_last_device(self, request: str) -> None:
         """Removes the device that was added last."""
-        if self._concerns(request):
+        if self._applies_to_request(request):
             self._values.pop()
 
-    def _concerns(self, request: str) -> bool:
+    def _applies_to_request(self, request: str) -> bool:
         return not self._requests or request in self._requests or request.partition("/")[0] in self._requests
 
 

@@ -77,16 +77,16 @@ class DeviceInventory:
         self._pools: dict[str, tuple[Mapping[str, str], list[Pool]]] = {}  # node → its labels, and its pools
         before = known._devices if known else {}
         for slice_ in slices:
-            name, spec = _name(slice_), slice_.spec
+            name, spec = _slice_name(slice_), slice_.spec
             kept = before.get(name)
-            self._devices[name] = kept if kept and kept[0] is slice_ else (slice_, _devices(slice_))
+            self._devices[name] = kept if kept and kept[0] is slice_ else (slice_, _offered_devices(slice_))
             self._by_pool.setdefault((spec.driver, spec.pool.name), []).append(slice_)
             if spec.nodeName and not spec.sharedCounters:
                 self._by_node.setdefault(spec.nodeName, []).append(slice_)
             else:
                 self._shared.append(slice_)
 
-    def pools(self, node: Node) -> list[Pool]:
+    def pools_for_node(self, node: Node) -> list[Pool]:
         """Returns the pools with devices for a node, in the order in which their devices are tried.
 
         Pools with devices that have to be prepared before the pod is bound come last.
@@ -102,9 +102,9 @@ class DeviceInventory:
         groups: dict[tuple[str, str], list[ResourceSlice]] = {}
         assert node.metadata is not None
         for slice_ in (*self._by_node.get(node.metadata.name or "", ()), *self._shared):
-            if _is_for(slice_, node):
-                _add(groups.setdefault((slice_.spec.driver, slice_.spec.pool.name), []), slice_)
-        pools = [pool for key, slices in groups.items() if (pool := self._pool(key, slices))]
+            if _is_slice_for_node(slice_, node):
+                _add_slice(groups.setdefault((slice_.spec.driver, slice_.spec.pool.name), []), slice_)
+        pools = [pool for key, slices in groups.items() if (pool := self._build_pool(key, slices))]
         return sorted(pools, key=lambda pool: (_needs_preparation(pool), pool.driver, pool.name))
 
     def devices_of(self, driver: str, pool: str) -> Iterable[OfferedDevice]:
@@ -113,9 +113,9 @@ class DeviceInventory:
         newest = max((slice_.spec.pool.generation for slice_ in slices), default=0)
         for slice_ in slices:
             if slice_.spec.pool.generation == newest:
-                yield from self._devices[_name(slice_)][1]
+                yield from self._devices[_slice_name(slice_)][1]
 
-    def _pool(self, key: tuple[str, str], slices: list[ResourceSlice]) -> Pool | None:
+    def _build_pool(self, key: tuple[str, str], slices: list[ResourceSlice]) -> Pool | None:
         """Returns the pool of these slices, which concern one node. None if they are obsolete."""
         generation, count = slices[0].spec.pool.generation, slices[0].spec.pool.resourceSliceCount
         whole = self._by_pool[key]
@@ -129,14 +129,14 @@ class DeviceInventory:
             for counters in slice_.spec.sharedCounters or ():
                 if counters.name in counter_sets:
                     return Pool(*key, error=f"duplicate counter set name {counters.name}")
-                counter_sets[counters.name] = _amounts(counters.counters)
-        slices.sort(key=_name)
-        devices = [device for slice_ in slices for device in self._devices[_name(slice_)][1]]
-        error = _name_fault(devices) or _counter_fault(self.devices_of(*key), counter_sets)
+                counter_sets[counters.name] = _counter_amounts(counters.counters)
+        slices.sort(key=_slice_name)
+        devices = [device for slice_ in slices for device in self._devices[_slice_name(slice_)][1]]
+        error = _duplicate_name_error(devices) or _missing_counter_error(self.devices_of(*key), counter_sets)
         return Pool(*key, error=error) if error else Pool(*key, devices, counter_sets)
 
 
-def is_available(node: Node, place: Any) -> bool:
+def is_available_on_node(node: Node, place: Any) -> bool:
     """Whether a node has what a ResourceSlice or a device describes by nodeName, allNodes or nodeSelector."""
     if place.nodeName:
         return node.metadata is not None and place.nodeName == node.metadata.name
@@ -147,17 +147,17 @@ def is_available(node: Node, place: Any) -> bool:
     )
 
 
-def _is_for(slice_: ResourceSlice, node: Node) -> bool:
+def _is_slice_for_node(slice_: ResourceSlice, node: Node) -> bool:
     """Whether a slice has devices for a node. Shared counters concern all nodes."""
     spec = slice_.spec
     if spec.sharedCounters:
         return True
     if spec.perDeviceNodeSelection:
-        return any(is_available(node, device) for device in spec.devices or ())
-    return is_available(node, spec)
+        return any(is_available_on_node(node, device) for device in spec.devices or ())
+    return is_available_on_node(node, spec)
 
 
-def _add(slices: list[ResourceSlice], slice_: ResourceSlice) -> None:
+def _add_slice(slices: list[ResourceSlice], slice_: ResourceSlice) -> None:
     """Adds a slice to those of its pool, which are of the newest generation."""
     if slices and slice_.spec.pool.generation != slices[0].spec.pool.generation:
         if slice_.spec.pool.generation < slices[0].spec.pool.generation:
@@ -166,24 +166,24 @@ def _add(slices: list[ResourceSlice], slice_: ResourceSlice) -> None:
     slices.append(slice_)
 
 
-def _devices(slice_: ResourceSlice) -> list[OfferedDevice]:
+def _offered_devices(slice_: ResourceSlice) -> list[OfferedDevice]:
     spec = slice_.spec
     return [
         OfferedDevice(
             DeviceId(spec.driver, spec.pool.name, device.name),
             device,
             slice_,
-            {consumed.counterSet: _amounts(consumed.counters) for consumed in device.consumesCounters or ()},
+            {consumed.counterSet: _counter_amounts(consumed.counters) for consumed in device.consumesCounters or ()},
         )
         for device in spec.devices or ()
     ]
 
 
-def _amounts(counters: Mapping[str, Any]) -> Mapping[str, Fraction]:
+def _counter_amounts(counters: Mapping[str, Any]) -> Mapping[str, Fraction]:
     return {name: parse(str(counter.get("value", 0))) for name, counter in counters.items()}
 
 
-def _name_fault(devices: Iterable[OfferedDevice]) -> str:
+def _duplicate_name_error(devices: Iterable[OfferedDevice]) -> str:
     names = set()
     for device in devices:
         if device.id in names:
@@ -192,7 +192,7 @@ def _name_fault(devices: Iterable[OfferedDevice]) -> str:
     return ""
 
 
-def _counter_fault(devices: Iterable[OfferedDevice], counter_sets: Counters) -> str:
+def _missing_counter_error(devices: Iterable[OfferedDevice], counter_sets: Counters) -> str:
     for device in devices:
         for name, counters in device.consumes.items():
             if name not in counter_sets:
@@ -206,5 +206,5 @@ def _needs_preparation(pool: Pool) -> bool:
     return any(device.device.bindingConditions for device in pool.devices)
 
 
-def _name(slice_: ResourceSlice) -> str:
+def _slice_name(slice_: ResourceSlice) -> str:
     return (slice_.metadata and slice_.metadata.name) or ""

@@ -17,7 +17,7 @@ class AllocationError(Exception):
 
 
 @dataclass(slots=True)
-class ParsedRequest:
+class ParsedDeviceRequest:
     """A request for devices, or one alternative of it."""
 
     claim: str  # key of the ResourceClaim, for messages
@@ -28,12 +28,12 @@ class ParsedRequest:
     chosen: Sequence[OfferedDevice] | None = None  # the devices of a request for all, which depend on the node
 
     @property
-    def takes_all(self) -> bool:
+    def wants_all_devices(self) -> bool:
         """Whether the request is for all matching devices."""
         return self.spec.allocationMode == "All"
 
     @property
-    def is_admin(self) -> bool:
+    def has_admin_access(self) -> bool:
         """Whether the request is for access to devices that others may use."""
         return bool(getattr(self.spec, "adminAccess", None))
 
@@ -58,32 +58,32 @@ class ParsedRequest:
 
 
 @dataclass(slots=True)
-class Alternatives:
+class RequestAlternatives:
     """One request, or several of which the first that can be satisfied is used."""
 
-    requests: Sequence[ParsedRequest]
+    requests: Sequence[ParsedDeviceRequest]
     is_list: bool  # whether the names of devices' requests include that of the alternative
 
 
-def requests_of(claim: ResourceClaim, classes: Mapping[str, DeviceClass]) -> list[Alternatives]:
+def parse_claim_requests(claim: ResourceClaim, classes: Mapping[str, DeviceClass]) -> list[RequestAlternatives]:
     """Returns the requests of a claim. Raises AllocationError."""
     devices = claim.spec.devices
-    return [_alternatives(key_of(claim), request, classes) for request in (devices and devices.requests) or ()]
+    return [_parse_alternatives(key_of(claim), request, classes) for request in (devices and devices.requests) or ()]
 
 
-def _alternatives(claim: str, request: Any, classes: Mapping[str, DeviceClass]) -> Alternatives:
+def _parse_alternatives(claim: str, request: Any, classes: Mapping[str, DeviceClass]) -> RequestAlternatives:
     if request.firstAvailable:
-        made = [_request(claim, f"{request.name}/{each.name}", each, classes) for each in request.firstAvailable]
-        return Alternatives(made, is_list=True)
+        made = [_parse_request(claim, f"{request.name}/{each.name}", each, classes) for each in request.firstAvailable]
+        return RequestAlternatives(made, is_list=True)
     if request.exactly is None:
         raise AllocationError(f"resource claim {claim}, request {request.name}: unknown request type")
-    return Alternatives([_request(claim, request.name, request.exactly, classes)], is_list=False)
+    return RequestAlternatives([_parse_request(claim, request.name, request.exactly, classes)], is_list=False)
 
 
-def _request(claim: str, name: str, spec: Any, classes: Mapping[str, DeviceClass]) -> ParsedRequest:
+def _parse_request(claim: str, name: str, spec: Any, classes: Mapping[str, DeviceClass]) -> ParsedDeviceRequest:
     device_class = classes.get(spec.deviceClassName)
     if device_class is None:
         raise AllocationError(f"request {name}: device class {spec.deviceClassName} does not exist")
     if spec.allocationMode not in ("All", "ExactCount"):
         raise AllocationError(f"claim {claim}, request {name}: unsupported count mode {spec.allocationMode}")
-    return ParsedRequest(claim, name, device_class, spec, spec.count or 0)
+    return ParsedDeviceRequest(claim, name, device_class, spec, spec.count or 0)

@@ -8,7 +8,6 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
-from minik8s.control.scheduler.cycle import fewest_first, most_first
 from minik8s.control.scheduler.plugin_functions import PluginFunctions
 from minik8s.control.scheduler.plugins import (
     imagelocality,
@@ -22,35 +21,36 @@ from minik8s.control.scheduler.plugins import (
     podtopologyspread,
     tainttoleration,
 )
+from minik8s.control.scheduler.scheduling_cycle import normalize_reversed, normalize_to_highest
 
 PARTS: Mapping[str, Callable[[Any], PluginFunctions]] = {
     nodeunschedulable.NAME: lambda _: PluginFunctions(nodeunschedulable.filter_node),
     nodename.NAME: lambda _: PluginFunctions(nodename.filter_node),
     tainttoleration.NAME: lambda _: PluginFunctions(
-        tainttoleration.filter_node, normalized_score=(tainttoleration.count_unwelcoming, fewest_first)
+        tainttoleration.filter_node, normalized_score=(tainttoleration.count_intolerable_taints, normalize_reversed)
     ),
     nodeaffinity.NAME: lambda args: PluginFunctions(
-        nodeaffinity.filter_adding(args.addedAffinity),
-        normalized_score=(nodeaffinity.weigh_adding(args.addedAffinity), most_first),
+        nodeaffinity.filter_with_added_affinity(args.addedAffinity),
+        normalized_score=(nodeaffinity.score_with_added_affinity(args.addedAffinity), normalize_to_highest),
     ),
     nodeports.NAME: lambda _: PluginFunctions(nodeports.filter_node),
     noderesources.FIT: lambda args: PluginFunctions(
-        noderesources.filter_ignoring(args.ignoredResources, args.ignoredResourceGroups),
-        score=noderesources.score_by(args.scoringStrategy),
+        noderesources.filter_ignoring_resources(args.ignoredResources, args.ignoredResourceGroups),
+        score=noderesources.scorer_for_strategy(args.scoringStrategy),
     ),
     noderesources.BALANCED: lambda args: PluginFunctions(score=noderesources.score_balance_of(args.resources)),
     podtopologyspread.NAME: lambda args: PluginFunctions(
-        prepare=partial(podtopologyspread.prepare_filter, defaults=podtopologyspread.defaults_of(args)),
-        rank=partial(podtopologyspread.rank, defaults=podtopologyspread.defaults_of(args)),
+        prepare=partial(podtopologyspread.prepare_filter, defaults=podtopologyspread.default_constraints_of(args)),
+        rank=partial(podtopologyspread.score_nodes, defaults=podtopologyspread.default_constraints_of(args)),
     ),
     interpodaffinity.NAME: lambda args: PluginFunctions(
         prepare=interpodaffinity.prepare_filter,
         rank=partial(
-            interpodaffinity.rank,
+            interpodaffinity.score_nodes,
             hard_weight=args.hardPodAffinityWeight,
             ignores_others=args.ignorePreferredTermsOfExistingPods,
         ),
     ),
     nodedeclaredfeatures.NAME: lambda _: PluginFunctions(prepare=nodedeclaredfeatures.prepare_filter),
-    imagelocality.NAME: lambda _: PluginFunctions(rank=imagelocality.rank),
+    imagelocality.NAME: lambda _: PluginFunctions(rank=imagelocality.score_nodes),
 }

@@ -13,8 +13,8 @@ import msgspec
 
 from minik8s.api.policy_v1 import PodDisruptionBudget
 from minik8s.api.syntax.selectors import from_label_selector
-from minik8s.control.scheduler.cycle import Filter, ResolvableByPreemption, ScheduleResult
 from minik8s.control.scheduler.pod_info import PodInfo
+from minik8s.control.scheduler.scheduling_cycle import Filter, ResolvableByPreemption, ScheduleResult
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot
 
 NAME = "DefaultPreemption"
@@ -33,7 +33,7 @@ _CANDIDATES_MAX = 500
 Filters = Callable[[PodInfo, Snapshot], Mapping[str, Filter]]
 
 
-class Preemption(msgspec.Struct, frozen=True):
+class PreemptionResult(msgspec.Struct, frozen=True):
     """The result of preemption for a pod: the node and victims, or why there are none."""
 
     node: str = ""  # the nominated node; "": none
@@ -42,7 +42,7 @@ class Preemption(msgspec.Struct, frozen=True):
     waits: bool = False  # whether the pod waits for earlier victims that are still terminating
 
 
-class Candidate(msgspec.Struct, frozen=True):
+class PreemptionCandidate(msgspec.Struct, frozen=True):
     """A node on which preemption would make room, with the pods to evict and the disruption budgets this violates."""
 
     node: str
@@ -54,25 +54,25 @@ class Candidate(msgspec.Struct, frozen=True):
         highest = self.victims[0].priority
         # The offset makes all priorities positive, so that fewer victims always have a lower sum.
         total = sum(victim.priority + 2**31 for victim in self.victims)
-        began_s = min(_started_s(victim) for victim in self.victims if victim.priority == highest)
+        began_s = min(_start_time_s(victim) for victim in self.victims if victim.priority == highest)
         return self.violations, highest, total, len(self.victims), -began_s
 
 
-class Search(msgspec.Struct, frozen=True):
+class CandidateSearch(msgspec.Struct, frozen=True):
     """The preemption candidates, at most one for each node; or the final result if there are none."""
 
-    candidates: Sequence[Candidate] = ()
-    outcome: Preemption = Preemption()
+    candidates: Sequence[PreemptionCandidate] = ()
+    outcome: PreemptionResult = PreemptionResult()
 
-    def best(self) -> Preemption:
+    def pick_best_candidate(self) -> PreemptionResult:
         """Returns the candidate with the lowest cost."""
         if not self.candidates:
             return self.outcome
-        candidate = min(self.candidates, key=Candidate.cost)
-        return Preemption(candidate.node, candidate.victims)
+        candidate = min(self.candidates, key=PreemptionCandidate.cost)
+        return PreemptionResult(candidate.node, candidate.victims)
 
 
-def search(
+def find_candidates(
     info: PodInfo,
     snapshot: Snapshot,
     reasons: Mapping[str, Sequence[str]],
@@ -84,7 +84,7 @@ def search(
     rng: random.Random,
     percentage: int | None = None,
     absolute: int | None = None,
-) -> Search:
+) -> CandidateSearch:
     """Finds preemption candidates.
 
     `reasons` has the reasons against each node, and `is_leaving` returns whether a pod has been preempted already. The
@@ -92,11 +92,11 @@ def search(
     time.
     """
     if info.pod.spec and info.pod.spec.preemptionPolicy == "Never":
-        return Search(outcome=Preemption(message=_NEVER))
+        return CandidateSearch(outcome=PreemptionResult(message=_NEVER))
     if isinstance(reasons.get(nominated), ResolvableByPreemption):
         there = snapshot.node(nominated).pods.values()
         if any(pod.priority < info.priority and is_leaving(pod) for pod in there):
-            return Search(outcome=Preemption(nominated, message=_LEAVING, waits=True))
+            return CandidateSearch(outcome=PreemptionResult(nominated, message=_LEAVING, waits=True))
     node_reasons: dict[str, Sequence[str]] = dict.fromkeys(reasons, _NOT_HELPFUL)
     occupied = [name for name, against in reasons.items() if isinstance(against, ResolvableByPreemption)]
     if all(priority >= info.priority for priority in snapshot.census.priorities):
@@ -104,64 +104,69 @@ def search(
         occupied = []
     budgets = list(budgets)
     enough = max(_CANDIDATES_ENOUGH if absolute is None else absolute, len(reasons) * (percentage or 0) // 100, 1)
-    candidates: list[Candidate] = []
+    candidates: list[PreemptionCandidate] = []
     is_harmless = False
     for name in rng.sample(occupied, len(occupied)):
-        outcome = _victims_on(snapshot.node(name), info, snapshot, budgets, filters_for)
-        if isinstance(outcome, Candidate):
+        outcome = _select_victims_on_node(snapshot.node(name), info, snapshot, budgets, filters_for)
+        if isinstance(outcome, PreemptionCandidate):
             candidates.append(outcome)
             is_harmless = is_harmless or not outcome.violations
             if len(candidates) >= (enough if is_harmless else max(enough, _CANDIDATES_MAX)):
                 break
         else:
             node_reasons[name] = outcome
-    return Search(candidates, Preemption(message="" if candidates else ScheduleResult(reasons=node_reasons).message()))
+    return CandidateSearch(
+        candidates,
+        PreemptionResult(message="" if candidates else ScheduleResult(reasons=node_reasons).failure_message()),
+    )
 
 
-def _victims_on(
+def _select_victims_on_node(
     node: NodeInfo, info: PodInfo, snapshot: Snapshot, budgets: Sequence[PodDisruptionBudget], filters_for: Filters
-) -> Candidate | Sequence[str]:
+) -> PreemptionCandidate | Sequence[str]:
     """Returns the pods to evict from a node, or why that would not help. Restores the snapshot afterwards."""
 
     def refusal() -> Sequence[str]:
         against = (allows(info, node) for allows in filters_for(info, snapshot).values())
         return next(filter(None, against), ())
 
-    weaker = sorted((pod for pod in node.pods.values() if pod.priority < info.priority), key=_importance)
+    weaker = sorted((pod for pod in node.pods.values() if pod.priority < info.priority), key=_importance_sort_key)
     if not weaker:
         return _NOBODY
     for pod in weaker:
-        snapshot.displace(pod.uid)
+        snapshot.remove_from_node(pod.uid)
     try:
         if against := refusal():
             return against
-        protected = _protected(weaker, budgets)
+        protected = _budget_violating_uids(weaker, budgets)
         victims = []
         for pod in sorted(weaker, key=lambda pod: pod.uid not in protected):
-            snapshot.place(pod, node.name)
+            snapshot.place_pod(pod, node.name)
             if refusal():
-                snapshot.displace(pod.uid)
+                snapshot.remove_from_node(pod.uid)
                 victims.append(pod)
-        return Candidate(node.name, sorted(victims, key=_importance), sum(pod.uid in protected for pod in victims))
+        return PreemptionCandidate(
+            node.name, sorted(victims, key=_importance_sort_key), sum(pod.uid in protected for pod in victims)
+        )
     finally:
         for pod in weaker:
-            snapshot.place(pod, node.name)
+            snapshot.place_pod(pod, node.name)
 
 
-def _protected(pods: Iterable[PodInfo], budgets: Sequence[PodDisruptionBudget]) -> set[str]:
+def _budget_violating_uids(pods: Iterable[PodInfo], budgets: Sequence[PodDisruptionBudget]) -> set[str]:
     """Returns the UIDs of pods whose eviction, after those before them, would violate a disruption budget."""
     uids = set()
     left = [budget.status.disruptionsAllowed if budget.status else 0 for budget in budgets]
     for pod in pods:
         for index, budget in enumerate(budgets):
-            if _covers(budget, pod):
+            if _budget_covers_pod(budget, pod):
                 left[index] -= 1
                 if left[index] < 0:
                     uids.add(pod.uid)
     return uids
 
 
-def _covers(budget: PodDisruptionBudget, pod: PodInfo) -> bool:
+def _budget_covers_pod(budget: PodDisruptionBudget, pod: PodInfo) -> bool:
     """Whether the eviction of the pod counts for the budget.
 
     As upstream, a pod in disruptedPods has been counted already, and an empty selector matches no pod.
@@ -177,11 +182,11 @@ def _covers(budget: PodDisruptionBudget, pod: PodInfo) -> bool:
     )
 
 
-def _importance(info: PodInfo) -> tuple[int, float]:
+def _importance_sort_key(info: PodInfo) -> tuple[int, float]:
     """Returns the sort key that puts the most important pods first: by priority, then by running time."""
-    return -info.priority, _started_s(info)
+    return -info.priority, _start_time_s(info)
 
 
-def _started_s(info: PodInfo) -> float:
+def _start_time_s(info: PodInfo) -> float:
     started = info.pod.status.startTime if info.pod.status else None
     return started.timestamp() if started else math.inf

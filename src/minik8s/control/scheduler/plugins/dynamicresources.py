@@ -14,19 +14,19 @@ from minik8s.api.core_v1 import Node, Pod
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.nodes.node_selectors import term_matches
 from minik8s.api.resource_v1 import DeviceClass, ResourceClaim
-from minik8s.control.scheduler.cycle import SchedulingError, most_first
-from minik8s.control.scheduler.devices.allocated import AllocatedDevices
+from minik8s.control.scheduler.devices.allocated_devices import AllocatedDevices
 from minik8s.control.scheduler.devices.allocator import (
     Allocator,
     InvalidPools,
     SelectedDevice,
     SelectorCompiler,
 )
-from minik8s.control.scheduler.devices.class_devices import ClassDevices, requested_classes
-from minik8s.control.scheduler.devices.extended_claim import ExtendedClaim, extended_claim
+from minik8s.control.scheduler.devices.class_devices import DeviceClassCounter, requested_classes
+from minik8s.control.scheduler.devices.extended_resource_claim import ExtendedResourceClaim, extended_claim
 from minik8s.control.scheduler.devices.inventory import DeviceInventory
 from minik8s.control.scheduler.devices.requests import AllocationError
 from minik8s.control.scheduler.pod_info import PodInfo, requests_of
+from minik8s.control.scheduler.scheduling_cycle import SchedulingError, normalize_to_highest
 from minik8s.control.scheduler.snapshot import NodeInfo
 
 NAME = "DynamicResources"
@@ -38,7 +38,7 @@ class ClaimsUnavailable(Exception):
     """The pod's claims do not allow it to run on any node at the moment."""
 
 
-class PodDevices:
+class PodClaimCycleState:
     """The ResourceClaims of a pod during one scheduling cycle, and the devices that they would get on each node."""
 
     def __init__(
@@ -53,7 +53,7 @@ class PodDevices:
         `is_late` names claims whose devices could not be prepared. `classes` provide extended resources of the pod.
         """
         self.claims = claims
-        self.extended: ExtendedClaim | None = None  # the claim for extended resources on the selected node
+        self.extended: ExtendedResourceClaim | None = None  # the claim for extended resources on the selected node
         self.obsolete: Sequence[ResourceClaim] = ()  # claims for extended resources whose attempt has failed
         self.unavailable: set[str] = set()  # keys of allocated claims that some node could not use
         self.unwritten: dict[str, Mapping[str, Any]] = {}  # new allocations by the claim's UID, until they are written
@@ -63,24 +63,26 @@ class PodDevices:
         self._classes = classes or {}
         self._selected: dict[str, list[list[SelectedDevice]]] = {}
         self._lacking: dict[str, tuple[str, ...]] = {}  # node → the resources that it needs devices of classes for
-        self._variants: dict[tuple[str, ...], tuple[Allocator, ExtendedClaim | None]] = {(): (allocator, None)}
+        self._variants: dict[tuple[str, ...], tuple[Allocator, ExtendedResourceClaim | None]] = {(): (allocator, None)}
 
     @property
     def is_needed(self) -> bool:
         """Whether the plugin has anything to do for the pod."""
         return bool(self.claims or self._classes or self.obsolete)
 
-    def with_classes(self, info: PodInfo) -> PodInfo:
+    def with_class_resources(self, info: PodInfo) -> PodInfo:
         """Returns the pod with the resources that DeviceClasses provide, for the plugins that count resources."""
-        counters = {name: ClassDevices(each, self._allocator).count for name, each in self._classes.items()}
+        counters = {
+            name: DeviceClassCounter(each, self._allocator).count_on_node for name, each in self._classes.items()
+        }
         return replace(info, class_devices=counters) if counters else info
 
-    def selected(self, node: str) -> list[tuple[ResourceClaim, list[SelectedDevice]]]:
+    def selected_devices(self, node: str) -> list[tuple[ResourceClaim, list[SelectedDevice]]]:
         """Returns the claims that have to be allocated, with their devices on a node."""
         allocator, _ = self._variants[self._lacking.get(node, ())]
         return list(zip(allocator.claims, self._selected.get(node, ()), strict=True))
 
-    def extended_claim_on(self, node: str) -> ExtendedClaim | None:
+    def extended_claim_on(self, node: str) -> ExtendedResourceClaim | None:
         """Returns the claim for extended resources on a node; None if the node has them itself."""
         return self._variants[self._lacking.get(node, ())][1]
 
@@ -99,15 +101,15 @@ class PodDevices:
         if selected is None:
             return ("cannot allocate all claims",)
         self._selected[node.name] = selected
-        unavailable = [key_of(claim) for claim in self.claims if not self._is_usable(claim, node.node)]
+        unavailable = [key_of(claim) for claim in self.claims if not self._is_usable_on_node(claim, node.node)]
         self.unavailable.update(unavailable)
         return ("resourceclaim not available on the node",) if unavailable else ()
 
-    def rank(self, nodes: Sequence[NodeInfo]) -> Sequence[int] | None:
+    def score_nodes(self, nodes: Sequence[NodeInfo]) -> Sequence[int] | None:
         """Returns the scores of nodes: earlier alternatives of requests are better. None if there are none."""
         if not any(each.is_list for requests in self._allocator.requests for each in requests):
             return None
-        return most_first([self._score(node.name) for node in nodes])
+        return normalize_to_highest([self._score_node(node.name) for node in nodes])
 
     def _allocator_for(self, pod: Pod, node: NodeInfo) -> Allocator:
         lacking = self._lacking[node.name] = tuple(name for name in self._classes if not node.allocatable.get(name))
@@ -116,7 +118,7 @@ class PodDevices:
             self._variants[lacking] = self._allocator.with_claim(extended.claim), extended
         return self._variants[lacking][0]
 
-    def _score(self, node: str) -> int:
+    def _score_node(self, node: str) -> int:
         names = {each.request.name for selected in self._selected.get(node, ()) for each in selected}
         return sum(
             _ALTERNATIVES_MAX - place
@@ -127,7 +129,7 @@ class PodDevices:
             if request.name in names
         )
 
-    def _is_usable(self, claim: ResourceClaim, node: Node) -> bool:
+    def _is_usable_on_node(self, claim: ResourceClaim, node: Node) -> bool:
         """Whether the devices that a claim already has can be used on a node."""
         allocation = claim.status and claim.status.allocation
         if not allocation:
@@ -138,7 +140,7 @@ class PodDevices:
         return not self._is_late.get(key_of(claim), False)
 
 
-def prepare(
+def prepare_pod_devices(
     pod: Pod,
     claims: Sequence[ResourceClaim],
     *,
@@ -149,7 +151,7 @@ def prepare(
     compile_selector: SelectorCompiler,
     now_s: float,
     binding_timeout_s: float,
-) -> PodDevices:
+) -> PodClaimCycleState:
     """Prepares the filter for a pod with these claims. Raises ClaimsUnavailable if no node is suitable.
 
     `pending` has the UIDs of claims whose allocation is being written.
@@ -174,8 +176,8 @@ def prepare(
         )
     except AllocationError as error:
         raise ClaimsUnavailable(str(error)) from None
-    is_late = {key_of(claim): is_failed(claim, now_s, binding_timeout_s) for claim in claims}
-    return PodDevices(claims, allocator, is_late, requested_classes(requests_of(pod), classes.values()))
+    is_late = {key_of(claim): has_preparation_failed(claim, now_s, binding_timeout_s) for claim in claims}
+    return PodClaimCycleState(claims, allocator, is_late, requested_classes(requests_of(pod), classes.values()))
 
 
 def may_need_devices(pod: Pod) -> bool:
@@ -188,7 +190,7 @@ def find_claims(pod: Pod, claims: Mapping[str, ResourceClaim]) -> list[ResourceC
     assert pod.spec is not None and pod.metadata is not None
     found = []
     for pod_claim in pod.spec.resourceClaims or ():
-        reference = resource_claims.claim_of(pod, pod_claim)
+        reference = resource_claims.resolve_pod_claim(pod, pod_claim)
         if reference is None:
             raise ClaimsUnavailable(f'pod "{key_of(pod)}": ResourceClaim not created yet')
         if not reference.claim:
@@ -205,7 +207,7 @@ def find_claims(pod: Pod, claims: Mapping[str, ResourceClaim]) -> list[ResourceC
     return found
 
 
-def preparation(claim: ResourceClaim) -> tuple[bool, str]:
+def binding_readiness(claim: ResourceClaim) -> tuple[bool, str]:
     """Returns whether the claim's devices are ready for the pod to be bound, and why they never will be, or ""."""
     allocation = claim.status and claim.status.allocation
     if not allocation:
@@ -226,9 +228,9 @@ def preparation(claim: ResourceClaim) -> tuple[bool, str]:
     return is_ready, ""
 
 
-def is_failed(claim: ResourceClaim, now_s: float, timeout_s: float) -> bool:
+def has_preparation_failed(claim: ResourceClaim, now_s: float, timeout_s: float) -> bool:
     """Whether the claim's devices could not be prepared, or not in time, so that it needs others."""
-    is_ready, failure = preparation(claim)
+    is_ready, failure = binding_readiness(claim)
     allocation = claim.status and claim.status.allocation
     if is_ready or failure or not allocation or allocation.allocationTimestamp is None:
         return bool(failure)

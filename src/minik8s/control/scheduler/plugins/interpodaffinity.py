@@ -6,10 +6,10 @@ topology domains are computed once in each cycle; nodes are then compared by the
 
 from collections.abc import Iterable, Sequence
 
-from minik8s.control.scheduler.affinity import Term
-from minik8s.control.scheduler.cycle import Filter, ResolvableByPreemption, stretch
-from minik8s.control.scheduler.pod_counts import REQUIRED, Group, Hosts
+from minik8s.control.scheduler.affinity import AffinityTerm
+from minik8s.control.scheduler.pod_counts import REQUIRED, Hosts, PodGroup
 from minik8s.control.scheduler.pod_info import EXPECTED, PodInfo
+from minik8s.control.scheduler.scheduling_cycle import Filter, ResolvableByPreemption, normalize_min_max
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot
 
 NAME = "InterPodAffinity"
@@ -28,20 +28,20 @@ def prepare_filter(info: PodInfo, snapshot: Snapshot) -> Filter | None:
     namespaces = snapshot.namespaces
     kept_away: Domains = {}
     for term, hosts in snapshot.census.apart.items():
-        if term.matches(info.namespace, info.labels, namespaces):
-            _add(kept_away, snapshot, term.topology_key, hosts)
+        if term.matches_pod(info.namespace, info.labels, namespaces):
+            _add_host_domains(kept_away, snapshot, term.topology_key, hosts)
     if not near and not apart and not kept_away:
         return None
     avoided: Domains = {}
     for term in apart:
-        _add_groups(avoided, snapshot, [term], snapshot.census.matching([term], namespaces))
+        _add_group_domains(avoided, snapshot, [term], snapshot.census.matching_groups([term], namespaces))
     domains: Domains = {}
     if near:
         # As upstream: a pod counts only if all terms select it. Nominated pods do not count: they may never run.
-        there = [group for group in snapshot.census.matching(near, namespaces) if group.presence != EXPECTED]
-        _add_groups(domains, snapshot, near, there)
+        there = [group for group in snapshot.census.matching_groups(near, namespaces) if group.presence != EXPECTED]
+        _add_group_domains(domains, snapshot, near, there)
     # The first pod of a group with affinity to itself may run anywhere.
-    is_first = not domains and all(term.matches(info.namespace, info.labels, namespaces) for term in near)
+    is_first = not domains and all(term.matches_pod(info.namespace, info.labels, namespaces) for term in near)
 
     def filter_node(info: PodInfo, node: NodeInfo) -> Sequence[str]:
         labels = node.labels
@@ -58,15 +58,15 @@ def prepare_filter(info: PodInfo, snapshot: Snapshot) -> Filter | None:
     return filter_node
 
 
-def rank(
+def score_nodes(
     info: PodInfo, snapshot: Snapshot, nodes: Sequence[NodeInfo], hard_weight: int = 1, *, ignores_others: bool = False
 ) -> Sequence[int] | None:
     """Returns scores for the preferred terms of the pod and of scheduled pods; None if there are none."""
-    sums = wishes_for(info, snapshot, nodes, hard_weight, ignores_others=ignores_others)
-    return None if sums is None else stretch(sums)
+    sums = preferred_term_weights(info, snapshot, nodes, hard_weight, ignores_others=ignores_others)
+    return None if sums is None else normalize_min_max(sums)
 
 
-def wishes_for(
+def preferred_term_weights(
     info: PodInfo, snapshot: Snapshot, nodes: Sequence[NodeInfo], hard_weight: int = 1, *, ignores_others: bool = False
 ) -> Sequence[int] | None:
     """Returns the summed weights of the preferred terms that each node satisfies.
@@ -78,30 +78,34 @@ def wishes_for(
         return None
     weights: dict[str, dict[str, int]] = {}  # topology key → value → sum
     for term, weight in info.affinity.preferred:
-        for group in snapshot.census.matching([term], snapshot.namespaces):
-            _weigh(weights, snapshot, term, group.hosts, weight)
+        for group in snapshot.census.matching_groups([term], snapshot.namespaces):
+            _add_term_weights(weights, snapshot, term, group.hosts, weight)
     for (term, weight), hosts in snapshot.census.preferred.items():
         worth = hard_weight if weight == REQUIRED else weight
-        if worth and term.matches(info.namespace, info.labels, snapshot.namespaces):
-            _weigh(weights, snapshot, term, hosts, worth)
+        if worth and term.matches_pod(info.namespace, info.labels, snapshot.namespaces):
+            _add_term_weights(weights, snapshot, term, hosts, worth)
     if not weights:
         return None
     return [sum(values.get(node.labels.get(key, ""), 0) for key, values in weights.items()) for node in nodes]
 
 
-def _add_groups(domains: Domains, snapshot: Snapshot, terms: Iterable[Term], groups: Iterable[Group]) -> None:
+def _add_group_domains(
+    domains: Domains, snapshot: Snapshot, terms: Iterable[AffinityTerm], groups: Iterable[PodGroup]
+) -> None:
     for group in groups:
         for term in terms:
-            _add(domains, snapshot, term.topology_key, group.hosts)
+            _add_host_domains(domains, snapshot, term.topology_key, group.hosts)
 
 
-def _add(domains: Domains, snapshot: Snapshot, key: str, hosts: Hosts) -> None:
-    if values := snapshot.count_by(key, hosts):
+def _add_host_domains(domains: Domains, snapshot: Snapshot, key: str, hosts: Hosts) -> None:
+    if values := snapshot.count_by_domain(key, hosts):
         domains.setdefault(key, set()).update(values)
 
 
-def _weigh(weights: dict[str, dict[str, int]], snapshot: Snapshot, term: Term, hosts: Hosts, weight: int) -> None:
-    if counts := snapshot.count_by(term.topology_key, hosts):
+def _add_term_weights(
+    weights: dict[str, dict[str, int]], snapshot: Snapshot, term: AffinityTerm, hosts: Hosts, weight: int
+) -> None:
+    if counts := snapshot.count_by_domain(term.topology_key, hosts):
         values = weights.setdefault(term.topology_key, {})
         for value, count in counts.items():
             values[value] = values.get(value, 0) + count * weight

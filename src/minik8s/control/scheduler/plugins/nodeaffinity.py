@@ -2,10 +2,10 @@
 
 from collections.abc import Sequence
 
-from minik8s.api.nodes.node_selectors import term_matches, wants
+from minik8s.api.nodes.node_selectors import pod_matches_node, term_matches
 from minik8s.control.scheduler.config.plugin_args import AddedAffinity
-from minik8s.control.scheduler.cycle import Filter, Score
 from minik8s.control.scheduler.pod_info import PodInfo
+from minik8s.control.scheduler.scheduling_cycle import Filter, Score
 from minik8s.control.scheduler.snapshot import NodeInfo
 
 NAME = "NodeAffinity"
@@ -19,10 +19,10 @@ NOT_NAMED = (f"node(s) didn't satisfy plugin(s) [{NAME}]",)
 def filter_node(info: PodInfo, node: NodeInfo) -> Sequence[str]:
     """Returns a reason if the node does not match the pod's nodeSelector and required node affinity."""
     spec = info.pod.spec
-    return () if spec and node.node and wants(spec, node.node) else _REASON
+    return () if spec and node.node and pod_matches_node(spec, node.node) else _REASON
 
 
-def weigh_preferences(info: PodInfo, node: NodeInfo) -> int:
+def score_preferred_terms(info: PodInfo, node: NodeInfo) -> int:
     """Returns the sum of the weights of the preferred terms that the node matches."""
     spec = info.pod.spec
     affinity = spec.affinity.nodeAffinity if spec and spec.affinity else None
@@ -30,7 +30,7 @@ def weigh_preferences(info: PodInfo, node: NodeInfo) -> int:
     return sum(term.weight for term in preferred if node.node and term_matches(term.preference, node.node))
 
 
-def filter_adding(added: AddedAffinity | None) -> Filter:
+def filter_with_added_affinity(added: AddedAffinity | None) -> Filter:
     """Returns the filter that also requires the profile's `addedAffinity`."""
     required = added.requiredDuringSchedulingIgnoredDuringExecution if added else None
     if required is None:
@@ -45,15 +45,15 @@ def filter_adding(added: AddedAffinity | None) -> Filter:
     return filter_enforced
 
 
-def weigh_adding(added: AddedAffinity | None) -> Score:
+def score_with_added_affinity(added: AddedAffinity | None) -> Score:
     """Returns the scoring function that also counts the preferred terms of the profile's `addedAffinity`."""
     wishes = added.preferredDuringSchedulingIgnoredDuringExecution if added else ()
     if not wishes:
-        return weigh_preferences
+        return score_preferred_terms
 
     def weigh(info: PodInfo, node: NodeInfo) -> int:
         own = sum(wish.weight for wish in wishes if node.node and term_matches(wish.preference, node.node))
-        return own + weigh_preferences(info, node)
+        return own + score_preferred_terms(info, node)
 
     return weigh
 

@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 
 from minik8s.api.core_v1 import PodSpec
-from minik8s.control.scheduler.cycle import Filter
 from minik8s.control.scheduler.pod_info import PodInfo
+from minik8s.control.scheduler.scheduling_cycle import Filter
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot
 
 NAME = "NodeDeclaredFeatures"
@@ -14,7 +14,7 @@ _UNMET = ("node(s) didn't match Pod's required features",)
 
 def prepare_filter(info: PodInfo, _: Snapshot) -> Filter | None:
     """Creates the filter for a pod that needs such features; None for all others."""
-    needed = frozenset(_needed(info.pod.spec)) if info.pod.spec else None
+    needed = frozenset(_required_features(info.pod.spec)) if info.pod.spec else None
     if not needed:
         return None
 
@@ -25,7 +25,7 @@ def prepare_filter(info: PodInfo, _: Snapshot) -> Filter | None:
     return filter_node
 
 
-def _needed(spec: PodSpec) -> Iterator[str]:
+def _required_features(spec: PodSpec) -> Iterator[str]:
     for container in (*spec.containers, *(spec.initContainers or ())):
         if any(rule.action == "RestartAllContainers" for rule in container.restartPolicyRules or ()):
             yield "RestartAllContainersOnContainerExits"

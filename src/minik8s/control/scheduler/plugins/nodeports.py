@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from minik8s.control.scheduler.cycle import ResolvableByPreemption
 from minik8s.control.scheduler.pod_info import PodInfo
+from minik8s.control.scheduler.scheduling_cycle import ResolvableByPreemption
 from minik8s.control.scheduler.snapshot import NodeInfo
 
 NAME = "NodePorts"

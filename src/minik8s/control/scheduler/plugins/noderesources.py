@@ -8,12 +8,12 @@ from minik8s.control.scheduler.config.plugin_args import (
     BY_SHAPE,
     LEAST_ALLOCATED,
     MOST_ALLOCATED,
-    Point,
+    ResourceWeight,
     ScoringStrategy,
-    Weight,
+    ShapePoint,
 )
-from minik8s.control.scheduler.cycle import Filter, ResolvableByPreemption, Score
 from minik8s.control.scheduler.pod_info import PODS, PodInfo
+from minik8s.control.scheduler.scheduling_cycle import Filter, ResolvableByPreemption, Score
 from minik8s.control.scheduler.snapshot import NodeInfo
 
 FIT = "NodeResourcesFit"
@@ -27,13 +27,13 @@ Judge = Callable[[int, int], int]
 """A function (used amount, capacity) → score. The capacity is never 0."""
 
 
-class Ignored(Protocol):
+class IsResourceIgnored(Protocol):
     """A function that returns whether the scheduler has to ignore a resource."""
 
     def __call__(self, name: str) -> bool: ...
 
 
-def filter_node(info: PodInfo, node: NodeInfo, ignores: Ignored | None = None) -> Sequence[str]:
+def filter_node(info: PodInfo, node: NodeInfo, ignores: IsResourceIgnored | None = None) -> Sequence[str]:
     """Returns a reason for each resource of which the node has too little."""
     reasons = []
     is_too_small = False
@@ -49,7 +49,7 @@ def filter_node(info: PodInfo, node: NodeInfo, ignores: Ignored | None = None) -
     return reasons if is_too_small or not reasons else ResolvableByPreemption(reasons)
 
 
-def filter_ignoring(resources: Collection[str], groups: Collection[str]) -> Filter:
+def filter_ignoring_resources(resources: Collection[str], groups: Collection[str]) -> Filter:
     """Returns the filter that ignores some resources, by name or by group (the part before the slash)."""
     if not resources and not groups:
         return filter_node
@@ -61,15 +61,15 @@ def filter_ignoring(resources: Collection[str], groups: Collection[str]) -> Filt
     return lambda info, node: filter_node(info, node, ignores)
 
 
-def score_by(strategy: ScoringStrategy) -> Score:
+def scorer_for_strategy(strategy: ScoringStrategy) -> Score:
     """Returns the scoring function of a strategy: the weighted mean of the scores of all resources."""
     judge: Judge
     is_zero_left_out = False
     if strategy.type == BY_SHAPE:
         assert strategy.requestedToCapacityRatio is not None
-        judge, is_zero_left_out = _by_shape(strategy.requestedToCapacityRatio.shape), True
+        judge, is_zero_left_out = _scorer_for_shape(strategy.requestedToCapacityRatio.shape), True
     else:
-        judge = {LEAST_ALLOCATED: _share_left, MOST_ALLOCATED: _share_used}[strategy.type]
+        judge = {LEAST_ALLOCATED: _least_allocated_score, MOST_ALLOCATED: _most_allocated_score}[strategy.type]
     resources = [(resource.name, resource.weight) for resource in strategy.resources]
 
     def score(info: PodInfo, node: NodeInfo) -> int:
@@ -93,7 +93,7 @@ def score_by(strategy: ScoringStrategy) -> Score:
     return score
 
 
-def score_balance_of(resources: Sequence[Weight]) -> Score:
+def score_balance_of(resources: Sequence[ResourceWeight]) -> Score:
     """Returns the scoring function for balance: 75 if the pod changes nothing, 100 for the largest improvement.
 
     As upstream, the change counts, not the balance itself. Otherwise pods would gather on balanced nodes, and pods
@@ -113,20 +113,20 @@ def score_balance_of(resources: Sequence[Weight]) -> Score:
             if capacity and (request or name in _COMMON):
                 before.append(min(1.0, used / capacity))
                 after.append(min(1.0, (used + request) / capacity))
-        return 50 + _halved(50 + _balance(after) - _balance(before))
+        return 50 + _halve_toward_zero(50 + _balance_score(after) - _balance_score(before))
 
     return score
 
 
-def _share_left(used: int, capacity: int) -> int:
+def _least_allocated_score(used: int, capacity: int) -> int:
     return max(0, capacity - used) * 100 // capacity
 
 
-def _share_used(used: int, capacity: int) -> int:
+def _most_allocated_score(used: int, capacity: int) -> int:
     return min(used, capacity) * 100 // capacity
 
 
-def _by_shape(points: Sequence[Point]) -> Judge:
+def _scorer_for_shape(points: Sequence[ShapePoint]) -> Judge:
     """Returns the scoring function through the points, constant before the first and after the last one."""
 
     def judge(used: int, capacity: int) -> int:
@@ -143,7 +143,7 @@ def _by_shape(points: Sequence[Point]) -> Judge:
     return judge
 
 
-def _balance(shares: Sequence[float]) -> int:
+def _balance_score(shares: Sequence[float]) -> int:
     """Returns 100 if all shares are equal. Of two shares, 50 if one is 100% and the other 0%."""
     if len(shares) == 2:
         deviation = abs((shares[0] - shares[1]) / 2)
@@ -155,6 +155,6 @@ def _balance(shares: Sequence[float]) -> int:
     return int((1 - deviation) * 100)
 
 
-def _halved(number: int) -> int:
+def _halve_toward_zero(number: int) -> int:
     """Returns half of a number, rounded towards zero as in Go."""
     return int(number / 2)

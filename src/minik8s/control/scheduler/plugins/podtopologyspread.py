@@ -11,17 +11,17 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api.nodes.node_selectors import wants
+from minik8s.api.nodes.node_selectors import pod_matches_node
 from minik8s.api.syntax.selectors import ParsedLabelSelector, from_label_selector
 from minik8s.control.scheduler.affinity import with_own_labels
 from minik8s.control.scheduler.config.plugin_args import PodTopologySpreadArgs
-from minik8s.control.scheduler.cycle import Filter, ResolvableByPreemption
-from minik8s.control.scheduler.domain_counts import DomainCounts
-from minik8s.control.scheduler.node_columns import column
+from minik8s.control.scheduler.node_value_cache import cached_node_values
 from minik8s.control.scheduler.plugins import tainttoleration
 from minik8s.control.scheduler.pod_counts import Hosts
 from minik8s.control.scheduler.pod_info import HERE, PodInfo
+from minik8s.control.scheduler.scheduling_cycle import Filter, ResolvableByPreemption
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot
+from minik8s.control.scheduler.topology_domain_counts import PodCountsByDomain
 
 NAME = "PodTopologySpread"
 
@@ -43,18 +43,18 @@ class Constraint(msgspec.Struct, frozen=True):
     honors_affinity: bool = True  # ignores nodes that the pod's node affinity excludes
     honors_taints: bool = False
 
-    def is_choosy(self, info: PodInfo) -> bool:
+    def may_exclude_nodes(self, info: PodInfo) -> bool:
         """Whether some nodes with the topology label may not count."""
         return self.honors_taints or (self.honors_affinity and info.asks_for_nodes)
 
-    def includes(self, info: PodInfo, node: NodeInfo) -> bool:
+    def includes_node(self, info: PodInfo, node: NodeInfo) -> bool:
         """Whether a node with the topology label counts."""
-        if self.honors_affinity and not (node.node and info.pod.spec and wants(info.pod.spec, node.node)):
+        if self.honors_affinity and not (node.node and info.pod.spec and pod_matches_node(info.pod.spec, node.node)):
             return False
         return not (self.honors_taints and tainttoleration.filter_node(info, node))
 
 
-class Defaults(msgspec.Struct, frozen=True):
+class DefaultConstraints(msgspec.Struct, frozen=True):
     """The topology spread constraints for pods that have none."""
 
     required: tuple[Constraint, ...] = ()
@@ -62,10 +62,10 @@ class Defaults(msgspec.Struct, frozen=True):
     spans_all: bool = True  # As upstream's defaults, also counts nodes without a zone.
 
 
-SYSTEM = Defaults()
+SYSTEM = DefaultConstraints()
 
 
-class _Similar(msgspec.Struct, frozen=True):
+class _SimilarPods(msgspec.Struct, frozen=True):
     """The pods that a constraint counts: those of a controller, or those that a selector matches in a namespace.
 
     Pods that are being deleted do not count. As upstream, an empty selector matches no pod.
@@ -75,31 +75,33 @@ class _Similar(msgspec.Struct, frozen=True):
     namespace: str = ""
     selector: ParsedLabelSelector | None = None
 
-    def selects(self, info: PodInfo) -> bool:
+    def selects_pod(self, info: PodInfo) -> bool:
         """Whether a pod counts."""
         if self.owner:
             return info.owner == self.owner and info.presence == HERE
-        return info.namespace == self.namespace and self._matches(info.presence, info.labels)
+        return info.namespace == self.namespace and self._matches_labels(info.presence, info.labels)
 
-    def hosts(self, snapshot: Snapshot) -> Hosts:
+    def counts_by_node(self, snapshot: Snapshot) -> Hosts:
         """Returns the number of these pods by node."""
         if self.owner:
             return snapshot.census.siblings.get(self.owner, {})
-        return snapshot.domains.get(self, lambda: DomainCounts(self.selects, _name, self._count_hosts(snapshot)))
+        return snapshot.domains.get(
+            self, lambda: PodCountsByDomain(self.selects_pod, _node_name, self._count_by_node(snapshot))
+        )
 
-    def _count_hosts(self, snapshot: Snapshot) -> Hosts:
+    def _count_by_node(self, snapshot: Snapshot) -> Hosts:
         hosts: Hosts = {}
-        for group in snapshot.census.groups([self.namespace]):
-            if self._matches(group.presence, group.labels):
+        for group in snapshot.census.groups_in_namespaces([self.namespace]):
+            if self._matches_labels(group.presence, group.labels):
                 for name, count in group.hosts.items():
                     hosts[name] = hosts.get(name, 0) + count
         return hosts
 
-    def _matches(self, presence: str, labels: Mapping[str, str]) -> bool:
+    def _matches_labels(self, presence: str, labels: Mapping[str, str]) -> bool:
         return presence == HERE and self.selector is not None and bool(self.selector) and self.selector.matches(labels)
 
 
-def defaults_of(args: PodTopologySpreadArgs) -> Defaults:
+def default_constraints_of(args: PodTopologySpreadArgs) -> DefaultConstraints:
     """Returns the default constraints of a profile."""
     if args.defaultingType == "System":
         return SYSTEM
@@ -115,10 +117,10 @@ def defaults_of(args: PodTopologySpreadArgs) -> Defaults:
                 constraint.nodeTaintsPolicy == "Honor",
             )
         )
-    return Defaults(tuple(by_action["DoNotSchedule"]), tuple(by_action["ScheduleAnyway"]), spans_all=False)
+    return DefaultConstraints(tuple(by_action["DoNotSchedule"]), tuple(by_action["ScheduleAnyway"]), spans_all=False)
 
 
-def prepare_filter(info: PodInfo, snapshot: Snapshot, defaults: Defaults = SYSTEM) -> Filter | None:
+def prepare_filter(info: PodInfo, snapshot: Snapshot, defaults: DefaultConstraints = SYSTEM) -> Filter | None:
     """Creates the filter for one pod; None if it has no constraint with DoNotSchedule."""
     constraints = _that_must_hold(info, snapshot, defaults)
     if not constraints:
@@ -126,7 +128,7 @@ def prepare_filter(info: PodInfo, snapshot: Snapshot, defaults: Defaults = SYSTE
     keys = tuple(constraint.topology_key for constraint, _, _ in constraints)
     rules = []
     for constraint, similar, is_counted in constraints:
-        counts = _count(constraint, info, snapshot, similar, keys, with_empty=True)
+        counts = _count_pods_by_domain(constraint, info, snapshot, similar, keys, with_empty=True)
         least = min(counts.values()) if len(counts) >= constraint.min_domains else 0
         rules.append((constraint.topology_key, counts, least + constraint.max_skew - is_counted))
 
@@ -142,11 +144,11 @@ def prepare_filter(info: PodInfo, snapshot: Snapshot, defaults: Defaults = SYSTE
     return filter_node
 
 
-def rank(
-    info: PodInfo, snapshot: Snapshot, nodes: Sequence[NodeInfo], defaults: Defaults = SYSTEM
+def score_nodes(
+    info: PodInfo, snapshot: Snapshot, nodes: Sequence[NodeInfo], defaults: DefaultConstraints = SYSTEM
 ) -> Sequence[int] | None:
     """Returns higher scores for nodes with fewer similar pods in their domain; None if the pod is not spread."""
-    places, crowds = _crowds(info, snapshot, nodes, defaults)
+    places, crowds = _weighted_domain_counts(info, snapshot, nodes, defaults)
     counted = [crowd for crowd in crowds.values() if crowd is not None]
     if not counted:
         return None
@@ -159,35 +161,37 @@ def rank(
 
 
 def weighted_pod_counts(
-    info: PodInfo, snapshot: Snapshot, nodes: Sequence[NodeInfo], defaults: Defaults = SYSTEM
+    info: PodInfo, snapshot: Snapshot, nodes: Sequence[NodeInfo], defaults: DefaultConstraints = SYSTEM
 ) -> Sequence[int | None] | None:
     """Returns the weighted number of similar pods in the domains of each node.
 
     None for a node without the topology label; None instead of the list if no constraint applies.
     """
-    places, crowds = _crowds(info, snapshot, nodes, defaults)
+    places, crowds = _weighted_domain_counts(info, snapshot, nodes, defaults)
     return [crowds[place] for place in places] if places else None
 
 
-def _crowds(
-    info: PodInfo, snapshot: Snapshot, nodes: Sequence[NodeInfo], defaults: Defaults
+def _weighted_domain_counts(
+    info: PodInfo, snapshot: Snapshot, nodes: Sequence[NodeInfo], defaults: DefaultConstraints
 ) -> tuple[list[_Place], dict[_Place, int | None]]:
     """Returns the place of each node, and the weighted number of similar pods for each of the few different places.
 
     Both are empty if no constraint applies.
     """
     if _has_constraints(info):
-        constraints = [(constraint, _selected(constraint, info)) for constraint in _constraints(info, "ScheduleAnyway")]
+        constraints = [
+            (constraint, _selected_pods(constraint, info)) for constraint in _parse_constraints(info, "ScheduleAnyway")
+        ]
         must_have = True
     else:
-        siblings = _siblings(info, snapshot) if defaults.preferred else None
+        siblings = _sibling_pods(info, snapshot) if defaults.preferred else None
         constraints = [] if siblings is None else [(constraint, siblings) for constraint in defaults.preferred]
         must_have = not defaults.spans_all
     if not constraints:
         return [], {}
     keys = tuple(constraint.topology_key for constraint, _ in constraints)
     hosts = [
-        similar.hosts(snapshot) if key == _HOSTNAME else None
+        similar.counts_by_node(snapshot) if key == _HOSTNAME else None
         for key, (_, similar) in zip(keys, constraints, strict=True)
     ]
 
@@ -197,7 +201,7 @@ def _crowds(
             for key, counts in zip(keys, hosts, strict=True)
         )
 
-    places = column(nodes, tuple(constraints), place_of)
+    places = cached_node_values(nodes, tuple(constraints), place_of)
     crowds: dict[_Place, int | None] = dict.fromkeys(places)
     sums = {place: 0.0 for place in crowds if not (must_have and None in place)}
     compared = len(places) if len(sums) == len(crowds) else sum(map(sums.__contains__, places))
@@ -207,29 +211,33 @@ def _crowds(
             weight, counts = math.log(compared + 2), None
         else:
             weight = math.log(len({place[at] for place in sums}) + 2)
-            counts = _count(constraint, info, snapshot, similar, keys if must_have else (), with_empty=False)
+            counts = _count_pods_by_domain(
+                constraint, info, snapshot, similar, keys if must_have else (), with_empty=False
+            )
         for place in sums:
             if (value := place[at]) is not None:
                 sums[place] += (value if counts is None else counts.get(value, 0)) * weight + (constraint.max_skew - 1)
     return places, crowds | {place: int(total + 0.5) for place, total in sums.items()}
 
 
-def _that_must_hold(info: PodInfo, snapshot: Snapshot, defaults: Defaults) -> list[tuple[Constraint, _Similar, bool]]:
+def _that_must_hold(
+    info: PodInfo, snapshot: Snapshot, defaults: DefaultConstraints
+) -> list[tuple[Constraint, _SimilarPods, bool]]:
     """Returns the pod's DoNotSchedule constraints or the default ones.
 
     Each comes with the pods that it counts, and whether it counts the new pod itself.
     """
     if _has_constraints(info):
-        own = _constraints(info, "DoNotSchedule")
+        own = _parse_constraints(info, "DoNotSchedule")
         return [
             (
                 constraint,
-                _selected(constraint, info),
+                _selected_pods(constraint, info),
                 constraint.selector is not None and constraint.selector.matches(info.labels),
             )
             for constraint in own
         ]
-    siblings = _siblings(info, snapshot) if defaults.required else None
+    siblings = _sibling_pods(info, snapshot) if defaults.required else None
     return [] if siblings is None else [(constraint, siblings, True) for constraint in defaults.required]
 
 
@@ -237,30 +245,30 @@ def _has_constraints(info: PodInfo) -> bool:
     return bool(info.pod.spec and info.pod.spec.topologySpreadConstraints)
 
 
-def _siblings(info: PodInfo, snapshot: Snapshot) -> _Similar | None:
+def _sibling_pods(info: PodInfo, snapshot: Snapshot) -> _SimilarPods | None:
     """Returns the pods of the same controller, or those that match the selectors of all Services of this pod.
 
     None if the pod has neither.
     """
     if info.owner:
-        return _Similar(owner=info.owner)
+        return _SimilarPods(owner=info.owner)
     labels: dict[str, str] = {}
     for selector in snapshot.services.get(info.namespace, {}).values():
         if selector.items() <= info.labels.items():
             labels |= selector
-    return _Similar("", info.namespace, from_label_selector({"matchLabels": labels})) if labels else None
+    return _SimilarPods("", info.namespace, from_label_selector({"matchLabels": labels})) if labels else None
 
 
-def _constraints(info: PodInfo, when_unsatisfiable: str) -> list[Constraint]:
+def _parse_constraints(info: PodInfo, when_unsatisfiable: str) -> list[Constraint]:
     constraints = (info.pod.spec and info.pod.spec.topologySpreadConstraints) or ()
     return [
-        _constraint(info, constraint)
+        _parse_constraint(info, constraint)
         for constraint in constraints
         if constraint.whenUnsatisfiable == when_unsatisfiable
     ]
 
 
-def _constraint(info: PodInfo, constraint: Any) -> Constraint:
+def _parse_constraint(info: PodInfo, constraint: Any) -> Constraint:
     return Constraint(
         constraint.topologyKey,
         constraint.maxSkew,
@@ -271,15 +279,15 @@ def _constraint(info: PodInfo, constraint: Any) -> Constraint:
     )
 
 
-def _selected(constraint: Constraint, info: PodInfo) -> _Similar:
-    return _Similar("", info.namespace, constraint.selector)
+def _selected_pods(constraint: Constraint, info: PodInfo) -> _SimilarPods:
+    return _SimilarPods("", info.namespace, constraint.selector)
 
 
-def _count(
+def _count_pods_by_domain(
     constraint: Constraint,
     info: PodInfo,
     snapshot: Snapshot,
-    similar: _Similar,
+    similar: _SimilarPods,
     keys: tuple[str, ...],
     *,
     with_empty: bool,
@@ -288,24 +296,24 @@ def _count(
 
     `with_empty`: all domains without pods are included.
     """
-    key, is_choosy = constraint.topology_key, constraint.is_choosy(info)
+    key, is_choosy = constraint.topology_key, constraint.may_exclude_nodes(info)
 
     def domain(node: NodeInfo) -> str | None:
         labels = node.labels
         if key not in labels or (keys and not all(map(labels.__contains__, keys))):
             return None
-        return None if is_choosy and not constraint.includes(info, node) else labels[key]
+        return None if is_choosy and not constraint.includes_node(info, node) else labels[key]
 
-    def count() -> DomainCounts[NodeInfo]:
+    def count() -> PodCountsByDomain[NodeInfo]:
         counts: dict[str, int] = {}
-        hosts = similar.hosts(snapshot)
+        hosts = similar.counts_by_node(snapshot)
         for node in snapshot.nodes() if with_empty else [snapshot.node(name) for name in hosts if hosts[name]]:
             if (value := domain(node)) is not None:
                 counts[value] = counts.get(value, 0) + hosts.get(node.name, 0)
-        return DomainCounts(similar.selects, domain, counts)
+        return PodCountsByDomain(similar.selects_pod, domain, counts)
 
     return snapshot.domains.get((similar, constraint, keys, is_choosy and info.shape(), with_empty), count)
 
 
-def _name(node: NodeInfo) -> str:
+def _node_name(node: NodeInfo) -> str:
     return node.name

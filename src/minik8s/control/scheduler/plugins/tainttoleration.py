@@ -20,7 +20,7 @@ def filter_node(info: PodInfo, node: NodeInfo) -> Sequence[str]:
     return ()
 
 
-def count_unwelcoming(info: PodInfo, node: NodeInfo) -> int:
+def count_intolerable_taints(info: PodInfo, node: NodeInfo) -> int:
     """Returns the number of untolerated PreferNoSchedule taints: fewer are better."""
     taints = (node.node.spec.taints if node.node and node.node.spec else None) or ()
     return sum(taint.effect == "PreferNoSchedule" and not is_tolerated(info, taint) for taint in taints)

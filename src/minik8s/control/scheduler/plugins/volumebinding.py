@@ -25,7 +25,7 @@ _NO_SPACE = "node(s) did not have enough free storage"
 _GONE = "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)"
 
 
-class Storage(msgspec.Struct, frozen=True):
+class StorageObjects(msgspec.Struct, frozen=True):
     """The cluster's claims, volumes, StorageClasses, CSI drivers and their storage capacities, by object key."""
 
     claims: Mapping[str, PersistentVolumeClaim] = msgspec.field(default_factory=dict)
@@ -35,13 +35,13 @@ class Storage(msgspec.Struct, frozen=True):
     capacities: Mapping[str, CSIStorageCapacity] = msgspec.field(default_factory=dict)
 
 
-class Needs(msgspec.Struct, frozen=True):
+class PodVolumeNeeds(msgspec.Struct, frozen=True):
     """The claims of a pod, by which nodes are filtered and volumes are selected on the chosen node."""
 
     refusal: str = ""  # why no node is suitable
     bound: Sequence[PersistentVolumeClaim] = ()
     waiting: Sequence[PersistentVolumeClaim] = ()  # claims with WaitForFirstConsumer that are not bound
-    storage: Storage = msgspec.field(default_factory=Storage)
+    storage: StorageObjects = msgspec.field(default_factory=StorageObjects)
 
     def filter_node(self, info: PodInfo, node: NodeInfo) -> Sequence[str]:
         """Returns the reasons why the node cannot access or get the pod's volumes."""
@@ -49,12 +49,12 @@ class Needs(msgspec.Struct, frozen=True):
         volumes = [self.storage.volumes.get((claim.spec and claim.spec.volumeName) or "") for claim in self.bound]
         if None in volumes:
             return (_GONE,)
-        if not all(volume_matching.is_reachable(volume, node.node) for volume in volumes if volume):
+        if not all(volume_matching.is_accessible_from_node(volume, node.node) for volume in volumes if volume):
             return (_ELSEWHERE,)
-        chosen = self.choose(node.node)
+        chosen = self.choose_volumes(node.node)
         return (chosen,) if isinstance(chosen, str) else ()
 
-    def choose(self, node: Node) -> list[tuple[PersistentVolumeClaim, PersistentVolume | None]] | str:
+    def choose_volumes(self, node: Node) -> list[tuple[PersistentVolumeClaim, PersistentVolume | None]] | str:
         """Returns a volume for each waiting claim, or None where one has to be provisioned.
 
         Returns a message instead if that is impossible on the node.
@@ -62,63 +62,65 @@ class Needs(msgspec.Struct, frozen=True):
         free = dict(self.storage.volumes)
         chosen = []
         for claim in self.waiting:
-            volume = volume_matching.best(claim, free.values(), node=node)
+            volume = volume_matching.find_best_volume(claim, free.values(), node=node)
             if volume is not None and volume.metadata is not None:
                 del free[volume.metadata.name or ""]
-            elif not _can_provision(claim, self.storage.classes[volume_matching.class_of(claim)], node):
+            elif not _can_provision(claim, self.storage.classes[volume_matching.storage_class_name(claim)], node):
                 return _NO_VOLUME
-            elif not _has_space(claim, self.storage, node):
+            elif not _has_enough_capacity(claim, self.storage, node):
                 return _NO_SPACE
             chosen.append((claim, volume))
         return chosen
 
 
-def needs(pod: Pod, storage: Storage) -> Needs:
+def pod_volume_needs(pod: Pod, storage: StorageObjects) -> PodVolumeNeeds:
     """Returns the requirements of the pod's claims."""
     assert pod.metadata is not None
     bound, waiting = [], []
-    for _, name, is_own in volume_matching.of_pod(pod):
+    for _, name, is_own in volume_matching.pod_volume_claims(pod):
         claim = storage.claims.get(f"{pod.metadata.namespace}/{name}")
         if claim is None:
             maker = "waiting for ephemeral volume controller to create the " if is_own else ""
-            return Needs(f'{maker}persistentvolumeclaim "{name}"{"" if is_own else " not found"}')
+            return PodVolumeNeeds(f'{maker}persistentvolumeclaim "{name}"{"" if is_own else " not found"}')
         if is_own and (why := volume_matching.ownership_error(pod, claim)):
-            return Needs(why)
+            return PodVolumeNeeds(why)
         assert claim.metadata is not None
         if claim.metadata.deletionTimestamp is not None:
-            return Needs(f'persistentvolumeclaim "{name}" is being deleted')
+            return PodVolumeNeeds(f'persistentvolumeclaim "{name}" is being deleted')
         if claim.status is not None and claim.status.phase == "Lost":
-            return Needs(f'persistentvolumeclaim "{name}" bound to non-existent persistentvolume "{_volume(claim)}"')
+            return PodVolumeNeeds(
+                f'persistentvolumeclaim "{name}" bound to non-existent persistentvolume "{_volume_name(claim)}"'
+            )
         if volume_matching.is_bound(claim):
             bound.append(claim)
-        elif volume_matching.waits_for_consumer(storage.classes.get(volume_matching.class_of(claim))) and not _volume(
-            claim
-        ):
+        elif volume_matching.waits_for_consumer(
+            storage.classes.get(volume_matching.storage_class_name(claim))
+        ) and not _volume_name(claim):
             waiting.append(claim)
         else:
-            return Needs("pod has unbound immediate PersistentVolumeClaims")
-    return Needs(bound=bound, waiting=waiting, storage=storage)
+            return PodVolumeNeeds("pod has unbound immediate PersistentVolumeClaims")
+    return PodVolumeNeeds(bound=bound, waiting=waiting, storage=storage)
 
 
 def _can_provision(claim: PersistentVolumeClaim, storageclass: StorageClass, node: Node) -> bool:
     assert node.metadata is not None
     if storageclass.provisioner == volume_matching.NO_PROVISIONER:
         return False
-    selected = volume_matching.annotation(claim, volume_matching.SELECTED_NODE)
+    selected = volume_matching.get_annotation(claim, volume_matching.SELECTED_NODE)
     if selected and selected != node.metadata.name:
         return False  # A volume may be being provisioned for the other node.
-    return volume_matching.is_allowed(storageclass, node)
+    return volume_matching.is_in_allowed_topologies(storageclass, node)
 
 
-def _has_space(claim: PersistentVolumeClaim, storage: Storage, node: Node) -> bool:
+def _has_enough_capacity(claim: PersistentVolumeClaim, storage: StorageObjects, node: Node) -> bool:
     """Whether the CSI driver has enough capacity for the claim on this node.
 
     True if it does not report its capacity.
     """
     assert node.metadata is not None
-    name = volume_matching.class_of(claim)
+    name = volume_matching.storage_class_name(claim)
     driver = storage.drivers.get(storage.classes[name].provisioner)
-    size_bytes = volume_matching.size_of(claim)
+    size_bytes = volume_matching.requested_size(claim)
     if driver is None or not driver.spec.storageCapacity or not size_bytes:
         return True
     labels = node.metadata.labels or {}
@@ -131,5 +133,5 @@ def _has_space(claim: PersistentVolumeClaim, storage: Storage, node: Node) -> bo
     )
 
 
-def _volume(claim: PersistentVolumeClaim) -> str:
+def _volume_name(claim: PersistentVolumeClaim) -> str:
     return (claim.spec and claim.spec.volumeName) or ""

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from minik8s.api.core_v1 import PersistentVolumeClaim, Pod
-from minik8s.control.scheduler.cycle import Filter, ResolvableByPreemption
 from minik8s.control.scheduler.pod_info import PodInfo
+from minik8s.control.scheduler.scheduling_cycle import Filter, ResolvableByPreemption
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot
 
 NAME = "VolumeRestrictions"
@@ -23,15 +23,15 @@ Disk = tuple[object, ...]
 
 def prepare_filter(info: PodInfo, snapshot: Snapshot, claims: Mapping[str, PersistentVolumeClaim]) -> Filter | None:
     """Creates the filter for one pod; None if its volumes have no restrictions. `claims` are by key."""
-    if any(key in snapshot.census.claims and _is_exclusive(claims.get(key)) for key in info.claims):
+    if any(key in snapshot.census.claims and _is_read_write_once_pod(claims.get(key)) for key in info.claims):
         return lambda info, node: _IN_USE
-    disks = dict(_disks(info.pod))
+    disks = dict(_in_tree_disks(info.pod))
     if not disks:
         return None
 
     def filter_node(info: PodInfo, node: NodeInfo) -> Sequence[str]:
         for other in node.pods.values():
-            for disk, is_read_only in _disks(other.pod):
+            for disk, is_read_only in _in_tree_disks(other.pod):
                 if disk in disks and not (is_read_only and disks[disk]):
                     return _NO_DISK
         return ()
@@ -39,11 +39,11 @@ def prepare_filter(info: PodInfo, snapshot: Snapshot, claims: Mapping[str, Persi
     return filter_node
 
 
-def _is_exclusive(claim: PersistentVolumeClaim | None) -> bool:
+def _is_read_write_once_pod(claim: PersistentVolumeClaim | None) -> bool:
     return claim is not None and claim.spec is not None and "ReadWriteOncePod" in (claim.spec.accessModes or ())
 
 
-def _disks(pod: Pod) -> Iterable[tuple[Disk, bool]]:
+def _in_tree_disks(pod: Pod) -> Iterable[tuple[Disk, bool]]:
     """Returns the in-tree disks that a pod names directly, and whether it only reads them. The types are upstream's."""
     for volume in (pod.spec.volumes if pod.spec else None) or ():
         source: Any

@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Sequence
 
 from minik8s.api.core_v1 import PersistentVolume
-from minik8s.control.scheduler.cycle import Filter
 from minik8s.control.scheduler.pod_info import PodInfo
+from minik8s.control.scheduler.scheduling_cycle import Filter
 from minik8s.control.scheduler.snapshot import NodeInfo
 
 NAME = "VolumeZone"

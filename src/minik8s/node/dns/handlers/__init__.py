@@ -3,13 +3,13 @@
 To add a handler, write its module here and add it to HANDLERS.
 """
 
-from minik8s.node.dns.handlers.forward import Forward
+from minik8s.node.dns.handlers.forward import ForwardHandler
 from minik8s.node.dns.handlers.handler import DnsHandler, HandlerContext
-from minik8s.node.dns.handlers.kubernetes import Kubernetes
+from minik8s.node.dns.handlers.kubernetes import KubernetesHandler
 
 __all__ = ["HANDLERS", "DnsHandler", "HandlerContext"]
 
-HANDLERS: tuple[type[Kubernetes] | type[Forward], ...] = (
-    Kubernetes,  # names of the cluster
-    Forward,  # answers all other queries, so it comes last
+HANDLERS: tuple[type[KubernetesHandler] | type[ForwardHandler], ...] = (
+    KubernetesHandler,  # names of the cluster
+    ForwardHandler,  # answers all other queries, so it comes last
 )

@@ -13,10 +13,10 @@ from prometheus_client import Counter, Histogram
 
 from minik8s.kit.process.log import get_logger
 from minik8s.node.dns import messages
-from minik8s.node.dns.exchange import ServerAddress, exchange
 from minik8s.node.dns.handlers.handler import DnsReply, HandlerContext, Next
 from minik8s.node.dns.messages import Query
 from minik8s.node.dns.records import RecordSet
+from minik8s.node.dns.upstream_query import ServerAddress, send_query
 
 log = get_logger(__name__)
 
@@ -28,7 +28,7 @@ CONCURRENT_MAX = 1000  # queries in progress; more are refused, as in kubeadm's 
 _NO_REACHABLE_AUTHORITY = 22  # of RFC 8914
 
 
-class _Server:
+class _UpstreamServer:
     """An upstream DNS server, and whether it responds."""
 
     def __init__(self, address: ServerAddress, probe: DNSLabel) -> None:
@@ -39,7 +39,7 @@ class _Server:
         self.is_doubted = asyncio.Event()
 
 
-class Forward:
+class ForwardHandler:
     """Forwards queries to upstream servers, as CoreDNS' plugin `forward`."""
 
     name = "forward"
@@ -48,7 +48,8 @@ class Forward:
         self._clock = context.clock
         self._rng = rng = context.rng
         self._servers = [
-            _Server(address, DNSLabel(f"{rng.getrandbits(63)}.{rng.getrandbits(63)}")) for address in context.servers
+            _UpstreamServer(address, DNSLabel(f"{rng.getrandbits(63)}.{rng.getrandbits(63)}"))
+            for address in context.servers
         ]
         self._under_way = 0
         self._rejects = Counter(
@@ -67,50 +68,50 @@ class Forward:
         """Checks the servers until cancelled."""
         async with asyncio.TaskGroup() as group:
             for server in self._servers:
-                group.create_task(self._look_after(server))
+                group.create_task(self._monitor_server(server))
 
     async def handle(self, query: Query, ask_next: Next) -> DnsReply:
         for server in self._servers:
             if server.probe == query.name:
-                self._note_loop(server)
-                return self._failure(query, "a loop")
+                self._mark_forwarding_loop(server)
+                return self._failure_reply(query, "a loop")
         if self._under_way >= CONCURRENT_MAX:
             self._rejects.inc()
-            return DnsReply(messages.write(query, RecordSet(RCODE.REFUSED)), self.name)
+            return DnsReply(messages.encode_response(query, RecordSet(RCODE.REFUSED)), self.name)
         self._under_way += 1
         try:
-            return await self._ask_all(query)
+            return await self._try_all_servers(query)
         finally:
             self._under_way -= 1
 
-    async def _ask_all(self, query: Query) -> DnsReply:
+    async def _try_all_servers(self, query: Query) -> DnsReply:
         ends_s = self._clock.monotonic_s() + TOTAL_S
         for server in self._servers * ROUNDS:
             if server.is_well and not server.is_loop and self._clock.monotonic_s() < ends_s:
-                if data := await self._query(server, query, TIMEOUT_S):
+                if data := await self._query_server(server, query, TIMEOUT_S):
                     return DnsReply(data, self.name)
                 server.is_doubted.set()
         servers = ", ".join(str(server.address) for server in self._servers) or "none is configured"
-        return self._failure(query, f"no DNS server for names outside the cluster responds: {servers}")
+        return self._failure_reply(query, f"no DNS server for names outside the cluster responds: {servers}")
 
-    async def _query(self, server: _Server, query: Query, timeout_s: float) -> bytes | None:
+    async def _query_server(self, server: _UpstreamServer, query: Query, timeout_s: float) -> bytes | None:
         """Returns the server's response with the id of the query; None if there is none."""
         begun_s = self._clock.monotonic_s()
         id_ = self._rng.getrandbits(16).to_bytes(2, "big")
         try:
             async with asyncio.timeout(timeout_s):
-                data = await exchange(server.address, id_ + query.data[2:], is_tcp=query.is_tcp)
+                data = await send_query(server.address, id_ + query.data[2:], is_tcp=query.is_tcp)
         except OSError:  # TimeoutError is one
             return None
         rcode = RCODE.get(data[3] & 0xF)
         self._seconds.labels("forward", str(server.address), rcode).observe(self._clock.monotonic_s() - begun_s)
         return query.data[:2] + data[2:]
 
-    async def _look_after(self, server: _Server) -> None:
+    async def _monitor_server(self, server: _UpstreamServer) -> None:
         """Checks a server at the start, after each query without a response, and until it responds."""
         while True:
             server.is_doubted.clear()
-            is_well = await self._replies(server)
+            is_well = await self._is_responding(server)
             if is_well != server.is_well:
                 tell = log.info if is_well else log.warning
                 tell(
@@ -123,19 +124,19 @@ class Forward:
             else:
                 await sleep(CHECK_EVERY_S)
 
-    async def _replies(self, server: _Server) -> bool:
+    async def _is_responding(self, server: _UpstreamServer) -> bool:
         """Returns whether the server responds to a query for its random name, whatever the response."""
-        query = messages.read(messages.ask(0, server.probe, QTYPE.HINFO), is_tcp=False)
+        query = messages.parse_query(messages.encode_query(0, server.probe, QTYPE.HINFO), is_tcp=False)
         for _ in range(CHECKS):
-            if await self._query(server, query, CHECK_TIMEOUT_S):
+            if await self._query_server(server, query, CHECK_TIMEOUT_S):
                 return True
         return False
 
-    def _failure(self, query: Query, why: str) -> DnsReply:
-        data = messages.write(query, RecordSet(RCODE.SERVFAIL), why=(_NO_REACHABLE_AUTHORITY, why))
+    def _failure_reply(self, query: Query, why: str) -> DnsReply:
+        data = messages.encode_response(query, RecordSet(RCODE.SERVFAIL), why=(_NO_REACHABLE_AUTHORITY, why))
         return DnsReply(data, self.name)
 
-    def _note_loop(self, server: _Server) -> None:
+    def _mark_forwarding_loop(self, server: _UpstreamServer) -> None:
         if not server.is_loop:
             log.error("DNS server forwards queries back to this server; ignoring it", server=str(server.address))
         server.is_loop = True

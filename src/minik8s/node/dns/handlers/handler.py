@@ -8,9 +8,9 @@ import msgspec
 from prometheus_client import CollectorRegistry
 
 from minik8s.kit.time.clock import Clock
-from minik8s.node.dns.exchange import ServerAddress
 from minik8s.node.dns.messages import Query
 from minik8s.node.dns.records import ClusterRecords
+from minik8s.node.dns.upstream_query import ServerAddress
 
 
 class HandlerContext(msgspec.Struct, frozen=True):

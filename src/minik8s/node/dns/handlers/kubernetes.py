@@ -9,7 +9,7 @@ from minik8s.node.dns.messages import Query
 from minik8s.node.dns.records import RecordSet
 
 
-class Kubernetes:
+class KubernetesHandler:
     """Answers queries for Services and pods, as CoreDNS' plugin `kubernetes`.
 
     As with its plugin `loadbalance`, the order of addresses is random.
@@ -25,21 +25,24 @@ class Kubernetes:
         """Does nothing: informers update the records."""
 
     async def handle(self, query: Query, ask_next: Next) -> DnsReply:
-        record_set = self._records.answer(query.name, query.type)
+        record_set = self._records.look_up(query.name, query.type)
         if record_set is None:
             return await ask_next(query)
         if record_set.elsewhere:
-            return DnsReply(messages.write(query, await self._complete(query, record_set, ask_next)), self.name)
+            return DnsReply(
+                messages.encode_response(query, await self._resolve_external_name(query, record_set, ask_next)),
+                self.name,
+            )
         if len(record_set.records) > 1 and record_set.records[0].rtype != QTYPE.CNAME:
             shuffled = self._rng.sample(record_set.records, len(record_set.records))
-            return DnsReply(messages.write(query, replace(record_set, records=shuffled)), self.name)
-        return DnsReply(messages.write(query, record_set), self.name, is_lasting=True)
+            return DnsReply(messages.encode_response(query, replace(record_set, records=shuffled)), self.name)
+        return DnsReply(messages.encode_response(query, record_set), self.name, is_lasting=True)
 
-    async def _complete(self, query: Query, answer: RecordSet, ask_next: Next) -> RecordSet:
+    async def _resolve_external_name(self, query: Query, answer: RecordSet, ask_next: Next) -> RecordSet:
         """Resolves the target of an ExternalName Service. If it does not exist, only the alias is returned."""
         assert answer.elsewhere is not None
-        data = messages.ask(query.id, answer.elsewhere, query.type)
-        reply = await ask_next(messages.read(data, is_tcp=False))
-        if messages.is_cut(reply.data):
-            reply = await ask_next(messages.read(data, is_tcp=True))
-        return replace(answer, records=[*answer.records, *messages.records(reply.data)])
+        data = messages.encode_query(query.id, answer.elsewhere, query.type)
+        reply = await ask_next(messages.parse_query(data, is_tcp=False))
+        if messages.is_truncated(reply.data):
+            reply = await ask_next(messages.parse_query(data, is_tcp=True))
+        return replace(answer, records=[*answer.records, *messages.answer_records(reply.data)])

@@ -6,26 +6,26 @@ import msgspec
 
 from minik8s.api.core_v1 import ConfigMap
 from minik8s.api.meta_v1 import key_of
-from minik8s.node.ingress.gateway.conditions import Verdict
+from minik8s.node.ingress.gateway.conditions import ConditionReason
 from minik8s.node.ingress.gateway.kinds import BackendTLSPolicy, TlsValidation
-from minik8s.node.ingress.gateway.references import authorities_in
-from minik8s.node.ingress.http.verification import BackendIdentity
+from minik8s.node.ingress.gateway.references import read_ca_certificates
+from minik8s.node.ingress.http.backend_tls_verification import ExpectedBackendIdentity
 
-_ACCEPTED = Verdict(True, "Accepted", "Connections to the Service use TLS")
-_RESOLVED = Verdict(True, "ResolvedRefs", "All references are valid")
+_ACCEPTED = ConditionReason(True, "Accepted", "Connections to the Service use TLS")
+_RESOLVED = ConditionReason(True, "ResolvedRefs", "All references are valid")
 
 
-class PolicyState(msgspec.Struct):
+class BackendTlsPolicyState(msgspec.Struct):
     """A policy, and whether it is used."""
 
     policy: BackendTLSPolicy
-    accepted: Verdict
-    resolved: Verdict
-    identity: BackendIdentity | None
+    accepted: ConditionReason
+    resolved: ConditionReason
+    identity: ExpectedBackendIdentity | None
     """None if there is no valid certificate: then requests to the Service must fail."""
     gateways: set[str] = msgspec.field(default_factory=set)
     """The Gateways with routes for which the policy applies."""
-    older: tuple["PolicyState", ...] = ()
+    older: tuple["BackendTlsPolicyState", ...] = ()
     """The policies that apply instead, if none of the policy's targets is free."""
 
     def ancestors(self) -> set[str]:
@@ -37,14 +37,14 @@ class TlsPolicies:
     """The BackendTLSPolicies of all namespaces. If two are for the same port, the older one applies."""
 
     def __init__(self, policies: Iterable[BackendTLSPolicy], config_maps: Mapping[str, ConfigMap]) -> None:
-        self.states: dict[str, PolicyState] = {}
+        self.states: dict[str, BackendTlsPolicyState] = {}
         """The policies by key."""
-        self._by_port: dict[tuple[str, str, str], PolicyState] = {}
-        for policy in sorted(policies, key=_age):
+        self._by_port: dict[tuple[str, str, str], BackendTlsPolicyState] = {}
+        for policy in sorted(policies, key=_oldest_first_key):
             namespace = policy.metadata.namespace or ""
-            identity, resolved = _identity(policy.spec.validation, namespace, config_maps)
-            accepted = _ACCEPTED if identity else Verdict(False, "NoValidCACertificate", resolved.message)
-            state = self.states[key_of(policy)] = PolicyState(policy, accepted, resolved, identity)
+            identity, resolved = _backend_identity(policy.spec.validation, namespace, config_maps)
+            accepted = _ACCEPTED if identity else ConditionReason(False, "NoValidCACertificate", resolved.message)
+            state = self.states[key_of(policy)] = BackendTlsPolicyState(policy, accepted, resolved, identity)
             targets = [
                 (namespace, target.name, target.sectionName)
                 for target in policy.spec.targetRefs
@@ -54,37 +54,37 @@ class TlsPolicies:
             if targets and not free:
                 state.older = tuple(self._by_port[target] for target in targets)
                 name = key_of(state.older[0].policy)
-                state.accepted = Verdict(False, "Conflicted", f"The older policy {name} applies")
+                state.accepted = ConditionReason(False, "Conflicted", f"The older policy {name} applies")
             self._by_port |= dict.fromkeys(free, state)
 
-    def find(self, namespace: str, service: str, port_name: str) -> PolicyState | None:
+    def find(self, namespace: str, service: str, port_name: str) -> BackendTlsPolicyState | None:
         """Returns the policy for a port of a Service: one for this port, else one for the whole Service."""
         return self._by_port.get((namespace, service, port_name)) or self._by_port.get((namespace, service, ""))
 
 
-def _identity(
+def _backend_identity(
     validation: TlsValidation, namespace: str, config_maps: Mapping[str, ConfigMap]
-) -> tuple[BackendIdentity | None, Verdict]:
+) -> tuple[ExpectedBackendIdentity | None, ConditionReason]:
     """Returns how backends are verified; None if there is no valid CA certificate."""
     verdict, certificates = _RESOLVED, []
     for reference in validation.caCertificateRefs or ():
         if reference.group or reference.kind != "ConfigMap":
             kind = f"{reference.kind}.{reference.group}".rstrip(".")
-            verdict = Verdict(False, "InvalidKind", f"CA certificates must be in a ConfigMap, not a {kind}")
+            verdict = ConditionReason(False, "InvalidKind", f"CA certificates must be in a ConfigMap, not a {kind}")
             continue
-        text, error = authorities_in(config_maps, f"{namespace}/{reference.name}")
+        text, error = read_ca_certificates(config_maps, f"{namespace}/{reference.name}")
         if error:
             verdict = error
         else:
             certificates.append(text)
     if validation.wellKnownCACertificates not in ("", "System"):
         why = f"wellKnownCACertificates {validation.wellKnownCACertificates} is not supported"
-        return None, Verdict(False, "InvalidCACertificateRef", why)
+        return None, ConditionReason(False, "InvalidCACertificateRef", why)
     if not certificates and not validation.wellKnownCACertificates:
         return None, verdict
     names = tuple(each.hostname or each.uri for each in validation.subjectAltNames or ())
-    return BackendIdentity(validation.hostname, "\n".join(certificates), names), verdict
+    return ExpectedBackendIdentity(validation.hostname, "\n".join(certificates), names), verdict
 
 
-def _age(policy: BackendTLSPolicy) -> tuple[str, str]:
+def _oldest_first_key(policy: BackendTLSPolicy) -> tuple[str, str]:
     return str(policy.metadata.creationTimestamp or ""), key_of(policy)

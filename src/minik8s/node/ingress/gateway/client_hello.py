@@ -4,7 +4,7 @@ _RECORD_BYTES, _HANDSHAKE, _CLIENT_HELLO, _SERVER_NAME = 5, 22, 1, 0
 HELLO_BYTES_MAX = 32 * 1024
 
 
-class Incomplete(Exception):
+class IncompleteMessage(Exception):
     """More bytes are needed to read the message."""
 
 
@@ -13,19 +13,19 @@ def server_name(data: bytes) -> str:
 
     Raises Incomplete, or ValueError if this is not TLS.
     """
-    message = _handshake(data)
+    message = _reassemble_client_hello(data)
     try:
         place = 4 + 2 + 32  # type and length, version, random
         place += 1 + message[place]  # session ID
-        place += 2 + _number(message, place)  # cipher suites
+        place += 2 + _read_uint16(message, place)  # cipher suites
         place += 1 + message[place]  # compression methods
-        end = place + 2 + _number(message, place)
+        end = place + 2 + _read_uint16(message, place)
         place += 2
         while place + 4 <= end:
-            kind, size = _number(message, place), _number(message, place + 2)
+            kind, size = _read_uint16(message, place), _read_uint16(message, place + 2)
             if kind == _SERVER_NAME:  # A list, which can only contain one host name.
                 start = place + 4 + 5
-                name = message[start : start + _number(message, start - 2)]
+                name = message[start : start + _read_uint16(message, start - 2)]
                 return name.decode("ascii").lower().rstrip(".")
             place += 4 + size
     except IndexError:
@@ -33,13 +33,13 @@ def server_name(data: bytes) -> str:
     return ""
 
 
-def _handshake(data: bytes) -> bytes:
+def _reassemble_client_hello(data: bytes) -> bytes:
     """Returns the ClientHello, which may be spread over several records."""
     message, place = b"", 0
     while True:
         if data[place : place + 1] not in (b"", bytes((_HANDSHAKE,))):
             raise ValueError("not TLS")
-        record = data[place + _RECORD_BYTES : place + _RECORD_BYTES + _number(data + bytes(5), place + 3)]
+        record = data[place + _RECORD_BYTES : place + _RECORD_BYTES + _read_uint16(data + bytes(5), place + 3)]
         message += record
         if message and message[0] != _CLIENT_HELLO:
             raise ValueError("not a ClientHello")
@@ -50,9 +50,9 @@ def _handshake(data: bytes) -> bytes:
         if not record or place >= len(data):
             if len(data) >= HELLO_BYTES_MAX:
                 raise ValueError("a ClientHello that is too long")
-            raise Incomplete
+            raise IncompleteMessage
 
 
-def _number(data: bytes, place: int) -> int:
+def _read_uint16(data: bytes, place: int) -> int:
     """Returns the 16-bit number at a place. Raises IndexError."""
     return data[place] << 8 | data[place + 1]

@@ -5,14 +5,14 @@ import msgspec
 from minik8s.node.ingress.gateway.kinds import Condition
 
 
-class Verdict(msgspec.Struct, frozen=True):
+class ConditionReason(msgspec.Struct, frozen=True):
     """The reason for the status of a condition, as the Gateway API names it, and a message for people."""
 
     is_true: bool
     reason: str
     message: str = ""
 
-    def condition(self, type_: str, generation: int | None) -> Condition:
+    def to_condition(self, type_: str, generation: int | None) -> Condition:
         """Returns the condition of this type, for a generation of the object."""
         return Condition(
             type=type_,

@@ -17,12 +17,11 @@ from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.client import Client
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.rootless.ports import SHIFT
+from minik8s.kit.rootless.privileged_port_mapping import SHIFT
 from minik8s.kit.time.clock import Clock
-from minik8s.node.ingress.gateway.addresses import Assignment, assign
+from minik8s.node.ingress.gateway.addresses import Assignment, assign_addresses
 from minik8s.node.ingress.gateway.backend_tls import TlsPolicies
-from minik8s.node.ingress.gateway.datagrams import DatagramRelay
-from minik8s.node.ingress.gateway.defined_kinds import DefinedKinds
+from minik8s.node.ingress.gateway.crd_informers import CrdInformers
 from minik8s.node.ingress.gateway.kinds import (
     BACKENDTLSPOLICIES,
     GATEWAYCLASSES,
@@ -30,20 +29,21 @@ from minik8s.node.ingress.gateway.kinds import (
     LISTENERSETS,
     REFERENCEGRANTS,
 )
-from minik8s.node.ingress.gateway.nginx.configuration import configuration, unsupported
+from minik8s.node.ingress.gateway.nginx.configuration import render_configuration, unsupported_feature
 from minik8s.node.ingress.gateway.nginx.process import NginxProcess
 from minik8s.node.ingress.gateway.proxy import GatewayProxy
-from minik8s.node.ingress.gateway.references import CertificateObjects, Grants
-from minik8s.node.ingress.gateway.render import ClusterState, ours, render
+from minik8s.node.ingress.gateway.references import CertificateSources, ReferenceGrantIndex
+from minik8s.node.ingress.gateway.render import ClusterState, managed_gateways, render
+from minik8s.node.ingress.gateway.routing_table import Address, GatewayTable, PortRoutes
+from minik8s.node.ingress.gateway.status_documents import ROUTES, build_statuses
 from minik8s.node.ingress.gateway.status_writer import GatewayStatusWriter
-from minik8s.node.ingress.gateway.statuses import ROUTES, statuses
-from minik8s.node.ingress.gateway.streams import StreamProxy
-from minik8s.node.ingress.gateway.table import Address, GatewayTable, PortRoutes
+from minik8s.node.ingress.gateway.streams import TcpTlsProxy
+from minik8s.node.ingress.gateway.udp_relay import DatagramRelay
 from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse
 from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
 from minik8s.node.ingress.reverse_proxy.certificates import HostCertificates
-from minik8s.node.ingress.reverse_proxy.server import bind_at, connecting, serving
-from minik8s.node.ingress.reverse_proxy.upstream import Upstream
+from minik8s.node.ingress.reverse_proxy.server import bound_socket, protocol_factory, serve_on_sockets
+from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 
 log = get_logger(__name__)
 
@@ -51,12 +51,12 @@ _RETRY_S = 2.0  # between attempts to listen at a port that another program uses
 _NGINX_RETRIES_S = (2.0, 300.0)  # until nginx is started again after a failure; doubled for each further one
 
 ServedAs = tuple[str, str]
-"""What serves a port (`PortRoutes.kind`), and the CA certificates for its clients."""
+"""What serves a port (`PortRoutes.server_kind`), and the CA certificates for its clients."""
 
 _BY_NGINX: ServedAs = ("nginx", "")
 
 
-class _OpenPort(msgspec.Struct):
+class _ListeningPort(msgspec.Struct):
     """A port that is served until `stack` is closed."""
 
     stack: contextlib.AsyncExitStack
@@ -71,10 +71,10 @@ class GatewayController:
         self,
         client: Client,
         network: IPv4Network,
-        upstream: Upstream,
+        upstream: UpstreamClient,
         on_change: Callable[[], None],
         *,
-        listen_at: Callable[[socket.SocketKind, tuple[str, int]], socket.socket] = bind_at,
+        listen_at: Callable[[socket.SocketKind, tuple[str, int]], socket.socket] = bound_socket,
         nginx: str = "",
         clock: Clock,
         rng: random.Random,
@@ -91,14 +91,14 @@ class GatewayController:
         self._network = network
         self._on_change = on_change
         self._listen_at = listen_at
-        self._objects = DefinedKinds(
+        self._objects = CrdInformers(
             client, kinds, on_change, companions=(NAMESPACES, CONFIGMAPS), clock=clock, rng=rng
         )
         self._writer = GatewayStatusWriter(client, self._objects, clock=clock, rng=rng)
         self._table: GatewayTable = {}
         self._addresses: dict[str, Assignment] = {}
         self._bind_errors: dict[Address, str] = {}
-        self._open: dict[Address, _OpenPort] = {}
+        self._open: dict[Address, _ListeningPort] = {}
         self._ports: dict[Address, int] = {}
         self._shown: dict[Address, str] = {}
         self._ports_changed = asyncio.Event()
@@ -118,8 +118,8 @@ class GatewayController:
             return
         classes = self._objects.items(GATEWAYCLASSES)
         routes = [route for kind in ROUTES.values() for route in self._objects.items(kind)]
-        gateways = ours(self._objects.items(GATEWAYS), classes)
-        self._addresses = assign(gateways, self._network, self._addresses)
+        gateways = managed_gateways(self._objects.items(GATEWAYS), classes)
+        self._addresses = assign_addresses(gateways, self._network, self._addresses)
         config_maps = {key_of(each): each for each in self._objects.items(CONFIGMAPS)}
         policies = TlsPolicies(self._objects.items(BACKENDTLSPOLICIES), config_maps)
         self._table, reports = render(
@@ -127,7 +127,9 @@ class GatewayController:
                 gateways=gateways,
                 listener_sets=self._objects.items(LISTENERSETS),
                 routes=routes,
-                objects=CertificateObjects(Grants(self._objects.items(REFERENCEGRANTS)), certificates, config_maps),
+                objects=CertificateSources(
+                    ReferenceGrantIndex(self._objects.items(REFERENCEGRANTS)), certificates, config_maps
+                ),
                 backends=backends,
                 labels={each.metadata.name: each.metadata.labels or {} for each in self._objects.items(NAMESPACES)},
                 addresses=self._addresses,
@@ -138,7 +140,7 @@ class GatewayController:
         )
         self._certificates = certificates
         self._ports_changed.set()
-        self._writer.show(statuses(classes, routes, policies, reports))
+        self._writer.set_desired_statuses(build_statuses(classes, routes, policies, reports))
 
     async def run(self, certificates: HostCertificates, observe: Callable[[ProxyResponse], None]) -> None:
         """Serves until cancelled. `observe` is called with each response."""
@@ -148,14 +150,14 @@ class GatewayController:
                 while True:
                     await self._ports_changed.wait()
                     self._ports_changed.clear()
-                    await self._listen(certificates, observe, group)
+                    await self._sync_listening_ports(certificates, observe, group)
             finally:
                 for port in self._open.values():
                     await port.stack.aclose()
                 if self._nginx:
                     await self._nginx.aclose()
 
-    async def _listen(
+    async def _sync_listening_ports(
         self, certificates: HostCertificates, observe: Callable[[ProxyResponse], None], group: asyncio.TaskGroup
     ) -> None:
         """Opens the ports of new listeners, and closes those that no listener has any more.
@@ -167,9 +169,9 @@ class GatewayController:
         errors = {}
         remarks = {}
         for address, routes in self._table.items():
-            served_as = routes.kind, routes.client_authorities
-            if self._nginx and not self._is_nginx_paused and routes.kind != "datagrams":
-                missing = unsupported(address, routes)
+            served_as = routes.server_kind, routes.client_authorities
+            if self._nginx and not self._is_nginx_paused and routes.server_kind != "datagrams":
+                missing = unsupported_feature(address, routes)
                 served_as = served_as if missing else _BY_NGINX
                 remarks[address] = f", not by nginx, which does not support {missing}" if missing else " by nginx"
             previous = self._open.get(address)
@@ -180,14 +182,14 @@ class GatewayController:
                 if previous:
                     connection, port = previous.connection.dup(), self._ports[address]
                 else:
-                    connection, port = self._bind(address)
+                    connection, port = self._bind_socket(address)
                 stack.callback(connection.close)
                 await self._serve_port(stack, connection.dup(), address, served_as, certificates, observe)
             except OSError as error:
                 await stack.aclose()
                 errors[address] = f"Cannot listen at {address[0]}:{address[1]}: {os.strerror(error.errno or 0)}"
             else:
-                self._open[address], self._ports[address] = _OpenPort(stack, connection, served_as), port
+                self._open[address], self._ports[address] = _ListeningPort(stack, connection, served_as), port
                 if previous:
                     group.create_task(previous.stack.aclose())
         if self._nginx and not self._is_nginx_paused:
@@ -215,27 +217,31 @@ class GatewayController:
             return
         kind, authorities = served_as
         if kind == "datagrams":
-            relay = DatagramRelay(connection, functools.partial(self._port, address))
+            relay = DatagramRelay(connection, functools.partial(self._port_routes, address))
             stack.callback(relay.close)
             return
-        secret_for = functools.partial(self._secret, address)
-        serve = functools.partial(self._serve, address, observe)
-        context = certificates.context_for(secret_for, client_authorities=authorities) if kind != "http" else None
+        secret_for = functools.partial(self._certificate_secret, address)
+        serve = functools.partial(self._serve_request, address, observe)
+        context = (
+            certificates.listener_tls_context(secret_for, client_authorities=authorities) if kind != "http" else None
+        )
         if kind == "streams" and context:
-            http = await stack.enter_async_context(connecting(serve))
-            port = functools.partial(self._port, address)
-            relaying = certificates.context_for(secret_for)
-            streams = StreamProxy(port, relaying, http, context, self._upstream.locate)
-            await stack.enter_async_context(streams.accepting(connection))
+            http = await stack.enter_async_context(protocol_factory(serve))
+            port = functools.partial(self._port_routes, address)
+            relaying = certificates.listener_tls_context(secret_for)
+            streams = TcpTlsProxy(port, relaying, http, context, self._upstream.resolve_endpoint)
+            await stack.enter_async_context(streams.accept_connections(connection))
         else:
-            await stack.enter_async_context(serving(serve, {connection: context}))
+            await stack.enter_async_context(serve_on_sockets(serve, {connection: context}))
 
     async def _serve_by_nginx(self, nginx: NginxProcess) -> None:
         """Updates nginx. If it fails, the built-in proxy takes over for a while."""
         served = {address: port for address, port in self._open.items() if port.served_as == _BY_NGINX}
         ports: GatewayTable = {(address[0], self._ports[address]): self._table[address] for address in served}
         try:
-            await nginx.serve(configuration(ports, self._certificates), [port.connection for port in served.values()])
+            await nginx.serve(
+                render_configuration(ports, self._certificates), [port.connection for port in served.values()]
+            )
         except OSError as error:
             message = "nginx cannot be used; the built-in proxy serves all Gateways until the next attempt"
             log.error(message, error=str(error), next_attempt_s=self._nginx_retry_s)
@@ -251,7 +257,7 @@ class GatewayController:
         self._is_nginx_paused = False
         self._ports_changed.set()
 
-    def _bind(self, address: Address) -> tuple[socket.socket, int]:
+    def _bind_socket(self, address: Address) -> tuple[socket.socket, int]:
         """Returns a listening socket, and its port. Raises OSError.
 
         Without the right to use ports below 1024, it is the port at which pods with such a port are reached, too.
@@ -263,16 +269,16 @@ class GatewayController:
         except PermissionError:
             return self._listen_at(kind, (ip, port + SHIFT)), port + SHIFT
 
-    def _port(self, address: Address) -> PortRoutes | None:
+    def _port_routes(self, address: Address) -> PortRoutes | None:
         return self._table.get(address)
 
-    def _secret(self, address: Address, host: str) -> str | None:
+    def _certificate_secret(self, address: Address, host: str) -> str | None:
         """Returns the Secret with the certificate for a host."""
         port = self._table.get(address)
-        listener = port and port.listener(host)
+        listener = port and port.listener_for_host(host)
         return listener.certificate if listener else None
 
-    async def _serve(
+    async def _serve_request(
         self, address: Address, observe: Callable[[ProxyResponse], None], client: ClientRequest
     ) -> ProxyResponse:
         response = await self._proxy.serve(address, client)

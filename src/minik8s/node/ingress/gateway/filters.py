@@ -7,16 +7,16 @@ import msgspec
 from multidict import CIMultiDict
 
 from minik8s.node.ingress.gateway.kinds import CorsFilter, HeaderModifier, PathModifier, RequestRedirect, UrlRewrite
-from minik8s.node.ingress.reverse_proxy.upstream import Target
+from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget
 
 _SAFE = "/:@!$&'()*+,;=~"
 _PORTS = {"http": 80, "https": 443}
 
 
-class Mirror(msgspec.Struct, frozen=True):
+class MirrorBackend(msgspec.Struct, frozen=True):
     """A backend that gets copies of requests, and the share of the requests from 0 to 1."""
 
-    target: Target
+    target: BackendTarget
     share: float
 
 
@@ -27,14 +27,14 @@ class Filters(msgspec.Struct, frozen=True):
     response_headers: HeaderModifier | None = None
     redirect: RequestRedirect | None = None
     rewrite: UrlRewrite | None = None
-    mirrors: tuple[Mirror, ...] = ()
+    mirrors: tuple[MirrorBackend, ...] = ()
     cors: CorsFilter | None = None
 
 
 NO_FILTERS = Filters()
 
 
-def modify(headers: CIMultiDict[str], modifier: HeaderModifier | None) -> None:
+def modify_headers(headers: CIMultiDict[str], modifier: HeaderModifier | None) -> None:
     """Changes headers in place."""
     if modifier is None:
         return
@@ -44,34 +44,34 @@ def modify(headers: CIMultiDict[str], modifier: HeaderModifier | None) -> None:
         if each.name.lower() == "set-cookie":  # Its values cannot be joined (RFC 9110 §5.3).
             headers.add(each.name, each.value)
         else:
-            _append(headers, each.name, each.value)
+            _append_header_value(headers, each.name, each.value)
     for name in modifier.remove or ():
         headers.popall(name, None)
 
 
-def modify_request(headers: CIMultiDict[str], modifier: HeaderModifier | None) -> None:
+def modify_request_headers(headers: CIMultiDict[str], modifier: HeaderModifier | None) -> None:
     """Changes the headers of a request. CGI and WSGI take `X_User` for `X-User`, so a change removes both."""
     if modifier is not None:
         changed = {name.lower() for name in (*(each.name for each in modifier.set or ()), *(modifier.remove or ()))}
         for name in [name for name in headers if "_" in name and name.lower().replace("_", "-") in changed]:
             headers.popall(name, None)
-        modify(headers, modifier)
+        modify_headers(headers, modifier)
 
 
-def _append(headers: CIMultiDict[str], name: str, value: str) -> None:
+def _append_header_value(headers: CIMultiDict[str], name: str, value: str) -> None:
     """Adds a value to the line of a header, as some programs only read the first line."""
     headers[name] = ",".join([*headers.popall(name, ()), value])
 
 
-def location(redirect: RequestRedirect, *, scheme: str, host: str, port: int, target: str, prefix: str) -> str:
+def redirect_location(redirect: RequestRedirect, *, scheme: str, host: str, port: int, target: str, prefix: str) -> str:
     """Returns the URL to which a redirect leads. `port` is that of the listener, `prefix` the matched prefix."""
     new_scheme = redirect.scheme or scheme
     new_port = redirect.port or (_PORTS[new_scheme] if redirect.scheme else port)
     shown_port = "" if new_port == _PORTS[new_scheme] else f":{new_port}"
-    return f"{new_scheme}://{redirect.hostname or host}{shown_port}{new_target(redirect.path, target, prefix)}"
+    return f"{new_scheme}://{redirect.hostname or host}{shown_port}{rewrite_target(redirect.path, target, prefix)}"
 
 
-def new_target(change: PathModifier | None, target: str, prefix: str) -> str:
+def rewrite_target(change: PathModifier | None, target: str, prefix: str) -> str:
     """Returns the path and query of a request after a change. The query stays."""
     path, mark, query = target.partition("?")
     if change is None:
@@ -79,11 +79,13 @@ def new_target(change: PathModifier | None, target: str, prefix: str) -> str:
     if change.type == "ReplaceFullPath":
         path = quote(unquote(change.replaceFullPath), safe=_SAFE)
     else:
-        path = quote(unquote(change.replacePrefixMatch), safe=_SAFE).rstrip("/") + _after(path, prefix.rstrip("/"))
+        path = quote(unquote(change.replacePrefixMatch), safe=_SAFE).rstrip("/") + _path_after_prefix(
+            path, prefix.rstrip("/")
+        )
     return (path if path.startswith("/") else f"/{path}") + mark + query
 
 
-def _after(path: str, prefix: str) -> str:
+def _path_after_prefix(path: str, prefix: str) -> str:
     """Returns what follows a prefix in an escaped path, escaped as it was."""
     end = 0
     while end != -1:
@@ -98,7 +100,7 @@ def add_cors_headers(cors: CorsFilter, request: CIMultiDict[str], response: CIMu
     headers = cors_headers(cors, request, is_preflight=False, names=response)
     varying = ",".join(response.getall("Vary", ())).replace(" ", "").lower().split(",")
     if headers.pop("Vary", "") and not {"origin", "*"} & set(varying):
-        _append(response, "Vary", "Origin")
+        _append_header_value(response, "Vary", "Origin")
     response.update(headers)
 
 
@@ -107,7 +109,7 @@ def cors_headers(
 ) -> dict[str, str]:
     """Returns the headers that allow a page to use a response with these header `names`; none if it may not."""
     origin = request.get("Origin", "")
-    if not any(_is_origin(origin, allowed) for allowed in cors.allowOrigins):
+    if not any(_matches_origin(origin, allowed) for allowed in cors.allowOrigins):
         return {}
     is_open = cors.allowOrigins == ("*",) and not cors.allowCredentials
     # In responses to requests with credentials, `*` has no special meaning.
@@ -129,7 +131,7 @@ def cors_headers(
     return {name: value for name, value in headers.items() if value}
 
 
-def _is_origin(origin: str, allowed: str) -> bool:
+def _matches_origin(origin: str, allowed: str) -> bool:
     origin = _without_default_port(origin.lower())
     before, wildcard, after = _without_default_port(allowed.lower()).partition("*")
     if not wildcard:

@@ -10,14 +10,14 @@ EVERY_HOST = ""
 
 
 @lru_cache(maxsize=1024)
-def names_for(host: str) -> tuple[str, ...]:
+def matching_hostnames(host: str) -> tuple[str, ...]:
     """Returns the names that match a host, the most specific first."""
     labels = host.split(".")
     wildcards = (f"*.{'.'.join(labels[start:])}" for start in range(1, len(labels)))
     return host, *wildcards, EVERY_HOST
 
 
-def common(listener: str, route: str) -> str | None:
+def intersect_hostnames(listener: str, route: str) -> str | None:
     """Returns the name that stands for the hosts which both names match; None if there are none."""
     for wide, narrow in ((listener, route), (route, listener)):
         if wide in (EVERY_HOST, narrow) or (wide.startswith("*.") and narrow.endswith(wide[1:])):
@@ -25,7 +25,7 @@ def common(listener: str, route: str) -> str | None:
     return None
 
 
-def served(listener: str, hostnames: Collection[str]) -> list[str]:
+def served_hostnames(listener: str, hostnames: Collection[str]) -> list[str]:
     """Returns the names for which a route gets requests from a listener; none if they have no host in common."""
-    found = [common(listener.lower(), name.lower()) for name in hostnames or (EVERY_HOST,)]
+    found = [intersect_hostnames(listener.lower(), name.lower()) for name in hostnames or (EVERY_HOST,)]
     return list(dict.fromkeys(name for name in found if name is not None))

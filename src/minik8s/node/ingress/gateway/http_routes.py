@@ -7,10 +7,10 @@ import msgspec
 
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.networking_v1 import IngressBackend
-from minik8s.api.syntax.duration import duration_s
-from minik8s.node.ingress.gateway.backend_tls import PolicyState, TlsPolicies
-from minik8s.node.ingress.gateway.conditions import Verdict
-from minik8s.node.ingress.gateway.filters import NO_FILTERS, Filters, Mirror
+from minik8s.api.syntax.duration import parse_duration_s
+from minik8s.node.ingress.gateway.backend_tls import BackendTlsPolicyState, TlsPolicies
+from minik8s.node.ingress.gateway.conditions import ConditionReason
+from minik8s.node.ingress.gateway.filters import NO_FILTERS, Filters, MirrorBackend
 from minik8s.node.ingress.gateway.kinds import (
     BackendReference,
     GRPCRoute,
@@ -25,15 +25,15 @@ from minik8s.node.ingress.gateway.kinds import (
     TLSRoute,
     UDPRoute,
 )
-from minik8s.node.ingress.gateway.matching import HttpMatch, compiled, compiled_grpc
-from minik8s.node.ingress.gateway.references import Grants
+from minik8s.node.ingress.gateway.matching import HttpMatch, compile_grpc_match, compile_http_match
+from minik8s.node.ingress.gateway.references import ReferenceGrantIndex
 from minik8s.node.ingress.reverse_proxy.backends import Endpoint, IngressBackends
-from minik8s.node.ingress.reverse_proxy.upstream import Target
+from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget
 
-RESOLVED = Verdict(True, "ResolvedRefs", "All references are valid")
+RESOLVED = ConditionReason(True, "ResolvedRefs", "All references are valid")
 
 
-_NOTHING = Target(())
+_NOTHING = BackendTarget(())
 
 Route = HTTPRoute | GRPCRoute | TLSRoute | TCPRoute | UDPRoute
 
@@ -41,7 +41,7 @@ Route = HTTPRoute | GRPCRoute | TLSRoute | TCPRoute | UDPRoute
 class WeightedBackend(msgspec.Struct, frozen=True):
     """A backend of a rule. `is_valid` is False if requests to it must fail with 500."""
 
-    target: Target
+    target: BackendTarget
     weight: int = 1
     is_valid: bool = True
     filters: Filters = NO_FILTERS
@@ -55,7 +55,7 @@ class HttpRule(msgspec.Struct, frozen=True):
     request_timeout_s: float = 0.0  # 0: no limit
     backend_timeout_s: float = 0.0
 
-    def choose(self, share: float) -> WeightedBackend | None:
+    def choose_backend(self, share: float) -> WeightedBackend | None:
         """Returns a backend for a number from 0 to 1, in proportion to the weights; None if no backend has a weight."""
         position = share * sum(backend.weight for backend in self.backends)
         for backend in self.backends:
@@ -68,7 +68,7 @@ class HttpRule(msgspec.Struct, frozen=True):
 _UNSUPPORTED = HttpRule(backends=(WeightedBackend(_NOTHING, is_valid=False),))
 
 
-class RouteEntry(msgspec.Struct, frozen=True):
+class RouteTableEntry(msgspec.Struct, frozen=True):
     """A match of a route, with the rule that applies. Entries are sorted by `order`."""
 
     match: HttpMatch
@@ -77,11 +77,11 @@ class RouteEntry(msgspec.Struct, frozen=True):
     """The route's creation time and name, and the number of the rule: what decides between equal matches."""
 
 
-class RouteReader:
+class RouteRuleConverter:
     """Converts the rules of one route, and collects the reason if a reference or value is invalid."""
 
     def __init__(
-        self, kind: str, namespace: str, backends: IngressBackends, grants: Grants, policies: TlsPolicies
+        self, kind: str, namespace: str, backends: IngressBackends, grants: ReferenceGrantIndex, policies: TlsPolicies
     ) -> None:
         self._kind = kind
         self._protocol = "UDP" if kind == "UDPRoute" else "TCP"
@@ -89,7 +89,7 @@ class RouteReader:
         self._backends = backends
         self._grants = grants
         self._policies = policies
-        self.used_policies: dict[str, PolicyState] = {}
+        self.used_policies: dict[str, BackendTlsPolicyState] = {}
         """The BackendTLSPolicies of the backends, by key."""
         self.resolved = RESOLVED
         """Whether all references of the route are valid."""
@@ -97,84 +97,86 @@ class RouteReader:
         self.unsupported: list[str] = []
         """Values that this controller does not support. Requests to their rules fail with 500."""
 
-    def entries(self, route: Route) -> list[RouteEntry]:
+    def read_entries(self, route: Route) -> list[RouteTableEntry]:
         """Returns the entries of a route."""
         meta = route.metadata
         age = str(meta.creationTimestamp or ""), f"{meta.namespace}/{meta.name}"
         found = []
         rules: tuple[HttpRouteRule | GrpcRouteRule, ...] = route.spec.rules or (HttpRouteRule(),)
         for number, rule in enumerate(rules):
-            made = self._rule(rule)
+            made = self._read_rule(rule)
             for match in rule.matches or (GrpcRouteMatch() if isinstance(route, GRPCRoute) else HttpRouteMatch(),):
                 try:
-                    test = compiled_grpc(match) if isinstance(match, GrpcRouteMatch) else compiled(match)
+                    test = compile_grpc_match(match) if isinstance(match, GrpcRouteMatch) else compile_http_match(match)
                 except ValueError as error:
                     self.unsupported.append(str(error))
                 else:
-                    found.append(RouteEntry(test, made, (*age, number)))
+                    found.append(RouteTableEntry(test, made, (*age, number)))
                     self.has_valid_rule |= made is not _UNSUPPORTED
         return found
 
-    def _rule(self, rule: HttpRouteRule | GrpcRouteRule) -> HttpRule:
-        filters = self.filters(rule.filters)
-        backends = tuple(map(self.backend, rule.backendRefs or ()))
+    def _read_rule(self, rule: HttpRouteRule | GrpcRouteRule) -> HttpRule:
+        filters = self.read_filters(rule.filters)
+        backends = tuple(map(self.resolve_backend, rule.backendRefs or ()))
         if filters is None:
             return _UNSUPPORTED
         timeouts = rule.timeouts if isinstance(rule, HttpRouteRule) else None
         return HttpRule(
             filters,
             backends,
-            _seconds(timeouts.request if timeouts else ""),
-            _seconds(timeouts.backendRequest if timeouts else ""),
+            _parse_timeout_s(timeouts.request if timeouts else ""),
+            _parse_timeout_s(timeouts.backendRequest if timeouts else ""),
         )
 
-    def backend(self, reference: BackendReference) -> WeightedBackend:
+    def resolve_backend(self, reference: BackendReference) -> WeightedBackend:
         """Returns the backend of a reference."""
-        target = self._target(reference)
-        filters = self.filters(reference.filters)
+        target = self._resolve_target(reference)
+        filters = self.read_filters(reference.filters)
         is_valid = target is not None and filters is not None
         return WeightedBackend(target or _NOTHING, reference.weight, is_valid, filters or NO_FILTERS)
 
-    def _target(self, reference: BackendReference) -> Target | None:
+    def _resolve_target(self, reference: BackendReference) -> BackendTarget | None:
         """Returns the endpoints of a Service, and how they are reached; None if requests must fail."""
-        endpoints = self._endpoints(reference)
+        endpoints = self._resolve_endpoints(reference)
         if endpoints is None:
             return None
         namespace = reference.namespace or self._namespace
-        port = self._backends.port(namespace, reference.name, reference.port, self._protocol)
+        port = self._backends.find_service_port(namespace, reference.name, reference.port, self._protocol)
         # gRPC needs HTTP/2; other Services say so themselves.
         is_http2 = self._kind == "GRPCRoute" or bool(port and port.appProtocol == "kubernetes.io/h2c")
         policy = self._policies.find(namespace, reference.name, (port and port.name) or "")
         if policy is None:
-            return Target(endpoints, "H2C" if is_http2 else "HTTP", read_timeout_s=0.0)
+            return BackendTarget(endpoints, "H2C" if is_http2 else "HTTP", read_timeout_s=0.0)
         self.used_policies[key_of(policy.policy)] = policy
         if policy.identity is None:
             return None
-        return Target(endpoints, "H2" if is_http2 else "HTTPS", read_timeout_s=0.0, identity=policy.identity)
+        return BackendTarget(endpoints, "H2" if is_http2 else "HTTPS", read_timeout_s=0.0, identity=policy.identity)
 
-    def _endpoints(self, reference: BackendReference) -> tuple[Endpoint, ...] | None:
+    def _resolve_endpoints(self, reference: BackendReference) -> tuple[Endpoint, ...] | None:
         """Returns the endpoints of a Service, possibly none; None if the reference is invalid."""
         namespace = reference.namespace or self._namespace
         if reference.group or reference.kind != "Service":
             kind = f"{reference.kind}.{reference.group}".rstrip(".")
-            self._refuse("InvalidKind", f"A backend must be a Service, not a {kind}")
+            self._mark_unresolved("InvalidKind", f"A backend must be a Service, not a {kind}")
             return None
-        if not self._grants.allow(self._kind, self._namespace, to=("", "Service", namespace, reference.name)):
+        if not self._grants.allows_reference(
+            self._kind, self._namespace, to=("", "Service", namespace, reference.name)
+        ):
             name = f"{namespace}/{reference.name}"
-            self._refuse("RefNotPermitted", f"No ReferenceGrant allows the use of the Service {name}")
+            self._mark_unresolved("RefNotPermitted", f"No ReferenceGrant allows the use of the Service {name}")
             return None
         backend = {"service": {"name": reference.name, "port": {"number": reference.port}}}
         try:
-            return self._backends.find(namespace, msgspec.convert(backend, IngressBackend), self._protocol)
+            return self._backends.find_endpoints(namespace, msgspec.convert(backend, IngressBackend), self._protocol)
         except LookupError as error:
-            self._refuse("BackendNotFound", str(error))
+            self._mark_unresolved("BackendNotFound", str(error))
             return None
 
-    def _refuse(self, reason: str, message: str) -> None:
+    def _mark_unresolved(self, reason: str, message: str) -> None:
         if self.resolved.is_true:
-            self.resolved = Verdict(False, reason, message)
+            self.resolved = ConditionReason(False, reason, message)
 
-    def filters(self, filters: Iterable[RouteFilter] | None) -> Filters | None:
+    def read_filters(self, filters: Iterable[RouteFilter] | None) -> Filters | None:
         """Returns the filters of a rule or backend; None if one is not supported."""
         found: dict[str, Any] = {}
         mirrors = []
@@ -191,20 +193,20 @@ class RouteReader:
                 case "CORS":
                     found["cors"] = each.cors
                 case "RequestMirror" if each.requestMirror:
-                    target = self._target(each.requestMirror.backendRef)
+                    target = self._resolve_target(each.requestMirror.backendRef)
                     if target and target.endpoints:
-                        mirrors.append(Mirror(target, _share(each.requestMirror)))
+                        mirrors.append(MirrorBackend(target, _mirror_fraction(each.requestMirror)))
                 case _:
                     self.unsupported.append(f"the filter {each.type}")
                     return None
         return Filters(mirrors=tuple(mirrors), **found)
 
 
-def _share(mirror: RequestMirror) -> float:
+def _mirror_fraction(mirror: RequestMirror) -> float:
     if mirror.fraction:
         return mirror.fraction.numerator / mirror.fraction.denominator
     return 1.0 if mirror.percent is None else mirror.percent / 100
 
 
-def _seconds(duration: str) -> float:
-    return duration_s(duration) if duration else 0.0
+def _parse_timeout_s(duration: str) -> float:
+    return parse_duration_s(duration) if duration else 0.0

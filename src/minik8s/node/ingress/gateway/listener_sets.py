@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.syntax.selectors import label_selector_matches
-from minik8s.node.ingress.gateway.conditions import Verdict
+from minik8s.node.ingress.gateway.conditions import ConditionReason
 from minik8s.node.ingress.gateway.kinds import GROUP, GatewayResource, ListenerSet
 from minik8s.node.ingress.gateway.listeners import ListenerState
 
@@ -19,7 +19,9 @@ def sets_by_gateway(sets: Iterable[ListenerSet]) -> dict[str, list[ListenerSet]]
     return found
 
 
-def is_allowed(gateway: GatewayResource, each: ListenerSet, labels: Mapping[str, Mapping[str, str]]) -> bool:
+def is_listener_set_allowed(
+    gateway: GatewayResource, each: ListenerSet, labels: Mapping[str, Mapping[str, str]]
+) -> bool:
     """Returns whether a Gateway accepts listeners of a ListenerSet. `labels` are those of all namespaces."""
     allowed = gateway.spec.allowedListeners and gateway.spec.allowedListeners.namespaces
     namespace = each.metadata.namespace or ""
@@ -33,7 +35,7 @@ def is_allowed(gateway: GatewayResource, each: ListenerSet, labels: Mapping[str,
     return False
 
 
-def set_verdict(states: list[ListenerState]) -> Verdict:
+def listener_set_verdict(states: list[ListenerState]) -> ConditionReason:
     """Returns whether a ListenerSet is accepted. It is if at least one of its listeners can be served."""
     refused = [
         f"{state.listener.name} ({(state.resolved if state.accepted.is_true else state.accepted).reason})"
@@ -41,5 +43,7 @@ def set_verdict(states: list[ListenerState]) -> Verdict:
         if not state.is_usable
     ]
     if refused:
-        return Verdict(len(refused) < len(states), "ListenersNotValid", f"Refused listeners: {', '.join(refused)}")
-    return Verdict(True, "Accepted", "All listeners are valid")
+        return ConditionReason(
+            len(refused) < len(states), "ListenersNotValid", f"Refused listeners: {', '.join(refused)}"
+        )
+    return ConditionReason(True, "Accepted", "All listeners are valid")

@@ -12,10 +12,10 @@ import msgspec
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.syntax.selectors import label_selector_matches
 from minik8s.node.ingress.gateway.client_validation import client_authorities
-from minik8s.node.ingress.gateway.conditions import Verdict
+from minik8s.node.ingress.gateway.conditions import ConditionReason
 from minik8s.node.ingress.gateway.kinds import GROUP, GatewayListener, GatewayResource, ListenerSet, RouteKind
-from minik8s.node.ingress.gateway.references import CertificateObjects
-from minik8s.node.ingress.gateway.table import Address
+from minik8s.node.ingress.gateway.references import CertificateSources
+from minik8s.node.ingress.gateway.routing_table import Address
 
 _ROUTES = {
     "HTTP": ("HTTPRoute", "GRPCRoute"),
@@ -25,8 +25,8 @@ _ROUTES = {
     "UDP": ("UDPRoute",),
 }
 """The kinds of routes for each protocol."""
-_ACCEPTED = Verdict(True, "Accepted", "The listener is valid")
-_RESOLVED = Verdict(True, "ResolvedRefs", "All references are valid")
+_ACCEPTED = ConditionReason(True, "Accepted", "The listener is valid")
+_RESOLVED = ConditionReason(True, "ResolvedRefs", "All references are valid")
 
 
 class ListenerState(msgspec.Struct):
@@ -36,8 +36,8 @@ class ListenerState(msgspec.Struct):
     """The object that contains the listener."""
     listener: GatewayListener
     kinds: tuple[RouteKind, ...]
-    accepted: Verdict
-    resolved: Verdict
+    accepted: ConditionReason
+    resolved: ConditionReason
     conflict: str = ""
     """Why clients could not tell it from another listener: HostnameConflict or ProtocolConflict."""
     certificate: str = ""
@@ -50,16 +50,16 @@ class ListenerState(msgspec.Struct):
     """The hostnames of the attached routes, by their kind."""
 
     @property
-    def mode(self) -> str:
+    def connection_mode(self) -> str:
         """What happens with connections: `HTTP`; `TCP`, `Passthrough` or `Terminate` if they are relayed."""
         if self.listener.protocol == "TLS":
             return self.listener.tls.mode if self.listener.tls else "Terminate"
         return self.listener.protocol if self.listener.protocol in ("TCP", "UDP") else "HTTP"
 
-    def address(self, ip: str) -> Address:
+    def listen_address(self, ip: str) -> Address:
         """Returns where the listener is served on a Gateway with this IP address."""
         port = self.listener.port
-        return (ip, port, "UDP") if self.mode == "UDP" else (ip, port)
+        return (ip, port, "UDP") if self.connection_mode == "UDP" else (ip, port)
 
     @property
     def is_usable(self) -> bool:
@@ -77,60 +77,62 @@ class ListenerState(msgspec.Struct):
         return namespace == self.owner.metadata.namespace
 
 
-def examine(
-    gateway: GatewayResource, sets: Iterable[ListenerSet], objects: CertificateObjects
+def evaluate_listeners(
+    gateway: GatewayResource, sets: Iterable[ListenerSet], objects: CertificateSources
 ) -> list[list[ListenerState]]:
     """Returns the state of each listener of a Gateway, and of each of its ListenerSets, which begin with the oldest."""
     owners: list[GatewayResource | ListenerSet] = [gateway, *sets]
-    groups = [[_state(gateway, owner, listener, objects) for listener in owner.spec.listeners] for owner in owners]
+    groups = [
+        [_evaluate_listener(gateway, owner, listener, objects) for listener in owner.spec.listeners] for owner in owners
+    ]
     served: Counter[Hashable] = Counter()
     for group in groups:
         _refuse_conflicts(group, served)
-        others = [state for state in group if not state.conflict and _has_protocol(state)]
-        _refuse_conflicts(others, Counter(use for state in others for use in _uses(state)), own=1)
-        served.update(use for state in group if state.accepted.is_true for use in _uses(state))
+        others = [state for state in group if not state.conflict and _has_supported_protocol(state)]
+        _refuse_conflicts(others, Counter(use for state in others for use in _conflict_keys(state)), own=1)
+        served.update(use for state in group if state.accepted.is_true for use in _conflict_keys(state))
     return groups
 
 
-def _state(
+def _evaluate_listener(
     gateway: GatewayResource,
     owner: GatewayResource | ListenerSet,
     listener: GatewayListener,
-    objects: CertificateObjects,
+    objects: CertificateSources,
 ) -> ListenerState:
     possible = _ROUTES.get(listener.protocol, ())
     if not possible:
         why = f"The protocol {listener.protocol} is not supported"
-        return ListenerState(owner, listener, (), Verdict(False, "UnsupportedProtocol", why), _RESOLVED)
+        return ListenerState(owner, listener, (), ConditionReason(False, "UnsupportedProtocol", why), _RESOLVED)
     asked = (listener.allowedRoutes and listener.allowedRoutes.kinds) or tuple(map(RouteKind, possible))
     kinds = tuple(kind for kind in asked if kind.group == GROUP and kind.kind in possible)
     state = ListenerState(owner, listener, kinds, _ACCEPTED, _RESOLVED)
     if kinds != asked:
         names = ", ".join(sorted({kind.kind for kind in asked} - {kind.kind for kind in kinds}))
-        state.resolved = Verdict(False, "InvalidRouteKinds", f"Not supported for {listener.protocol}: {names}")
-    if listener.protocol == "HTTPS" or state.mode == "Terminate":
-        state.certificate, resolved = _certificate(owner, listener, objects)
+        state.resolved = ConditionReason(False, "InvalidRouteKinds", f"Not supported for {listener.protocol}: {names}")
+    if listener.protocol == "HTTPS" or state.connection_mode == "Terminate":
+        state.certificate, resolved = _resolve_certificate(owner, listener, objects)
         state.resolved = state.resolved if resolved.is_true else resolved
     if listener.protocol == "HTTPS":
         authorities = client_authorities(gateway, listener.port, objects)
         state.client_authorities = authorities.pem
         state.resolved = authorities.error or state.resolved
         if authorities.are_missing:
-            state.accepted = Verdict(False, "NoValidCACertificate", state.resolved.message)
+            state.accepted = ConditionReason(False, "NoValidCACertificate", state.resolved.message)
     return state
 
 
-def _certificate(
-    owner: GatewayResource | ListenerSet, listener: GatewayListener, objects: CertificateObjects
-) -> tuple[str, Verdict]:
+def _resolve_certificate(
+    owner: GatewayResource | ListenerSet, listener: GatewayListener, objects: CertificateSources
+) -> tuple[str, ConditionReason]:
     """Returns the first valid Secret of a listener, and whether all of its references are valid."""
     found, verdict = "", _RESOLVED
     references = (listener.tls and listener.tls.certificateRefs) or ()
     if not references:
-        verdict = Verdict(False, "InvalidCertificateRef", "The listener names no certificate")
+        verdict = ConditionReason(False, "InvalidCertificateRef", "The listener names no certificate")
     kind = "ListenerSet" if isinstance(owner, ListenerSet) else "Gateway"
     for reference in references:
-        name, error = objects.secret(kind, owner.metadata.namespace or "", reference)
+        name, error = objects.resolve_secret(kind, owner.metadata.namespace or "", reference)
         if error is None:
             found = found or name
         else:
@@ -141,10 +143,10 @@ def _certificate(
 def _refuse_conflicts(states: Iterable[ListenerState], uses: Counter[Hashable], *, own: int = 0) -> None:
     """Refuses the listeners that clients cannot tell from others.
 
-    `uses` has the number of listeners for each result of `_uses`. `own` is 1 if it includes those of `states`.
+    `uses` has the number of listeners for each result of `_conflict_keys`. `own` is 1 if it includes those of `states`.
     """
-    for state in filter(_has_protocol, states):
-        port, protocol, hostname = _uses(state)
+    for state in filter(_has_supported_protocol, states):
+        port, protocol, hostname = _conflict_keys(state)
         if uses[port] > uses[protocol]:
             state.conflict = "ProtocolConflict"
         elif uses[hostname] > own:
@@ -152,20 +154,20 @@ def _refuse_conflicts(states: Iterable[ListenerState], uses: Counter[Hashable], 
         else:
             continue
         why = f"Another listener has port {state.listener.port}, too"
-        state.accepted = Verdict(False, state.conflict, why)
+        state.accepted = ConditionReason(False, state.conflict, why)
 
 
-def _has_protocol(state: ListenerState) -> bool:
+def _has_supported_protocol(state: ListenerState) -> bool:
     return state.accepted.reason != "UnsupportedProtocol"
 
 
-def _uses(state: ListenerState) -> tuple[Hashable, Hashable, Hashable]:
+def _conflict_keys(state: ListenerState) -> tuple[Hashable, Hashable, Hashable]:
     """Returns what a listener uses: a port, the port with a protocol, and the port with a hostname."""
-    port = state.address("")
-    return port, ("protocol", port, _transport(state)), ("hostname", port, state.listener.hostname.lower())
+    port = state.listen_address("")
+    return port, ("protocol", port, _transport_protocol(state)), ("hostname", port, state.listener.hostname.lower())
 
 
-def _transport(state: ListenerState) -> str:
+def _transport_protocol(state: ListenerState) -> str:
     """Returns the protocol by which listeners of a port must agree.
 
     With TLS, the client names a host before the listener must be known.
@@ -173,14 +175,16 @@ def _transport(state: ListenerState) -> str:
     return state.listener.protocol.replace("HTTPS", "TLS")
 
 
-def gateway_verdict(gateway: GatewayResource, states: list[ListenerState]) -> Verdict:
+def gateway_verdict(gateway: GatewayResource, states: list[ListenerState]) -> ConditionReason:
     """Returns whether a Gateway is accepted. It is if at least one of its listeners is."""
     if gateway.spec.infrastructure and gateway.spec.infrastructure.parametersRef:
-        return Verdict(False, "InvalidParameters", "infrastructure.parametersRef is not supported")
+        return ConditionReason(False, "InvalidParameters", "infrastructure.parametersRef is not supported")
     for address in gateway.spec.addresses or ():
         if address.type != "IPAddress":
-            return Verdict(False, "UnsupportedAddress", f"Addresses of type {address.type} are not supported")
+            return ConditionReason(False, "UnsupportedAddress", f"Addresses of type {address.type} are not supported")
     refused = [f"{state.listener.name} ({state.accepted.reason})" for state in states if not state.accepted.is_true]
     if refused:
-        return Verdict(len(refused) < len(states), "ListenersNotValid", f"Refused listeners: {', '.join(refused)}")
-    return Verdict(True, "Accepted", f"The Gateway {key_of(gateway)} is served by minik8s")
+        return ConditionReason(
+            len(refused) < len(states), "ListenersNotValid", f"Refused listeners: {', '.join(refused)}"
+        )
+    return ConditionReason(True, "Accepted", f"The Gateway {key_of(gateway)} is served by minik8s")

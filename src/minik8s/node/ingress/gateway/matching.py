@@ -19,7 +19,7 @@ _RE2.log_errors = False
 _PATH_ORDER = ("Exact", "RegularExpression", "PathPrefix")
 
 
-class RequestFacts(msgspec.Struct, frozen=True):
+class RequestMatchInput(msgspec.Struct, frozen=True):
     """The parts of a request by which a rule is chosen. `path` is normalized."""
 
     method: str
@@ -28,7 +28,7 @@ class RequestFacts(msgspec.Struct, frozen=True):
     query: MultiMapping[str]
 
 
-class ValueTest(msgspec.Struct, frozen=True):
+class HeaderOrQueryMatcher(msgspec.Struct, frozen=True):
     """A condition for a header or query parameter."""
 
     name: str
@@ -39,7 +39,7 @@ class ValueTest(msgspec.Struct, frozen=True):
         """Returns whether a value fulfils the condition; None stands for a missing one."""
         if value is None:
             return False
-        return _pattern(self.value).fullmatch(value) is not None if self.is_regex else value == self.value
+        return _compile_regex(self.value).fullmatch(value) is not None if self.is_regex else value == self.value
 
 
 class HttpMatch(msgspec.Struct, frozen=True):
@@ -48,11 +48,11 @@ class HttpMatch(msgspec.Struct, frozen=True):
     path: PathRule
     path_type: str = "PathPrefix"
     method: str = ""
-    headers: tuple[ValueTest, ...] = ()
-    query: tuple[ValueTest, ...] = ()
-    service: ValueTest | None = None
+    headers: tuple[HeaderOrQueryMatcher, ...] = ()
+    query: tuple[HeaderOrQueryMatcher, ...] = ()
+    service: HeaderOrQueryMatcher | None = None
     """The service of a gRPC call; None for any."""
-    rpc: ValueTest | None = None
+    rpc: HeaderOrQueryMatcher | None = None
     """The method of a gRPC call; None for any."""
 
     def precedence(self) -> tuple[int, ...]:
@@ -66,62 +66,74 @@ class HttpMatch(msgspec.Struct, frozen=True):
             -len(self.query),
         )
 
-    def accepts(self, request: RequestFacts) -> bool:
+    def accepts(self, request: RequestMatchInput) -> bool:
         """Returns whether a request fulfils all conditions."""
         if self.service or self.rpc:
             service, _, rpc = request.path[1:].partition("/")
             if (self.service and not self.service.accepts(service)) or (self.rpc and not self.rpc.accepts(rpc)):
                 return False
         elif self.path_type == "RegularExpression":
-            if _pattern(self.path.path).fullmatch(request.path) is None:
+            if _compile_regex(self.path.path).fullmatch(request.path) is None:
                 return False
         elif not self.path.matches(request.path):
             return False
         return (
             self.method in ("", request.method)
-            and all(test.accepts(_joined(request.headers, test.name)) for test in self.headers)
+            and all(test.accepts(_joined_header_value(request.headers, test.name)) for test in self.headers)
             and all(test.accepts(request.query.get(test.name)) for test in self.query)
         )
 
 
-def compiled(match: HttpRouteMatch) -> HttpMatch:
+def compile_http_match(match: HttpRouteMatch) -> HttpMatch:
     """Returns a match of an HTTPRoute for use by the proxy. Raises ValueError for an invalid regular expression."""
     path = match.path or PathMatch()
     if is_regex := path.type == "RegularExpression":
-        _pattern(path.value)
+        _compile_regex(path.value)
     rule = PathRule(path.value if is_regex else unquote(path.value), "Exact" if path.type == "Exact" else "Prefix")
-    return HttpMatch(rule, path.type, match.method, tests(match.headers), tests(match.queryParams, ignores_case=False))
+    return HttpMatch(
+        rule,
+        path.type,
+        match.method,
+        compile_value_tests(match.headers),
+        compile_value_tests(match.queryParams, ignores_case=False),
+    )
 
 
-def compiled_grpc(match: GrpcRouteMatch) -> HttpMatch:
+def compile_grpc_match(match: GrpcRouteMatch) -> HttpMatch:
     """Returns a match of a GRPCRoute. A call is a POST request for /SERVICE/METHOD. Raises ValueError."""
     named = match.method or GrpcMethodMatch()
-    service, rpc = (_test("", value, named.type) if value else None for value in (named.service, named.method))
-    return HttpMatch(PathRule("/"), method="POST", headers=tests(match.headers), service=service, rpc=rpc)
+    service, rpc = (
+        _compile_value_test("", value, named.type) if value else None for value in (named.service, named.method)
+    )
+    return HttpMatch(PathRule("/"), method="POST", headers=compile_value_tests(match.headers), service=service, rpc=rpc)
 
 
-def tests(matches: tuple[ValueMatch, ...] | None, *, ignores_case: bool = True) -> tuple[ValueTest, ...]:
+def compile_value_tests(
+    matches: tuple[ValueMatch, ...] | None, *, ignores_case: bool = True
+) -> tuple[HeaderOrQueryMatcher, ...]:
     """Returns the conditions for headers or parameters. If a name is repeated, the first applies. Raises ValueError."""
-    found: dict[str, ValueTest] = {}
+    found: dict[str, HeaderOrQueryMatcher] = {}
     for match in matches or ():
-        found.setdefault(match.name.lower() if ignores_case else match.name, _test(match.name, match.value, match.type))
+        found.setdefault(
+            match.name.lower() if ignores_case else match.name, _compile_value_test(match.name, match.value, match.type)
+        )
     return tuple(found.values())
 
 
-def _test(name: str, value: str, type_: str) -> ValueTest:
+def _compile_value_test(name: str, value: str, type_: str) -> HeaderOrQueryMatcher:
     if is_regex := type_ == "RegularExpression":
-        _pattern(value)
-    return ValueTest(name, value, is_regex)
+        _compile_regex(value)
+    return HeaderOrQueryMatcher(name, value, is_regex)
 
 
-def _joined(headers: CIMultiDict[str], name: str) -> str | None:
+def _joined_header_value(headers: CIMultiDict[str], name: str) -> str | None:
     """Returns the value of a header; repeated ones are joined, as RFC 9110 defines it."""
     values = headers.getall(name, None)
     return None if values is None else ",".join(values)
 
 
 @lru_cache(maxsize=4096)
-def _pattern(pattern: str) -> Any:
+def _compile_regex(pattern: str) -> Any:
     try:
         return re2.compile(pattern, options=_RE2)
     except re2.error as error:

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 import msgspec
 
 from minik8s.kit.process.log import get_logger
-from minik8s.node.ingress.gateway.filters import Mirror
+from minik8s.node.ingress.gateway.filters import MirrorBackend
 from minik8s.node.ingress.http.backend_call import BackendRequest
 from minik8s.node.ingress.http.body import RequestBody
-from minik8s.node.ingress.http.exchange import BodyContent, ClientRequest
-from minik8s.node.ingress.reverse_proxy.upstream import Target, Upstream
+from minik8s.node.ingress.http.exchange import ClientRequest, IncomingRequestBody
+from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget, UpstreamClient
 
 log = get_logger(__name__)
 
@@ -19,7 +19,7 @@ _WAITING_BYTES_MAX = 1024**2
 """The part of a body that may wait for a slower mirror. Beyond it, the copy is given up: mirrors delay no request."""
 
 
-class CopiedContent:
+class MirroredBodyCopy:
     """A copy of a body, which is filled while the original is read."""
 
     def __init__(self) -> None:
@@ -31,10 +31,10 @@ class CopiedContent:
         """Adds bytes; b"" at the end."""
         self._waiting_bytes += len(chunk)
         if self._waiting_bytes > _WAITING_BYTES_MAX:
-            self.give_up()
+            self.abort()
         self._chunks.put_nowait(chunk)
 
-    def give_up(self) -> None:
+    def abort(self) -> None:
         """Ends the copy as incomplete."""
         self._is_broken = True
         self._chunks.put_nowait(b"")
@@ -47,10 +47,10 @@ class CopiedContent:
         return chunk
 
 
-class SharedContent:
+class TeeRequestBody:
     """A body that is copied while the backend reads it."""
 
-    def __init__(self, content: BodyContent, copies: Sequence[CopiedContent]) -> None:
+    def __init__(self, content: IncomingRequestBody, copies: Sequence[MirroredBodyCopy]) -> None:
         self._content = content
         self._copies = copies
 
@@ -59,40 +59,42 @@ class SharedContent:
             chunk = await self._content.readany()
         except BaseException:
             for copy in self._copies:
-                copy.give_up()
+                copy.abort()
             raise
         for copy in self._copies:
             copy.add(chunk)
         return chunk
 
 
-class RequestMirrors:
+class MirrorRequestSender:
     """Sends copies of requests in the background."""
 
-    def __init__(self, upstream: Upstream) -> None:
+    def __init__(self, upstream: UpstreamClient) -> None:
         self._upstream = upstream
         self._running: set[asyncio.Task[None]] = set()
 
-    def share(self, client: ClientRequest, count: int) -> tuple[ClientRequest, list[CopiedContent]]:
+    def tee_request_body(self, client: ClientRequest, count: int) -> tuple[ClientRequest, list[MirroredBodyCopy]]:
         """Returns a request whose body can be sent to `count` mirrors, too, and the copies of the body."""
         if client.content is None or not count:
             return client, []
-        copies = [CopiedContent() for _ in range(count)]
-        return msgspec.structs.replace(client, content=SharedContent(client.content, copies)), copies
+        copies = [MirroredBodyCopy() for _ in range(count)]
+        return msgspec.structs.replace(client, content=TeeRequestBody(client.content, copies)), copies
 
-    def send(self, mirrors: Sequence[Mirror], request: BackendRequest, copies: Sequence[CopiedContent]) -> None:
+    def send(
+        self, mirrors: Sequence[MirrorBackend], request: BackendRequest, copies: Sequence[MirroredBodyCopy]
+    ) -> None:
         """Sends a request to all mirrors."""
         for number, mirror in enumerate(mirrors):
             body = RequestBody(copies[number], size_max=0) if copies else None
             copied = msgspec.structs.replace(request, headers=request.headers.copy(), body=body, upgrade="")
-            task = asyncio.get_running_loop().create_task(self._ask(mirror.target, copied))
+            task = asyncio.get_running_loop().create_task(self._send_to_mirror(mirror.target, copied))
             self._running.add(task)
             task.add_done_callback(self._running.discard)
 
-    async def _ask(self, target: Target, request: BackendRequest) -> None:
+    async def _send_to_mirror(self, target: BackendTarget, request: BackendRequest) -> None:
         try:
             async with asyncio.timeout(_TIMEOUT_S):
-                response = await self._upstream.ask(target, request)
+                response = await self._upstream.send_request(target, request)
                 if not isinstance(response.body, bytes):
                     try:
                         while await response.body.readany():

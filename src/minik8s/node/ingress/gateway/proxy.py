@@ -10,21 +10,21 @@ from multidict import CIMultiDict, MultiDict
 from minik8s.node.ingress.gateway.filters import (
     add_cors_headers,
     cors_headers,
-    location,
-    modify,
-    modify_request,
-    new_target,
+    modify_headers,
+    modify_request_headers,
+    redirect_location,
+    rewrite_target,
 )
-from minik8s.node.ingress.gateway.http_routes import RouteEntry, WeightedBackend
-from minik8s.node.ingress.gateway.matching import RequestFacts
-from minik8s.node.ingress.gateway.mirroring import RequestMirrors
-from minik8s.node.ingress.gateway.table import Address, GatewayTable, PortRoutes
+from minik8s.node.ingress.gateway.http_routes import RouteTableEntry, WeightedBackend
+from minik8s.node.ingress.gateway.matching import RequestMatchInput
+from minik8s.node.ingress.gateway.mirroring import MirrorRequestSender
+from minik8s.node.ingress.gateway.routing_table import Address, GatewayTable, PortRoutes
 from minik8s.node.ingress.http.body import PAUSE_S
-from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse, grpc_refusal, refusal
-from minik8s.node.ingress.http.headers import host_of
-from minik8s.node.ingress.reverse_proxy.forwarding import forward, request_for
+from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse, grpc_refusal_response, refusal_response
+from minik8s.node.ingress.http.headers import parse_host_header
+from minik8s.node.ingress.reverse_proxy.forwarding import build_backend_request, forward
 from minik8s.node.ingress.reverse_proxy.paths import normalize
-from minik8s.node.ingress.reverse_proxy.upstream import Upstream
+from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 
 # The multiples of these numbers, modulo 1, are spread evenly, whatever their number.
 _GOLDEN_RATIO, _PLASTIC_RATIO = 0.6180339887498949, 0.7548776662466927
@@ -35,40 +35,42 @@ _NO_PARAMETERS: MultiDict[str] = MultiDict()
 class GatewayProxy:
     """Forwards requests by the table of routes that `table` returns when they arrive."""
 
-    def __init__(self, table: Callable[[], GatewayTable], upstream: Upstream) -> None:
+    def __init__(self, table: Callable[[], GatewayTable], upstream: UpstreamClient) -> None:
         self._table = table
         self._upstream = upstream
-        self._mirrors = RequestMirrors(upstream)
+        self._mirrors = MirrorRequestSender(upstream)
         self._turn = 0
 
     async def serve(self, address: Address, client: ClientRequest) -> ProxyResponse:
         """Handles a request to the address and port of a listener."""
-        response = await self._respond(address, client)
-        return grpc_refusal(response) if response.is_refusal and client.is_grpc else response
+        response = await self._route_request(address, client)
+        return grpc_refusal_response(response) if response.is_refusal and client.is_grpc else response
 
-    async def _respond(self, address: Address, client: ClientRequest) -> ProxyResponse:
+    async def _route_request(self, address: Address, client: ClientRequest) -> ProxyResponse:
         try:
             authority, target = client.authority(), client.path_and_query()
             path, _, query = target.partition("?")
-            host, path = host_of(authority), normalize(path)
+            host, path = parse_host_header(authority), normalize(path)
         except ValueError as error:
-            return refusal(400, str(error))
+            return refusal_response(400, str(error))
         port = self._table().get(address)
         if port is None:
-            return refusal(404)
-        listener = port.listener(host)
+            return refusal_response(404)
+        listener = port.listener_for_host(host)
         if listener and listener.mode != "HTTP":
             listener = None
         if _is_misdirected(port, client.connection.server_name, host):
-            return refusal(421)
+            return refusal_response(421)
         parameters = MultiDict(parse_qsl(query, keep_blank_values=True)) if query else _NO_PARAMETERS
-        entry = listener and listener.find(host, RequestFacts(client.method, path, client.headers, parameters))
+        entry = listener and listener.find_request_entry(
+            host, RequestMatchInput(client.method, path, client.headers, parameters)
+        )
         if not entry:
-            return refusal(404)
-        return await self._answer(client, authority, host, target, entry, port)
+            return refusal_response(404)
+        return await self._apply_rule(client, authority, host, target, entry, port)
 
-    async def _answer(
-        self, client: ClientRequest, authority: str, host: str, target: str, entry: RouteEntry, routes: PortRoutes
+    async def _apply_rule(
+        self, client: ClientRequest, authority: str, host: str, target: str, entry: RouteTableEntry, routes: PortRoutes
     ) -> ProxyResponse:
         rule = entry.rule
         cors = rule.filters.cors
@@ -76,43 +78,43 @@ class GatewayProxy:
         if cors and is_preflight and "Origin" in client.headers:
             return ProxyResponse(204, CIMultiDict(cors_headers(cors, client.headers, is_preflight=True)))
         self._turn += 1
-        backend = rule.choose(self._turn * _GOLDEN_RATIO % 1)
+        backend = rule.choose_backend(self._turn * _GOLDEN_RATIO % 1)
         prefix = entry.match.path.path
         for filters in (rule.filters, backend.filters if backend else None):
             if filters and filters.redirect:
                 port = client.connection.port
-                url = location(
+                url = redirect_location(
                     filters.redirect, scheme=client.scheme, host=host, port=port, target=target, prefix=prefix
                 )
                 return ProxyResponse(filters.redirect.statusCode, CIMultiDict({"Location": url}))
         if backend is None or not backend.is_valid:
-            return refusal(500)
+            return refusal_response(500)
         if not backend.target.endpoints:
-            return refusal(503)
+            return refusal_response(503)
         if routes.client_certificate:
-            backend = msgspec.structs.replace(backend, target=routes.with_certificate(backend.target))
-        response = await self._forward(client, authority, target, entry, backend)
+            backend = msgspec.structs.replace(backend, target=routes.with_client_certificate(backend.target))
+        response = await self._forward_to_backend(client, authority, target, entry, backend)
         for filters in (backend.filters, rule.filters):
-            modify(response.headers, filters.response_headers)
+            modify_headers(response.headers, filters.response_headers)
         if cors and "Origin" in client.headers:
             add_cors_headers(cors, client.headers, response.headers)
         return response
 
-    async def _forward(
-        self, client: ClientRequest, authority: str, target: str, entry: RouteEntry, backend: WeightedBackend
+    async def _forward_to_backend(
+        self, client: ClientRequest, authority: str, target: str, entry: RouteTableEntry, backend: WeightedBackend
     ) -> ProxyResponse:
         rule = entry.rule
         for filters in (rule.filters, backend.filters):
             if filters.rewrite:
                 authority = filters.rewrite.hostname or authority
-                target = new_target(filters.rewrite.path, target, entry.match.path.path)
+                target = rewrite_target(filters.rewrite.path, target, entry.match.path.path)
         share = self._turn * _PLASTIC_RATIO % 1  # independent of the choice of the backend
         mirrors = [each for each in (*rule.filters.mirrors, *backend.filters.mirrors) if share < each.share]
-        client, copies = self._mirrors.share(client, len(mirrors))
+        client, copies = self._mirrors.tee_request_body(client, len(mirrors))
         # A gRPC stream may pause for any time.
-        request = request_for(client, authority, target, pause_s=None if client.is_grpc else PAUSE_S)
+        request = build_backend_request(client, authority, target, pause_s=None if client.is_grpc else PAUSE_S)
         for filters in (rule.filters, backend.filters):
-            modify_request(request.headers, filters.request_headers)
+            modify_request_headers(request.headers, filters.request_headers)
         self._mirrors.send(mirrors, request, copies)
         limits_s = [limit_s for limit_s in (rule.request_timeout_s, rule.backend_timeout_s) if limit_s]
         limit_s = min(limits_s, default=0.0)
@@ -123,7 +125,7 @@ class GatewayProxy:
             async with asyncio.timeout(rule.request_timeout_s):
                 return await forward(client, self._upstream, destination, request)
         except TimeoutError:
-            return refusal(504)
+            return refusal_response(504)
 
 
 def _is_misdirected(port: PortRoutes, server_name: str, host: str) -> bool:
@@ -131,4 +133,4 @@ def _is_misdirected(port: PortRoutes, server_name: str, host: str) -> bool:
 
     Browsers reuse a connection for all hosts of its certificate. With the status 421 they open another one.
     """
-    return bool(server_name) and port.listener(server_name) is not port.listener(host)
+    return bool(server_name) and port.listener_for_host(server_name) is not port.listener_for_host(host)

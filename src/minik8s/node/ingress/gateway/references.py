@@ -6,12 +6,12 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from minik8s.api.core_v1 import ConfigMap
-from minik8s.node.ingress.gateway.conditions import Verdict
+from minik8s.node.ingress.gateway.conditions import ConditionReason
 from minik8s.node.ingress.gateway.kinds import GROUP, CertificateReference, ReferenceGrant
-from minik8s.node.ingress.http.verification import are_certificates
+from minik8s.node.ingress.http.backend_tls_verification import are_certificates
 
 
-class Grants:
+class ReferenceGrantIndex:
     """The ReferenceGrants of all namespaces."""
 
     def __init__(self, grants: Iterable[ReferenceGrant]) -> None:
@@ -19,7 +19,7 @@ class Grants:
         for grant in grants:
             self._grants[grant.metadata.namespace or ""].append(grant)
 
-    def allow(self, kind: str, namespace: str, *, to: tuple[str, str, str, str]) -> bool:
+    def allows_reference(self, kind: str, namespace: str, *, to: tuple[str, str, str, str]) -> bool:
         """Returns whether a Gateway API object of `kind` in `namespace` may refer to an object.
 
         `to` is the group, kind, namespace and name of that object.
@@ -34,17 +34,17 @@ class Grants:
         )
 
 
-class CertificateObjects(msgspec.Struct, frozen=True):
+class CertificateSources(msgspec.Struct, frozen=True):
     """The Secrets and ConfigMaps with certificates, and who may refer to them."""
 
-    grants: Grants
+    grants: ReferenceGrantIndex
     secrets: Mapping[str, bytes] = {}
     """The certificates of the valid TLS Secrets with their keys (PEM), by NAMESPACE/NAME."""
     config_maps: Mapping[str, ConfigMap] = {}
 
-    def secret(
+    def resolve_secret(
         self, kind: str, own: str, reference: CertificateReference, *, invalid: str = "InvalidCertificateRef"
-    ) -> tuple[str, Verdict | None]:
+    ) -> tuple[str, ConditionReason | None]:
         """Returns the key of the Secret to which an object of `kind` in the namespace `own` refers.
 
         The verdict is the reason why it cannot be used; None if it can. `invalid` is the reason for most of them.
@@ -52,36 +52,42 @@ class CertificateObjects(msgspec.Struct, frozen=True):
         namespace = reference.namespace or own
         name = f"{namespace}/{reference.name}"
         if reference.group or reference.kind not in ("", "Secret"):
-            return name, Verdict(False, invalid, f"A certificate must be a Secret, not a {_kind(reference)}")
-        if not self.grants.allow(kind, own, to=("", "Secret", namespace, reference.name)):
-            return name, Verdict(False, "RefNotPermitted", f"No ReferenceGrant allows the use of the Secret {name}")
+            return name, ConditionReason(
+                False, invalid, f"A certificate must be a Secret, not a {_qualified_kind(reference)}"
+            )
+        if not self.grants.allows_reference(kind, own, to=("", "Secret", namespace, reference.name)):
+            return name, ConditionReason(
+                False, "RefNotPermitted", f"No ReferenceGrant allows the use of the Secret {name}"
+            )
         if name not in self.secrets:
-            return name, Verdict(
+            return name, ConditionReason(
                 False, invalid, f"The Secret {name} does not exist, or has no certificate with its key"
             )
         return name, None
 
-    def authorities(self, own: str, reference: CertificateReference) -> tuple[str, Verdict | None]:
+    def resolve_ca_certificates(self, own: str, reference: CertificateReference) -> tuple[str, ConditionReason | None]:
         """Returns the CA certificates (PEM) to which a Gateway in `own` refers, or why they cannot be used."""
         namespace = reference.namespace or own
         name = f"{namespace}/{reference.name}"
         if reference.group or reference.kind != "ConfigMap":
-            why = f"CA certificates must be in a ConfigMap, not a {_kind(reference)}"
-            return "", Verdict(False, "InvalidCACertificateKind", why)
-        if not self.grants.allow("Gateway", own, to=("", "ConfigMap", namespace, reference.name)):
-            return "", Verdict(False, "RefNotPermitted", f"No ReferenceGrant allows the use of the ConfigMap {name}")
-        return authorities_in(self.config_maps, name)
+            why = f"CA certificates must be in a ConfigMap, not a {_qualified_kind(reference)}"
+            return "", ConditionReason(False, "InvalidCACertificateKind", why)
+        if not self.grants.allows_reference("Gateway", own, to=("", "ConfigMap", namespace, reference.name)):
+            return "", ConditionReason(
+                False, "RefNotPermitted", f"No ReferenceGrant allows the use of the ConfigMap {name}"
+            )
+        return read_ca_certificates(self.config_maps, name)
 
 
-def authorities_in(config_maps: Mapping[str, ConfigMap], name: str) -> tuple[str, Verdict | None]:
+def read_ca_certificates(config_maps: Mapping[str, ConfigMap], name: str) -> tuple[str, ConditionReason | None]:
     """Returns the CA certificates (PEM) in the ConfigMap `name`, or the reason why there are none."""
     config_map = config_maps.get(name)
     text = ((config_map and config_map.data) or {}).get("ca.crt", "")
     if are_certificates(text):
         return text, None
     why = f"The ConfigMap {name} does not exist, or has no certificate in ca.crt"
-    return "", Verdict(False, "InvalidCACertificateRef", why)
+    return "", ConditionReason(False, "InvalidCACertificateRef", why)
 
 
-def _kind(reference: CertificateReference) -> str:
+def _qualified_kind(reference: CertificateReference) -> str:
     return f"{reference.kind}.{reference.group}".rstrip(".")

@@ -10,10 +10,10 @@ from minik8s.client.client import Client
 from minik8s.client.controller import Controller, Writes
 from minik8s.client.workqueue import WorkQueue
 from minik8s.kit.time.clock import Clock, timestamp
-from minik8s.node.ingress.gateway.defined_kinds import DefinedKinds
+from minik8s.node.ingress.gateway.crd_informers import CrdInformers
 from minik8s.node.ingress.gateway.kinds import GATEWAYCLASSES
 from minik8s.node.ingress.gateway.render import CONTROLLER
-from minik8s.node.ingress.gateway.statuses import with_times
+from minik8s.node.ingress.gateway.status_documents import with_transition_times
 
 CLASS = "minik8s"
 """The GatewayClass that is created if this controller has none."""
@@ -25,7 +25,7 @@ Statuses = Mapping[tuple[str, str], dict[str, Any]]
 class GatewayStatusWriter:
     """Writes statuses, and repeats failed writes. It creates a GatewayClass once the cluster knows the kind."""
 
-    def __init__(self, client: Client, objects: DefinedKinds, *, clock: Clock, rng: random.Random) -> None:
+    def __init__(self, client: Client, objects: CrdInformers, *, clock: Clock, rng: random.Random) -> None:
         self._objects = objects
         self._clock = clock
         self._statuses: Statuses = {}
@@ -41,7 +41,7 @@ class GatewayStatusWriter:
             workers=1,
         )
 
-    def show(self, statuses: Statuses) -> None:
+    def set_desired_statuses(self, statuses: Statuses) -> None:
         """Sets the statuses that objects are to have. Objects that are not in `statuses` keep theirs."""
         self._statuses = statuses
         for plural, key in statuses:
@@ -51,19 +51,19 @@ class GatewayStatusWriter:
 
     async def run(self) -> None:
         """Writes until cancelled."""
-        self.show(self._statuses)
+        self.set_desired_statuses(self._statuses)
         await self._controller.run()
 
     async def _reconcile(self, key: str, writes: Writes) -> None:
         if key == CLASS:
-            return await self._ensure_class(writes)
+            return await self._ensure_gateway_class(writes)
         plural, _, name = key.partition(" ")
         informer = self._objects.informers.get(plural)
         current = informer.get(name) if informer else None
         wanted = self._statuses.get((plural, name))
         if informer is None or current is None or wanted is None:
             return None
-        status = with_times(wanted, current.status or {}, timestamp(self._clock))
+        status = with_transition_times(wanted, current.status or {}, timestamp(self._clock))
         if status is None:
             return None
         meta = current.metadata
@@ -72,7 +72,7 @@ class GatewayStatusWriter:
         await writes.patch(informer.kind, meta.name or "", patch, namespace=meta.namespace or "", subresource="status")
         return None
 
-    async def _ensure_class(self, writes: Writes) -> None:
+    async def _ensure_gateway_class(self, writes: Writes) -> None:
         """Creates a GatewayClass, unless there is one of this controller."""
         if not any(each.spec.controllerName == CONTROLLER for each in self._objects.items(GATEWAYCLASSES)):
             try:

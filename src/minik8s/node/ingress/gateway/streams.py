@@ -7,14 +7,18 @@ import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable
 from weakref import WeakSet
 
-from minik8s.kit.net.relay import RelayConnection, join
+from minik8s.kit.net.relay import RelayConnection, join_connections
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.rootless.ports import reached_at
-from minik8s.node.ingress.gateway.client_hello import HELLO_BYTES_MAX, Incomplete, server_name
-from minik8s.node.ingress.gateway.table import ListenerRoutes, PortRoutes
-from minik8s.node.ingress.http.verification import BackendIdentity, verify, verifying_context
+from minik8s.kit.rootless.privileged_port_mapping import reachable_port
+from minik8s.node.ingress.gateway.client_hello import HELLO_BYTES_MAX, IncompleteMessage, server_name
+from minik8s.node.ingress.gateway.routing_table import ListenerRoutes, PortRoutes
+from minik8s.node.ingress.http.backend_tls_verification import (
+    ExpectedBackendIdentity,
+    verify_peer,
+    verifying_tls_context,
+)
 from minik8s.node.ingress.reverse_proxy.backends import Endpoint
-from minik8s.node.ingress.reverse_proxy.upstream import Target
+from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget
 
 log = get_logger(__name__)
 
@@ -27,7 +31,7 @@ _GOLDEN_RATIO = 0.6180339887498949
 Protocol = Callable[[], asyncio.Protocol]
 
 
-class StreamProxy:
+class TcpTlsProxy:
     """Accepts the connections of a port, and relays them to backends, or passes them to the HTTP server."""
 
     def __init__(
@@ -52,7 +56,7 @@ class StreamProxy:
         self._relayed: WeakSet[RelayConnection] = WeakSet()
 
     @contextlib.asynccontextmanager
-    async def accepting(self, listener: socket.socket) -> AsyncIterator[None]:
+    async def accept_connections(self, listener: socket.socket) -> AsyncIterator[None]:
         """Accepts connections until the end of the context."""
         listener.setblocking(False)
         running: set[asyncio.Task[None]] = set()
@@ -66,7 +70,7 @@ class StreamProxy:
                     log.warning("cannot accept a connection; retrying", error=str(error))
                     await asyncio.sleep(_ACCEPT_AGAIN_S)
                     continue
-                task = loop.create_task(self._handle(connection))
+                task = loop.create_task(self._handle_connection(connection))
                 running.add(task)
                 task.add_done_callback(running.discard)
 
@@ -81,7 +85,7 @@ class StreamProxy:
             for relayed in tuple(self._relayed):
                 relayed.reset()
 
-    async def _handle(self, connection: socket.socket) -> None:
+    async def _handle_connection(self, connection: socket.socket) -> None:
         """Handles a connection. Those without a route are closed."""
         try:
             port = self._port()
@@ -89,27 +93,29 @@ class StreamProxy:
             if port and port.has_tls:
                 async with asyncio.timeout(_HELLO_S):
                     name = await _peek_server_name(connection)
-            listener = port.listener(name) if port else None
+            listener = port.listener_for_host(name) if port else None
             if port is None or listener is None:
                 connection.close()
             elif listener.mode == "HTTP":
                 await asyncio.get_running_loop().connect_accepted_socket(self._http, connection, ssl=self._http_context)
             else:
-                await self._relay(connection, port, listener, name)
+                await self._relay_connection(connection, port, listener, name)
         except (OSError, ValueError) as error:
             log.debug("a connection was refused", error=str(error))
             connection.close()
 
-    async def _relay(self, connection: socket.socket, port: PortRoutes, listener: ListenerRoutes, name: str) -> None:
+    async def _relay_connection(
+        self, connection: socket.socket, port: PortRoutes, listener: ListenerRoutes, name: str
+    ) -> None:
         """Connects a client with a backend. Raises OSError if there is none."""
         self._turn += 1
-        entry = listener.first(name)
-        backend = entry and entry.rule.choose(self._turn * _GOLDEN_RATIO % 1)
+        entry = listener.find_stream_entry(name)
+        backend = entry and entry.rule.choose_backend(self._turn * _GOLDEN_RATIO % 1)
         if not backend or not backend.target.endpoints:
             raise ConnectionRefusedError("no backend")
-        target = port.with_certificate(backend.target)
+        target = port.with_client_certificate(backend.target)
         is_terminated = listener.mode == "Terminate"
-        server = await self._connect(target, target.identity if is_terminated else None)
+        server = await self._connect_to_backend(target, target.identity if is_terminated else None)
         client = RelayConnection()
         try:
             # With TLS, uvloop returns a protocol of its own instead of this one.
@@ -120,13 +126,15 @@ class StreamProxy:
             server.reset()
             raise
         self._relayed.add(client)
-        join(client, server)
+        join_connections(client, server)
 
-    async def _connect(self, target: Target, identity: BackendIdentity | None) -> RelayConnection:
+    async def _connect_to_backend(
+        self, target: BackendTarget, identity: ExpectedBackendIdentity | None
+    ) -> RelayConnection:
         """Returns a connection to an endpoint, over TLS if it must have an identity. Raises OSError."""
         start = self._turn % len(target.endpoints)
         endpoints = [*target.endpoints[start:], *target.endpoints[:start]][:_TRIES_MAX]
-        context, hostname = (verifying_context(identity), identity.hostname) if identity else (None, None)
+        context, hostname = (verifying_tls_context(identity), identity.hostname) if identity else (None, None)
         while True:
             endpoint, *endpoints = endpoints
             try:
@@ -135,11 +143,11 @@ class StreamProxy:
                     transport, server = await asyncio.get_running_loop().create_connection(
                         RelayConnection,
                         located.ip,
-                        reached_at(located.ip, located.port),
+                        reachable_port(located.ip, located.port),
                         ssl=context,
                         server_hostname=hostname,
                     )
-                verify(transport, identity)
+                verify_peer(transport, identity)
                 return server
             except OSError:
                 if not endpoints:
@@ -155,5 +163,5 @@ async def _peek_server_name(connection: socket.socket) -> str:
             if not data:
                 raise ConnectionResetError("the client closed the connection")
             return server_name(data)
-        except (BlockingIOError, Incomplete):
+        except (BlockingIOError, IncompleteMessage):
             await asyncio.sleep(_LOOK_EVERY_S)

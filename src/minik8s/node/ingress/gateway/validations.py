@@ -4,38 +4,38 @@ from collections.abc import Mapping
 
 from msgspec import Meta
 
-from minik8s.node.ingress.gateway.markers import HOSTNAME_PATTERN, KEY_PATTERN, Rule, rule, schema
+from minik8s.node.ingress.gateway.schema_markers import HOSTNAME_PATTERN, KEY_PATTERN, Rule, cel_rule, schema_marker
 
 
-def same_field(field: str) -> str:
+def same_field_expression(field: str) -> str:
     """Returns the expression that items `a` and `b` have the same value in an optional field, or both none."""
     return f"(has(a.{field}) ? has(b.{field}) && b.{field} == a.{field} : !has(b.{field}))"
 
 
-def _sections(field: str, what: str, same: str) -> tuple[Rule, Rule]:
+def _section_name_rules(field: str, what: str, same: str) -> tuple[Rule, Rule]:
     when = f"when {field} includes 2 or more references to the same {what}"
     return (
-        rule(
+        cel_rule(
             f"sectionName must be specified {when}",
             f"!self.exists(a, self.exists(b, {same} && has(a.sectionName) != has(b.sectionName)))",
         ),
-        rule(
+        cel_rule(
             f"sectionName must be unique {when}",
-            f"self.all(a, self.exists_one(b, {same} && {same_field('sectionName')}))",
+            f"self.all(a, self.exists_one(b, {same} && {same_field_expression('sectionName')}))",
         ),
     )
 
 
-PARENTS = _sections(
+PARENTS = _section_name_rules(
     "parentRefs",
     "parent",
-    f"a.name == b.name && a.kind == b.kind && a.group == b.group && {same_field('__namespace__')}",
+    f"a.name == b.name && a.kind == b.kind && a.group == b.group && {same_field_expression('__namespace__')}",
 )
-TARGETS = _sections("targetRefs", "target", "a.group == b.group && a.kind == b.kind && a.name == b.name")
-IMMUTABLE = rule("Value is immutable", "oldSelf == self")
+TARGETS = _section_name_rules("targetRefs", "target", "a.group == b.group && a.kind == b.kind && a.name == b.name")
+IMMUTABLE = cel_rule("Value is immutable", "oldSelf == self")
 
 
-def address(requirement: str, is_valid: str) -> Meta:
+def address_marker(requirement: str, is_valid: str) -> Meta:
     """Marks an address. `is_valid` decides about a hostname, and `requirement` completes the message."""
     is_ip = {"enum": ["IPAddress"]}
     by_type = [
@@ -43,26 +43,28 @@ def address(requirement: str, is_valid: str) -> Meta:
         {"properties": {"type": {"not": is_ip}}},
     ]
     message = f"Hostname value must {requirement} (matching {HOSTNAME_PATTERN})"
-    return schema(rule(message, f"self.type != 'Hostname' || {is_valid}"), oneOf=by_type)
+    return schema_marker(cel_rule(message, f"self.type != 'Hostname' || {is_valid}"), oneOf=by_type)
 
 
 IS_HOSTNAME = f"self.value.matches(r'{HOSTNAME_PATTERN}')"
 _IS_REPEATED = "size(self.filter(b, b.type == a.type && has(b.value) && b.value == a.value)) > 1"
 ADDRESSES = [
-    rule(f"{type_} values must be unique", f"!self.exists(a, a.type == '{type_}' && has(a.value) && {_IS_REPEATED})")
+    cel_rule(
+        f"{type_} values must be unique", f"!self.exists(a, a.type == '{type_}' && has(a.value) && {_IS_REPEATED})"
+    )
     for type_ in ("IPAddress", "Hostname")
 ]
 
 
-def keys(what: str) -> tuple[Rule, Rule]:
+def metadata_key_rules(what: str) -> tuple[Rule, Rule]:
     """Returns the validations of the keys of labels or annotations."""
     return (
-        rule(
+        cel_rule(
             f"{what} keys must be in the form of an optional DNS subdomain prefix followed by a required name segment "
             "of up to 63 characters.",
             f"self.all(name, name.matches(r'{KEY_PATTERN}'))",
         ),
-        rule(
+        cel_rule(
             f"If specified, the {what.lower()} key's prefix must be a DNS subdomain not longer than 253 characters in "
             "total.",
             "self.all(name, size(name.split('/')[0]) < 253)",
@@ -70,35 +72,36 @@ def keys(what: str) -> tuple[Rule, Rule]:
     )
 
 
-LISTENER_TLS = rule(
+LISTENER_TLS = cel_rule(
     "certificateRefs or options must be specified when mode is Terminate",
     "self.mode != 'Terminate' || size(self.?certificateRefs.orValue([])) + size(self.?options.orValue({})) > 0",
 )
 LISTENERS = (
-    rule(
+    cel_rule(
         "tls must not be specified for protocols ['HTTP', 'TCP', 'UDP']",
         "!self.exists(l, has(l.tls) && l.protocol in ['HTTP', 'TCP', 'UDP'])",
     ),
-    rule(
+    cel_rule(
         "tls mode must be Terminate for protocol HTTPS",
         "!self.exists(l, l.protocol == 'HTTPS' && has(l.tls) && l.tls.mode == 'Passthrough')",
     ),
-    rule("tls mode must be set for protocol TLS", "self.all(l, l.protocol != 'TLS' || has(l.tls.mode))"),
-    rule(
+    cel_rule("tls mode must be set for protocol TLS", "self.all(l, l.protocol != 'TLS' || has(l.tls.mode))"),
+    cel_rule(
         "hostname must not be specified for protocols ['TCP', 'UDP']",
         "!self.exists(l, has(l.hostname) && l.protocol in ['TCP', 'UDP'])",
     ),
-    rule("Listener name must be unique within the Gateway", "self.all(a, self.exists_one(b, a.name == b.name))"),
-    rule(
+    cel_rule("Listener name must be unique within the Gateway", "self.all(a, self.exists_one(b, a.name == b.name))"),
+    cel_rule(
         "Combination of port, protocol and hostname must be unique for each listener",
-        f"self.all(a, self.exists_one(b, a.port == b.port && a.protocol == b.protocol && {same_field('hostname')}))",
+        "self.all(a, self.exists_one(b, a.port == b.port && a.protocol == b.protocol && "
+        f"{same_field_expression('hostname')}))",
     ),
 )
-TLS_PORTS = rule(
+TLS_PORTS = cel_rule(
     "Port for TLS configuration must be unique within the Gateway", "self.all(a, self.exists_one(b, a.port == b.port))"
 )
 CERTIFICATE_NAME = [
-    rule(f"SubjectAltName element must {not_}contain {type_}, if Type is {not_}set to {type_}", expression)
+    cel_rule(f"SubjectAltName element must {not_}contain {type_}, if Type is {not_}set to {type_}", expression)
     for type_, field in (("Hostname", "hostname"), ("URI", "uri"))
     for not_, expression in (
         ("", f"self.type != '{type_}' || has(self.{field})"),
@@ -106,48 +109,50 @@ CERTIFICATE_NAME = [
     )
 ]
 TLS_VALIDATION = (
-    rule(
+    cel_rule(
         "must not contain both CACertificateRefs and WellKnownCACertificates",
         "size(self.?caCertificateRefs.orValue([])) == 0 || !has(self.wellKnownCACertificates)",
     ),
-    rule(
+    cel_rule(
         "must specify either CACertificateRefs or WellKnownCACertificates",
         "size(self.?caCertificateRefs.orValue([])) > 0 || has(self.wellKnownCACertificates)",
     ),
 )
 
-BACKEND = rule("Must have port for Service reference", "self.group != '' || self.kind != 'Service' || has(self.port)")
-MIRROR = rule(
+BACKEND = cel_rule(
+    "Must have port for Service reference", "self.group != '' || self.kind != 'Service' || has(self.port)"
+)
+MIRROR = cel_rule(
     "Only one of percent or fraction may be specified in HTTPRequestMirrorFilter",
     "!has(self.percent) || !has(self.fraction)",
 )
-FRACTION = rule("numerator must be less than or equal to denominator", "self.denominator >= self.numerator")
+FRACTION = cel_rule("numerator must be less than or equal to denominator", "self.denominator >= self.numerator")
 PATH_MODIFIER = [
     each
     for type_, field in (("ReplaceFullPath", "replaceFullPath"), ("ReplacePrefixMatch", "replacePrefixMatch"))
     for each in (
-        rule(
+        cel_rule(
             f"{field} must be specified when type is set to '{type_}'", f"self.type != '{type_}' || has(self.{field})"
         ),
-        rule(f"type must be '{type_}' when {field} is set", f"!has(self.{field}) || self.type == '{type_}'"),
+        cel_rule(f"type must be '{type_}' when {field} is set", f"!has(self.{field}) || self.type == '{type_}'"),
     )
 ]
-REWRITE_OR_REDIRECT = rule(
+REWRITE_OR_REDIRECT = cel_rule(
     "May specify either httpRouteFilterRequestRedirect or httpRouteFilterRequestRewrite, but not both",
     "['RequestRedirect', 'URLRewrite'].exists(type, !self.exists(each, each.type == type))",
 )
 
 
-def wildcard_alone(field: str, others: str) -> Rule:
+def lone_wildcard_rule(field: str, others: str) -> Rule:
     """Returns the validation of a set in which `*` stands alone."""
     message = f"{field} cannot contain '*' alongside other {others}"
-    return rule(message, "size(self) <= 1 || !self.exists(each, each == '*')")
+    return cel_rule(message, "size(self) <= 1 || !self.exists(each, each == '*')")
 
 
-def filter_fields(fields: Mapping[str, str]) -> list[Rule]:
+def filter_field_rules(fields: Mapping[str, str]) -> list[Rule]:
     """Returns the validations that a filter has the field of its type, and no other. `fields` are given by type."""
     return [
-        rule(f"filter.{field} must be {requirement}", expression)
+        cel_rule(f"filter.{field} must be {requirement}", expression)
         for type_, field in fields.items()
         for requirement, expression in (
             (f"nil if the filter.type is not {type_}", f"self.type == '{type_}' || !has(self.{field})"),
@@ -156,42 +161,46 @@ def filter_fields(fields: Mapping[str, str]) -> list[Rule]:
     ]
 
 
-def single_filters(fields: Mapping[str, str]) -> list[Rule]:
+def unrepeated_filter_rules(fields: Mapping[str, str]) -> list[Rule]:
     """Returns the validations that only mirrors and extensions are repeated in a list of filters."""
     return [
-        rule(f"{type_} filter cannot be repeated", f"size(self.filter(each, each.type == '{type_}')) < 2")
+        cel_rule(f"{type_} filter cannot be repeated", f"size(self.filter(each, each.type == '{type_}')) < 2")
         for type_ in fields
         if type_ not in ("RequestMirror", "ExtensionRef")
     ]
 
 
-def _path(requirement: str, expression: str, types: str = "when type one of") -> Rule:
-    return rule(f"{requirement} {types} ['Exact', 'PathPrefix']", f"self.type == 'RegularExpression' || {expression}")
+def _path_rule(requirement: str, expression: str, types: str = "when type one of") -> Rule:
+    return cel_rule(
+        f"{requirement} {types} ['Exact', 'PathPrefix']", f"self.type == 'RegularExpression' || {expression}"
+    )
 
 
 _PATH = "^(?:[-A-Za-z0-9/._~!$&'()*+,;=:@]|[%][0-9a-fA-F]{2})+$"
 _NOT_IN_PATHS = ("//", "/./", "/../", "%2f", "%2F", "#")
 PATH_MATCH = (
-    _path("value must be an absolute path and start with '/'", "self.value.startsWith('/')"),
-    *(_path(f"must not contain '{part}'", f"!self.value.contains('{part}')") for part in _NOT_IN_PATHS),
-    *(_path(f"must not end with '{end}'", f"!self.value.endsWith('{end}')") for end in ("/..", "/.")),
-    _path(f"must only contain valid characters (matching {_PATH})", f'self.value.matches(r"{_PATH}")', "for types"),
+    _path_rule("value must be an absolute path and start with '/'", "self.value.startsWith('/')"),
+    *(_path_rule(f"must not contain '{part}'", f"!self.value.contains('{part}')") for part in _NOT_IN_PATHS),
+    *(_path_rule(f"must not end with '{end}'", f"!self.value.endsWith('{end}')") for end in ("/..", "/.")),
+    _path_rule(
+        f"must only contain valid characters (matching {_PATH})", f'self.value.matches(r"{_PATH}")', "for types"
+    ),
 )
 
 
-def _characters(field: str, pattern: str) -> Rule:
-    return rule(
+def _valid_characters_rule(field: str, pattern: str) -> Rule:
+    return cel_rule(
         f"{field} must only contain valid characters (matching {pattern})",
         f"self.type == 'RegularExpression' || !has(self.{field}) || self.{field}.matches(r'{pattern}')",
     )
 
 
 GRPC_METHOD = (
-    rule("One or both of 'service' or 'method' must be specified", "has(self.service) || has(self.method)"),
-    _characters("service", r"^(?i)\.?[a-z_][a-z_0-9]*(\.[a-z_][a-z_0-9]*)*$"),
-    _characters("method", r"^[A-Za-z_][A-Za-z_0-9]*$"),
+    cel_rule("One or both of 'service' or 'method' must be specified", "has(self.service) || has(self.method)"),
+    _valid_characters_rule("service", r"^(?i)\.?[a-z_][a-z_0-9]*(\.[a-z_][a-z_0-9]*)*$"),
+    _valid_characters_rule("method", r"^[A-Za-z_][A-Za-z_0-9]*$"),
 )
-FEW_MATCHES = rule(
+FEW_MATCHES = cel_rule(
     "While 16 rules and 64 matches per rule are allowed, the total number of matches across all rules in a route must "
     "be less than 128",
     "self.map(each, size(each.?matches.orValue([]))).sum() <= 128",
@@ -206,14 +215,14 @@ def _prefix_rule(start: str, field: str, *, of_backends: bool = False) -> Rule:
     if of_backends:
         found = f"has(self.backendRefs) && self.backendRefs.exists(b, {found.replace('HOLDER', 'b')})"
     one_prefix = "size(self.matches) == 1 && self.matches[0].path.type == 'PathPrefix'"
-    return rule(
+    return cel_rule(
         f"{start} filter with path.replacePrefixMatch, exactly one PathPrefix match must be specified",
         f"({one_prefix}) || !({found.replace('HOLDER', 'self')})",
     )
 
 
 HTTP_RULE = (
-    rule(
+    cel_rule(
         "RequestRedirect filter must not be used together with backendRefs",
         "!has(self.filters) || !self.filters.exists(f, f.type == 'RequestRedirect') || "
         "!has(self.backendRefs) || size(self.backendRefs) == 0",
@@ -223,9 +232,9 @@ HTTP_RULE = (
     _prefix_rule("Within backendRefs, when using RequestRedirect", "requestRedirect", of_backends=True),
     _prefix_rule("Within backendRefs, When using URLRewrite", "urlRewrite", of_backends=True),
 )
-TIMEOUTS = rule(
+TIMEOUTS = cel_rule(
     "backendRequest timeout cannot be longer than request timeout",
     "!has(self.request) || !has(self.backendRequest) || duration(self.request) == duration('0s') || "
     "duration(self.request) >= duration(self.backendRequest)",
 )
-NO_IPS = rule("Hostnames cannot contain an IP", "!self.exists(name, isIP(name))")
+NO_IPS = cel_rule("Hostnames cannot contain an IP", "!self.exists(name, isIP(name))")

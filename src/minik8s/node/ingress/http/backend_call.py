@@ -11,8 +11,8 @@ import msgspec
 from multidict import CIMultiDict
 
 from minik8s.node.ingress.http.body import RequestBody
-from minik8s.node.ingress.http.exchange import Inform, ProxyResponse, ResponseContent
-from minik8s.node.ingress.http.headers import Fields, to_client
+from minik8s.node.ingress.http.exchange import IncomingResponseBody, Inform, ProxyResponse
+from minik8s.node.ingress.http.headers import Fields, headers_for_client
 
 T = TypeVar("T")
 
@@ -29,7 +29,7 @@ class BackendRequest(msgspec.Struct, frozen=True):
     """The protocol to which the client wants to switch, such as `websocket`."""
 
 
-class BackendStream(ResponseContent, Protocol):
+class BackendStream(IncomingResponseBody, Protocol):
     """An HTTP/1 connection or an HTTP/2 stream. Methods raise ConnectionError, or ValueError for an invalid request."""
 
     def send_request(self, request: BackendRequest) -> None:
@@ -38,10 +38,10 @@ class BackendStream(ResponseContent, Protocol):
     async def send_data(self, data: bytes) -> None:
         """Sends a part of the body. Waits while the backend does not read."""
 
-    def end(self) -> None:
+    def end_body(self) -> None:
         """Ends the body."""
 
-    async def response(self) -> ProxyResponse:
+    async def read_response(self) -> ProxyResponse:
         """Returns the next response, which may be an interim one. Its body is this stream, unless it has none."""
 
 
@@ -59,15 +59,17 @@ class BackendCall:
         self._has_stalled = False
         self._is_released = False
 
-    async def ask(self, request: BackendRequest, inform: Inform | None) -> ProxyResponse:
+    async def fetch_response(self, request: BackendRequest, inform: Inform | None) -> ProxyResponse:
         """Returns the final response. Raises OSError, or ValueError for invalid headers."""
         try:
             self._stream.send_request(request)
             if request.body:
                 self._upload = self._loop.create_task(self._send_body(request.body))
-            while (response := await self._in_time(self._stream.response())).status < 200 and not response.tunnel:
+            while (
+                response := await self._read_with_timeout(self._stream.read_response())
+            ).status < 200 and not response.tunnel:
                 if inform and response.status > 101:  # The proxy sends its own 100.
-                    inform(response.status, to_client(response.headers.items()))
+                    inform(response.status, headers_for_client(response.headers.items()))
         except BaseException:
             self.release()
             raise
@@ -82,7 +84,7 @@ class BackendCall:
         return self._stream.trailers
 
     async def readany(self) -> bytes:
-        return await self._in_time(self._stream.readany())
+        return await self._read_with_timeout(self._stream.readany())
 
     def release(self) -> None:
         if not self._is_released:  # After that, the connection may belong to another request.
@@ -96,7 +98,7 @@ class BackendCall:
             async for chunk in body:
                 async with asyncio.timeout(self._read_timeout_s or None):
                     await self._stream.send_data(chunk)
-            self._stream.end()
+            self._stream.end_body()
         except (OSError, ValueError) as error:
             # A backend that has ended the request may have sent a response, which is still to be read.
             if body.error_status or not isinstance(error, ConnectionError):
@@ -104,11 +106,11 @@ class BackendCall:
                 self.release()
         self._upload = None
         if self._timeout and not self._timeout.expired():
-            self._timeout.reschedule(self._end_s())
+            self._timeout.reschedule(self._read_deadline_s())
 
-    async def _in_time(self, read: Awaitable[T]) -> T:
+    async def _read_with_timeout(self, read: Awaitable[T]) -> T:
         try:
-            async with asyncio.timeout_at(self._end_s()) as self._timeout:
+            async with asyncio.timeout_at(self._read_deadline_s()) as self._timeout:
                 return await read
         except ConnectionError as error:
             if self._has_stalled:
@@ -117,7 +119,7 @@ class BackendCall:
         finally:
             self._timeout = None
 
-    def _end_s(self) -> float | None:
+    def _read_deadline_s(self) -> float | None:
         """Returns when a read that begins now must have ended."""
         if self._upload or not self._read_timeout_s:
             return self._deadline_s

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator
 
-from minik8s.node.ingress.http.exchange import BodyContent
+from minik8s.node.ingress.http.exchange import IncomingRequestBody
 
 PAUSE_S = 60.0  # nginx's client_body_timeout
 
@@ -11,7 +11,7 @@ PAUSE_S = 60.0  # nginx's client_body_timeout
 class RequestBody:
     """The body of a request, read in chunks. If it is incomplete, `error_status` has the HTTP status for the client."""
 
-    def __init__(self, content: BodyContent, *, size_max: int, pause_s: float | None = PAUSE_S) -> None:
+    def __init__(self, content: IncomingRequestBody, *, size_max: int, pause_s: float | None = PAUSE_S) -> None:
         """`size_max` is in bytes; 0: no limit."""
         self._pause_s = pause_s
         self._content = content

@@ -7,9 +7,9 @@ from typing import Any, TypeVar, cast
 
 import msgspec
 
-from minik8s.kit.net.bytestream import notice_loss
-from minik8s.node.ingress.http.exchange import NotProcessed
-from minik8s.node.ingress.http.verification import BackendIdentity, verify
+from minik8s.kit.net.bytestream import enable_tcp_keepalive
+from minik8s.node.ingress.http.backend_tls_verification import ExpectedBackendIdentity, verify_peer
+from minik8s.node.ingress.http.exchange import RequestNotProcessed
 
 IDLE_S = 75.0  # nginx's keepalive_timeout
 BACKEND_IDLE_S = 15.0
@@ -19,7 +19,7 @@ OnClose = Callable[[Any], None]
 """Is called with a connection that has ended."""
 
 
-class PeerConnection(asyncio.Protocol):
+class IdleClosingConnection(asyncio.Protocol):
     """A connection that is closed after it was idle for `idle_s`. It is idle at first."""
 
     def __init__(self, idle_s: float, on_close: OnClose) -> None:
@@ -37,11 +37,11 @@ class PeerConnection(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)  # uvloop's transports only have the methods, not the type
-        self._set_timer(self._disconnect)
+        self._set_idle_timer(self._disconnect)
 
     def connection_lost(self, error: Exception | None) -> None:
         self._is_lost = True
-        self._set_timer(None)
+        self._set_idle_timer(None)
         self._writable.set()
         self._on_close(self)
 
@@ -57,7 +57,7 @@ class PeerConnection(asyncio.Protocol):
         return not self._is_lost and not self._transport.is_closing()
 
     @property
-    def is_full(self) -> bool:
+    def is_write_buffer_full(self) -> bool:
         """Whether the peer has to read before more should be sent."""
         return not self._writable.is_set()
 
@@ -71,7 +71,7 @@ class PeerConnection(asyncio.Protocol):
 
     async def drain(self) -> None:
         """Waits until more should be sent. Raises ConnectionResetError if the connection is closed."""
-        while self.is_full:
+        while self.is_write_buffer_full:
             await self._writable.wait()
         if not self.is_open:
             raise ConnectionResetError("the connection is closed")
@@ -91,9 +91,9 @@ class PeerConnection(asyncio.Protocol):
         self._flush()
         if self.is_open:
             self._transport.close()
-        self._set_timer(self.abort)
+        self._set_idle_timer(self.abort)
 
-    def _set_timer(self, action: Callable[[], None] | None) -> None:
+    def _set_idle_timer(self, action: Callable[[], None] | None) -> None:
         """Sets what happens after the idle time, which begins now."""
         if self._timer:
             self._timer.cancel()
@@ -112,18 +112,18 @@ class BackendAddress(msgspec.Struct, frozen=True):
     port: int
     tls: ssl.SSLContext | None
     server_name: str
-    identity: BackendIdentity | None
+    identity: ExpectedBackendIdentity | None
 
 
-class ConnectTimeout(NotProcessed, TimeoutError):
+class ConnectTimeout(RequestNotProcessed, TimeoutError):
     """A backend has not accepted a connection in time."""
 
 
-Opened = TypeVar("Opened", bound=PeerConnection)
+Opened = TypeVar("Opened", bound=IdleClosingConnection)
 
 
 async def open_connection(new: Callable[[], Opened], address: BackendAddress, timeout_s: float) -> Opened:
-    """Returns a new connection to a backend. Raises NotProcessed."""
+    """Returns a new connection to a backend. Raises RequestNotProcessed."""
     name = address.server_name if address.tls else None
     try:
         async with asyncio.timeout(timeout_s):
@@ -132,10 +132,10 @@ async def open_connection(new: Callable[[], Opened], address: BackendAddress, ti
             )
         if not connection.is_open:
             raise ConnectionResetError("the backend closed the connection")
-        verify(transport, address.identity)
-        notice_loss(transport)
+        verify_peer(transport, address.identity)
+        enable_tcp_keepalive(transport)
     except TimeoutError as error:
         raise ConnectTimeout("cannot connect: timeout") from error
     except OSError as error:
-        raise NotProcessed(f"cannot connect: {error}") from error
+        raise RequestNotProcessed(f"cannot connect: {error}") from error
     return connection

@@ -19,18 +19,18 @@ Inform = Callable[[int, CIMultiDict[str]], None]
 """Sends the status and the headers of an interim response to a client."""
 
 
-class NotProcessed(ConnectionError):
+class RequestNotProcessed(ConnectionError):
     """A backend has not processed a request, so that another one can get it."""
 
 
-class BodyContent(Protocol):
+class IncomingRequestBody(Protocol):
     """The body of a request, which is still arriving."""
 
     async def readany(self) -> bytes:
         """Returns the next bytes; b"" at the end."""
 
 
-class ResponseContent(Protocol):
+class IncomingResponseBody(Protocol):
     """The body of a response, which is still arriving. Its reader must release it."""
 
     @property
@@ -62,7 +62,7 @@ class ClientRequest(msgspec.Struct, frozen=True):
     target: str
     headers: CIMultiDict[str]
     connection: ClientConnection
-    content: BodyContent | None = None
+    content: IncomingRequestBody | None = None
     inform: Inform | None = None
 
     @property
@@ -99,7 +99,7 @@ class ProxyResponse(msgspec.Struct):
 
     status: int
     headers: CIMultiDict[str] = msgspec.field(default_factory=CIMultiDict)
-    body: bytes | ResponseContent = b""
+    body: bytes | IncomingResponseBody = b""
     reason: str | None = None
     is_refusal: bool = False
     """Whether the proxy itself refuses the request."""
@@ -110,7 +110,7 @@ class ProxyResponse(msgspec.Struct):
 Serve = Callable[[ClientRequest], Awaitable[ProxyResponse]]
 
 
-def refusal(status: int, why: str = "") -> ProxyResponse:
+def refusal_response(status: int, why: str = "") -> ProxyResponse:
     """Returns a response in which the proxy says why it does not forward a request."""
     # Python 3.13 has renamed 413. Clients get nginx's name from every Python.
     text = f"{status} {'Request Entity Too Large' if status == 413 else HTTPStatus(status).phrase}"
@@ -123,7 +123,7 @@ def text_response(status: int, text: str) -> ProxyResponse:
     return ProxyResponse(status, headers, text.encode(), is_refusal=True)
 
 
-def grpc_refusal(response: ProxyResponse) -> ProxyResponse:
+def grpc_refusal_response(response: ProxyResponse) -> ProxyResponse:
     """Returns a refusal as a gRPC client understands it: in the headers, with the status 200."""
     status = _GRPC_STATUSES.get(response.status, "14")
     text = response.body.decode().strip() if isinstance(response.body, bytes) else ""

@@ -28,7 +28,7 @@ Fields = Collection[tuple[str, str]]
 """Headers as (name, value), in order; names may repeat."""
 
 
-def host_of(authority: str) -> str:
+def parse_host_header(authority: str) -> str:
     """Returns the name in a Host header, in lower case and without its port. Raises ValueError if it is invalid."""
     match = _IS_AUTHORITY.fullmatch(authority.lower())
     if not match:
@@ -36,7 +36,7 @@ def host_of(authority: str) -> str:
     return match[1].rstrip(".")
 
 
-def to_backend(headers: Fields, *, client: str, authority: str, scheme: str, port: int) -> CIMultiDict[str]:
+def headers_for_backend(headers: Fields, *, client: str, authority: str, scheme: str, port: int) -> CIMultiDict[str]:
     """Returns the headers for the backend, of a request that `client` sent to `port`."""
     own = _named_by_connection(headers)
     sent: CIMultiDict[str] = CIMultiDict()
@@ -54,13 +54,13 @@ def to_backend(headers: Fields, *, client: str, authority: str, scheme: str, por
     return sent
 
 
-def to_client(headers: Fields) -> CIMultiDict[str]:
+def headers_for_client(headers: Fields) -> CIMultiDict[str]:
     """Returns the headers of a response for the client."""
     dropped = _DROPPED | _named_by_connection(headers)
     return CIMultiDict([(name, value) for name, value in headers if name.lower() not in dropped])
 
 
-def upgrade_of(headers: Fields) -> str:
+def upgrade_protocol(headers: Fields) -> str:
     """Returns the protocol to which a request upgrades its connection, such as `websocket`; "" if none.
 
     `h2c` is ignored: some clients offer it with every request, and expect a normal response.

@@ -6,7 +6,14 @@ import msgspec
 from multidict import CIMultiDict
 
 from minik8s.kit.process.log import get_logger
-from minik8s.node.ingress.http.exchange import BodyContent, ClientRequest, Inform, ProxyResponse, Serve, refusal
+from minik8s.node.ingress.http.exchange import (
+    ClientRequest,
+    IncomingRequestBody,
+    Inform,
+    ProxyResponse,
+    Serve,
+    refusal_response,
+)
 from minik8s.node.ingress.http.headers import Fields
 
 log = get_logger(__name__)
@@ -21,19 +28,19 @@ class ResponseWriter(Protocol):
     async def send_data(self, data: bytes) -> None:
         """Sends a part of the body. Waits while the client does not read."""
 
-    def end(self, trailers: Fields = ()) -> None:
+    def end_body(self, trailers: Fields = ()) -> None:
         """Ends the body."""
 
 
-async def response_to(request: ClientRequest, serve: Serve) -> ProxyResponse:
+async def response_or_500(request: ClientRequest, serve: Serve) -> ProxyResponse:
     """Returns the response of the proxy; 500 if it has a bug."""
     if request.content and request.inform and request.headers.get("Expect", "").lower() == "100-continue":
-        request = msgspec.structs.replace(request, content=_ExpectedContent(request.content, request.inform))
+        request = msgspec.structs.replace(request, content=_ExpectContinueBody(request.content, request.inform))
     try:
         return await serve(request)
     except Exception:
         log.error("a request failed", exc_info=True)
-        return refusal(500)
+        return refusal_response(500)
 
 
 async def write_response(writer: ResponseWriter, response: ProxyResponse, method: str) -> None:
@@ -44,7 +51,7 @@ async def write_response(writer: ResponseWriter, response: ProxyResponse, method
             has_body = _send_head(writer, response, method)
         except ValueError as error:
             log.warning("invalid response", error=str(error))
-            response = refusal(502)
+            response = refusal_response(502)
             has_body = _send_head(writer, response, method)
         if not isinstance(response.body, bytes):
             while chunk := await response.body.readany():
@@ -53,7 +60,7 @@ async def write_response(writer: ResponseWriter, response: ProxyResponse, method
         elif has_body:
             await writer.send_data(response.body)
         if has_body:
-            writer.end(() if isinstance(response.body, bytes) else response.body.trailers)
+            writer.end_body(() if isinstance(response.body, bytes) else response.body.trailers)
     except (OSError, ValueError) as error:
         log.debug("response interrupted", error=str(error))
     finally:
@@ -68,10 +75,10 @@ def _send_head(writer: ResponseWriter, response: ProxyResponse, method: str) -> 
     return has_body
 
 
-class _ExpectedContent:
+class _ExpectContinueBody:
     """A body that the client sends after the status 100. A request that the proxy refuses does not get that status."""
 
-    def __init__(self, content: BodyContent, inform: Inform) -> None:
+    def __init__(self, content: IncomingRequestBody, inform: Inform) -> None:
         self._content = content
         self._inform: Inform | None = inform
 

@@ -50,7 +50,7 @@ class IngressOptions(msgspec.Struct, frozen=True):
     cors_allow_credentials: bool = True
     cors_max_age: int = 1728000  # seconds
 
-    def allows(self, client: str) -> bool:
+    def allows_client(self, client: str) -> bool:
         """Returns whether the source ranges allow requests from an IP address."""
         allowed = self.allowlist_source_range or self.whitelist_source_range
         if not allowed and not self.denylist_source_range:
@@ -79,45 +79,45 @@ def parse(annotations: Mapping[str, str]) -> tuple[IngressOptions, list[str]]:
     return IngressOptions(**values), errors
 
 
-def _switch(text: str) -> bool:
+def _parse_bool(text: str) -> bool:
     if text.lower() not in ("true", "false"):
         raise ValueError('"true" or "false"')
     return text.lower() == "true"
 
 
-def _protocol(text: str) -> str:
+def _parse_protocol(text: str) -> str:
     if text.upper() not in ("HTTP", "HTTPS", "GRPC", "GRPCS"):
         raise ValueError('one of "HTTP", "HTTPS", "GRPC" and "GRPCS", the supported protocols')
     return text.upper()
 
 
-def _size(text: str) -> int:
+def _parse_size_bytes(text: str) -> int:
     match = re.fullmatch(r"(\d{1,15})([kmg]?)", text.lower(), re.ASCII)
     if not match:
         raise ValueError("a size such as 8m")
     return int(match[1]) * _UNITS[match[2]]
 
 
-def _seconds(text: str) -> float:
+def _parse_seconds(text: str) -> float:
     match = re.fullmatch(r"(\d{1,6})s?", text, re.ASCII)
     if not match or int(match[1]) == 0:
         raise ValueError("a number of seconds")
     return float(match[1])
 
 
-def _networks(text: str) -> Networks:
+def _parse_networks(text: str) -> Networks:
     try:
         return tuple(ip_network(each.strip(), strict=False) for each in text.split(","))
     except ValueError:
         raise ValueError("a list of IP addresses and networks: all requests are refused") from None
 
 
-def _origins(text: str) -> tuple[str, ...]:
+def _parse_origins(text: str) -> tuple[str, ...]:
     """Never fails, as the default would allow all origins. An invalid origin matches no request."""
     return tuple(each.strip().lower() for each in text.split(",")) if text else ("*",)
 
 
-def _matching(pattern: str, expected: str, convert: Callable[[str], Any] = str) -> Callable[[str], Any]:
+def _pattern_parser(pattern: str, expected: str, convert: Callable[[str], Any] = str) -> Callable[[str], Any]:
     """Returns a reader of texts that match `pattern`. None of the patterns allows line breaks, which end a header."""
 
     def read(text: str) -> Any:
@@ -129,33 +129,35 @@ def _matching(pattern: str, expected: str, convert: Callable[[str], Any] = str) 
 
 
 _URL_CHARACTER = "[!-#%-~]"  # Printable, except for `$`, with which variables of nginx begin.
-_url = _matching(rf"https?://(?:{_URL_CHARACTER}|\$request_uri)+", "a URL without variables other than $request_uri")
-_path = _matching(f"/{_URL_CHARACTER}*", "a path without variables")
-_names = _matching(r"[\w*, -]+", "a list of names")
-_redirect_code = _matching("30[0-8]", "a status from 300 to 308", int)
+_url = _pattern_parser(
+    rf"https?://(?:{_URL_CHARACTER}|\$request_uri)+", "a URL without variables other than $request_uri"
+)
+_path = _pattern_parser(f"/{_URL_CHARACTER}*", "a path without variables")
+_names = _pattern_parser(r"[\w*, -]+", "a list of names")
+_redirect_code = _pattern_parser("30[0-8]", "a status from 300 to 308", int)
 
 _READERS: dict[str, Callable[[str], Any]] = {
     "rewrite-target": str,
-    "use-regex": _switch,
-    "ssl-redirect": _switch,
-    "force-ssl-redirect": _switch,
-    "backend-protocol": _protocol,
-    "proxy-body-size": _size,
-    "proxy-connect-timeout": _seconds,
-    "proxy-read-timeout": _seconds,
-    **dict.fromkeys(_SOURCE_RANGES, _networks),
+    "use-regex": _parse_bool,
+    "ssl-redirect": _parse_bool,
+    "force-ssl-redirect": _parse_bool,
+    "backend-protocol": _parse_protocol,
+    "proxy-body-size": _parse_size_bytes,
+    "proxy-connect-timeout": _parse_seconds,
+    "proxy-read-timeout": _parse_seconds,
+    **dict.fromkeys(_SOURCE_RANGES, _parse_networks),
     "permanent-redirect": _url,
     "permanent-redirect-code": _redirect_code,
     "temporal-redirect": _url,
     "temporal-redirect-code": _redirect_code,
     "app-root": _path,
-    "upstream-vhost": _matching(r"[\w.-]+(?::\d{1,5})?", "a host"),
+    "upstream-vhost": _pattern_parser(r"[\w.-]+(?::\d{1,5})?", "a host"),
     "x-forwarded-prefix": _path,
-    "enable-cors": _switch,
-    "cors-allow-origin": _origins,
+    "enable-cors": _parse_bool,
+    "cors-allow-origin": _parse_origins,
     "cors-allow-methods": _names,
     "cors-allow-headers": _names,
     "cors-expose-headers": _names,
-    "cors-allow-credentials": _switch,
-    "cors-max-age": _matching(r"\d{1,10}", "a number of seconds", int),
+    "cors-allow-credentials": _parse_bool,
+    "cors-max-age": _pattern_parser(r"\d{1,10}", "a number of seconds", int),
 }

@@ -27,19 +27,19 @@ def served_ingresses(ingresses: Iterable[Ingress], classes: Iterable[IngressClas
         is_default |= says_default and controllers[each.metadata.name or ""] == CONTROLLER
     served = []
     for ingress in ingresses:
-        name = _class_of(ingress)
+        name = _ingress_class_name(ingress)
         if controllers.get(name) == CONTROLLER if name else is_default:
             served.append(ingress)
-    return sorted(served, key=_age)
+    return sorted(served, key=_oldest_first_key)
 
 
-def _class_of(ingress: Ingress) -> str:
+def _ingress_class_name(ingress: Ingress) -> str:
     assert ingress.metadata is not None
     named = ingress.spec and ingress.spec.ingressClassName
     return named or (ingress.metadata.annotations or {}).get(CLASS_ANNOTATION, "")
 
 
-def _age(ingress: Ingress) -> tuple[str, str, str]:
+def _oldest_first_key(ingress: Ingress) -> tuple[str, str, str]:
     meta = ingress.metadata
     assert meta is not None
     return str(meta.creationTimestamp or ""), meta.namespace or "", meta.name or ""

@@ -3,10 +3,10 @@
 from minik8s.node.ingress.ingresses.annotations import IngressOptions
 
 
-def allowing_headers(options: IngressOptions, origin: str) -> dict[str, str]:
+def cors_headers(options: IngressOptions, origin: str) -> dict[str, str]:
     """Returns the headers that allow a page of `origin` to use a response; none if it may not."""
     is_open = "*" in options.cors_allow_origin
-    if not is_open and not any(_matches(origin.lower(), allowed) for allowed in options.cors_allow_origin):
+    if not is_open and not any(_matches_origin(origin.lower(), allowed) for allowed in options.cors_allow_origin):
         return {}
     headers = {
         "Access-Control-Allow-Origin": "*" if is_open else origin,
@@ -19,7 +19,7 @@ def allowing_headers(options: IngressOptions, origin: str) -> dict[str, str]:
     return {name: value for name, value in headers.items() if value}
 
 
-def _matches(origin: str, allowed: str) -> bool:
+def _matches_origin(origin: str, allowed: str) -> bool:
     """`https://*.example` matches one label before `.example`."""
     scheme, wildcard, domain = allowed.partition("://*.")
     if not wildcard:

@@ -36,28 +36,28 @@ class RoutingTable(msgspec.Struct, frozen=True):
     errors: dict[str, list[str]] = msgspec.field(default_factory=dict)
     """Messages about configuration errors, by Ingress as NAMESPACE/NAME."""
 
-    def find(self, host: str, path: str) -> IngressRoute | None:
+    def find_route(self, host: str, path: str) -> IngressRoute | None:
         """Returns the route for a normalized path; None if there is none."""
-        for name in names_for(host):
+        for name in matching_hostnames(host):
             if routes := self.hosts.get(name):
                 return next((route for route in routes if route.rule.matches(path)), self.default)
         return self.default
 
-    def secret(self, host: str) -> str | None:
+    def tls_secret_for(self, host: str) -> str | None:
         """Returns the Secret of a host, or of the wildcard that matches it; None if it has no TLS."""
-        return next((self.secrets[name] for name in names_for(host) if name in self.secrets), None)
+        return next((self.secrets[name] for name in matching_hostnames(host) if name in self.secrets), None)
 
     def has_tls(self, host: str) -> bool:
         """Returns whether requests for a host are redirected to HTTPS.
 
         TLS for all hosts does not apply to hosts with rules of their own: they may belong to other users.
         """
-        *own, every = names_for(host)
+        *own, every = matching_hostnames(host)
         names = own if any(name in self.hosts for name in own) else [*own, every]
         return any(name in self.secrets for name in names)
 
 
-def names_for(host: str) -> Iterator[str]:
+def matching_hostnames(host: str) -> Iterator[str]:
     """Yields the host names in Ingresses that match a host, the most specific first."""
     yield host
     yield f"*.{host.partition('.')[2]}"
@@ -78,15 +78,15 @@ def render(
         meta, spec = ingress.metadata, ingress.spec
         assert meta is not None and spec is not None
         options, wrong = parse(meta.annotations or {})
-        reader = _Reader(meta.namespace or "", options, backends, wrong)
+        reader = _IngressRuleReader(meta.namespace or "", options, backends, wrong)
         named = list(dict.fromkeys(rule.host or EVERY_HOST for rule in spec.rules or ()))
         for rule in spec.rules or ():
             for path in (rule.http and rule.http.paths) or ():
-                hosts[rule.host or EVERY_HOST] += reader.routes(path)
+                hosts[rule.host or EVERY_HOST] += reader.routes_for_path(path)
             if options.app_root:  # The proxy redirects `/`, also if no path of the rule matches it.
                 hosts[rule.host or EVERY_HOST].append(IngressRoute(PathRule("/", "Exact"), (), options))
         if spec.defaultBackend:
-            route = IngressRoute(PathRule("/"), reader.endpoints(spec.defaultBackend), options)
+            route = IngressRoute(PathRule("/"), reader.resolve_endpoints(spec.defaultBackend), options)
             defaults.setdefault(bool(named), route)
             for host in named:
                 lasts[host].append(route)
@@ -105,7 +105,7 @@ def render(
     return RoutingTable(dict(hosts), defaults.get(False) or defaults.get(True), secrets, errors)
 
 
-class _Reader(msgspec.Struct, frozen=True):
+class _IngressRuleReader(msgspec.Struct, frozen=True):
     """Converts the rules of one Ingress to routes, and collects configuration errors."""
 
     namespace: str
@@ -113,21 +113,21 @@ class _Reader(msgspec.Struct, frozen=True):
     backends: IngressBackends
     errors: list[str]
 
-    def routes(self, path: HTTPIngressPath) -> list[IngressRoute]:
+    def routes_for_path(self, path: HTTPIngressPath) -> list[IngressRoute]:
         """Returns the route of a path; none if the path is invalid."""
         is_regex = self.options.use_regex or bool(self.options.rewrite_target)
         rule = PathRule(path.path or "/", path.pathType, is_regex)
         try:
-            rule.check()
+            rule.check_regex()
         except ValueError as error:
             self.errors.append(f"path {path.path!r}: {error}")
             return []
-        return [IngressRoute(rule, self.endpoints(path.backend), self.options)]
+        return [IngressRoute(rule, self.resolve_endpoints(path.backend), self.options)]
 
-    def endpoints(self, backend: IngressBackend) -> tuple[Endpoint, ...]:
+    def resolve_endpoints(self, backend: IngressBackend) -> tuple[Endpoint, ...]:
         """Returns the endpoints of a backend; none if it does not exist."""
         try:
-            return self.backends.find(self.namespace, backend)
+            return self.backends.find_endpoints(self.namespace, backend)
         except LookupError as error:
             self.errors.append(str(error))
             return ()

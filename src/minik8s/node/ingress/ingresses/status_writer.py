@@ -39,7 +39,7 @@ class IngressStatusWriter:
             "ingress-status", self._reconcile, queue=self._queue, client=client, informers=informers, workers=1
         )
 
-    def show(self, served: Iterable[Ingress], faults: Mapping[str, list[str]]) -> None:
+    def set_served_ingresses(self, served: Iterable[Ingress], faults: Mapping[str, list[str]]) -> None:
         """Sets which Ingresses are served, and their configuration errors."""
         reported = {}
         for ingress in served:
@@ -47,7 +47,7 @@ class IngressStatusWriter:
             assert meta is not None
             reported[key] = (meta.uid, meta.generation, faults.get(key, []))
             if reported[key] != self._last_statuses.get(key):
-                self._emit(ingress, reported[key][-1])
+                self._emit_error_events(ingress, reported[key][-1])
         self._last_statuses = reported
         for key in self._ingresses.items:
             self._queue.add(key)
@@ -58,7 +58,7 @@ class IngressStatusWriter:
             self._queue.add(key)
         await self._controller.run()
 
-    def _emit(self, ingress: Ingress, errors: list[str]) -> None:
+    def _emit_error_events(self, ingress: Ingress, errors: list[str]) -> None:
         # Objects in a list do not contain their kind.
         about = msgspec.structs.replace(ingress, apiVersion=INGRESSES.api_version, kind=INGRESSES.name)
         self._events.event(about, NORMAL, "Sync", "Scheduled for sync")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from minik8s.api.core_v1 import Secret
 from minik8s.kit.crypto.pem import use_in_memory_certificate
-from minik8s.kit.crypto.tls import Authority, trusting
+from minik8s.kit.crypto.tls import CertificateAuthority, context_trusting_ca
 
 # The certificate for hosts without one has the same name as ingress-nginx's.
 _FAKE = "Kubernetes Ingress Controller Fake Certificate"
@@ -26,12 +26,14 @@ class HostCertificates:
         """`secret_for` returns the name of a host's Secret, if it has one."""
         self._loaded: dict[str, tuple[bytes, ssl.SSLContext]] = {}
         with tempfile.TemporaryDirectory() as directory:
-            identity = Authority(Path(directory), "ca").issue("fake", user=_FAKE, hosts=["ingress.local"])
+            identity = CertificateAuthority(Path(directory), "ca").issue("fake", user=_FAKE, hosts=["ingress.local"])
             self._fake = identity.cert_file.read_bytes() + identity.key_file.read_bytes()
-        self.context = self.context_for(secret_for)
+        self.context = self.listener_tls_context(secret_for)
         """The TLS context of the listener."""
 
-    def context_for(self, secret_for: Callable[[str], str | None], *, client_authorities: str = "") -> ssl.SSLContext:
+    def listener_tls_context(
+        self, secret_for: Callable[[str], str | None], *, client_authorities: str = ""
+    ) -> ssl.SSLContext:
         """Returns the TLS context of another listener. `secret_for` returns the name of a host's Secret.
 
         With `client_authorities` (PEM), clients need a certificate of one of these CAs.
@@ -45,10 +47,10 @@ class HostCertificates:
             if loaded := self._loaded.get(secret):
                 # OpenSSL verifies clients by the CAs of the context that is chosen here.
                 if client_authorities and (secret not in own or own[secret][0] != loaded[0]):
-                    own[secret] = loaded[0], _context(loaded[0], client_authorities)
+                    own[secret] = loaded[0], _build_tls_context(loaded[0], client_authorities)
                 connection.context = own[secret][1] if client_authorities else loaded[1]
 
-        context = _context(self._fake, client_authorities)
+        context = _build_tls_context(self._fake, client_authorities)
         context.sni_callback = choose
         return context
 
@@ -60,17 +62,17 @@ class HostCertificates:
             pem = b"\n".join(base64.b64decode(data.get(key, "")) for key in ("tls.crt", "tls.key"))
             before = self._loaded.get(name)
             with contextlib.suppress(ssl.SSLError):
-                loaded[name] = before if before and before[0] == pem else (pem, _context(pem))
+                loaded[name] = before if before and before[0] == pem else (pem, _build_tls_context(pem))
         self._loaded = loaded
         return {name: pem for name, (pem, _) in loaded.items()}
 
 
-def _context(pem: bytes, client_authorities: str = "") -> ssl.SSLContext:
+def _build_tls_context(pem: bytes, client_authorities: str = "") -> ssl.SSLContext:
     """Returns a context for TLS 1.2+ with a certificate chain and its key. Raises SSLError.
 
     With `client_authorities` (PEM), clients need a certificate.
     """
-    context = trusting(ssl.Purpose.CLIENT_AUTH, cadata=client_authorities or None)
+    context = context_trusting_ca(ssl.Purpose.CLIENT_AUTH, cadata=client_authorities or None)
     if client_authorities:
         context.verify_mode = ssl.CERT_REQUIRED
     context.set_alpn_protocols(["h2", "http/1.1"])

@@ -14,7 +14,7 @@ _REMEMBERED_MAX = 1024
 LookUp = Callable[[str], Awaitable[list[str]]]
 
 
-async def look_up(name: str) -> list[str]:
+async def resolve_ipv4(name: str) -> list[str]:
     """Returns the IPv4 addresses of a name from this machine's resolver. Raises OSError."""
     results = await asyncio.get_running_loop().getaddrinfo(name, None, family=socket.AF_INET, type=socket.SOCK_STREAM)
     return [str(address[0]) for *_, address in results]
@@ -26,21 +26,21 @@ class ExternalNameResolver:
     Addresses of this machine are rejected: users who can create Services must not reach its own programs.
     """
 
-    def __init__(self, clock: Clock, look_up: LookUp = look_up) -> None:
+    def __init__(self, clock: Clock, look_up: LookUp = resolve_ipv4) -> None:
         self._look_up = look_up
         self._cached: ExpiringCache[str, str] = ExpiringCache(_REMEMBERED_MAX, clock)
 
-    async def address_of(self, name: str) -> str:
+    async def resolve(self, name: str) -> str:
         """Returns an address outside of this machine. Raises OSError."""
         if address := self._cached.get(name):
             return address
-        address = next(filter(is_outside, await self._look_up(name)), "")
+        address = next(filter(is_external_address, await self._look_up(name)), "")
         if not address:
             raise OSError(f"{name} has no address outside of this machine")
         return self._cached.put(name, address, _REMEMBERED_S)
 
 
-def is_outside(address: str) -> bool:
+def is_external_address(address: str) -> bool:
     """Returns whether an address is not loopback, link-local, unspecified or multicast."""
     ip = ip_address(address)
     return not (ip.is_loopback or ip.is_link_local or ip.is_unspecified or ip.is_multicast)

@@ -3,21 +3,21 @@
 from minik8s.kit.process.log import get_logger
 from minik8s.node.ingress.http.backend_call import BackendRequest
 from minik8s.node.ingress.http.body import PAUSE_S, RequestBody
-from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse, refusal
-from minik8s.node.ingress.http.headers import to_backend, to_client, upgrade_of
-from minik8s.node.ingress.reverse_proxy.upstream import Target, Upstream
+from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse, refusal_response
+from minik8s.node.ingress.http.headers import headers_for_backend, headers_for_client, upgrade_protocol
+from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget, UpstreamClient
 
 log = get_logger(__name__)
 
 
-def request_for(
+def build_backend_request(
     client: ClientRequest, authority: str, target: str, body_size_max: int = 0, pause_s: float | None = PAUSE_S
 ) -> BackendRequest:
     """Returns the request that a backend gets.
 
     `body_size_max` is in bytes; 0: no limit. `pause_s` is how long the client may pause within the body.
     """
-    headers = to_backend(
+    headers = headers_for_backend(
         client.headers.items(),
         client=client.connection.client,
         authority=client.authority(),  # X-Forwarded-Host is the host that the client has asked for.
@@ -25,21 +25,23 @@ def request_for(
         port=client.connection.port,
     )
     body = RequestBody(client.content, size_max=body_size_max, pause_s=pause_s) if client.content else None
-    upgrade = "" if body else upgrade_of(client.headers.items())
+    upgrade = "" if body else upgrade_protocol(client.headers.items())
     return BackendRequest(client.method, target, authority, headers, body, upgrade)
 
 
-async def forward(client: ClientRequest, upstream: Upstream, target: Target, request: BackendRequest) -> ProxyResponse:
+async def forward(
+    client: ClientRequest, upstream: UpstreamClient, target: BackendTarget, request: BackendRequest
+) -> ProxyResponse:
     """Returns the response of a backend, whose body is still arriving."""
     try:
-        response = await upstream.ask(target, request, client.inform)
+        response = await upstream.send_request(target, request, client.inform)
     except (OSError, ValueError) as error:
         if request.body and request.body.error_status:
-            return refusal(request.body.error_status)
+            return refusal_response(request.body.error_status)
         log.info("no response from the backend", host=request.authority, path=request.target, error=str(error))
-        return refusal(504 if isinstance(error, TimeoutError) else 502)
+        return refusal_response(504 if isinstance(error, TimeoutError) else 502)
     protocol = response.headers.get("Upgrade", request.upgrade)
-    response.headers = to_client(response.headers.items())
+    response.headers = headers_for_client(response.headers.items())
     if response.tunnel:
         response.headers.update(Connection="Upgrade", Upgrade=protocol)
     return response

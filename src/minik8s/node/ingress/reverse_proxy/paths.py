@@ -33,7 +33,7 @@ class PathRule(msgspec.Struct, frozen=True):
     def matches(self, path: str) -> bool:
         """Returns whether the rule matches a `path` that was normalized."""
         if self.is_regex:
-            return self._pattern().match(path) is not None
+            return self._path_regex().match(path) is not None
         if self.type == "Exact":
             return path == self.path
         prefix = self.path.rstrip("/")
@@ -41,7 +41,7 @@ class PathRule(msgspec.Struct, frozen=True):
 
     def rewrite(self, path: str, target: str) -> str:
         """Returns the escaped path for the backend: `target`, possibly with a query, with $1 to $9 replaced."""
-        match = self._pattern().match(path)
+        match = self._path_regex().match(path)
         assert match, "only what matches is rewritten"
 
         def group(reference: re.Match[str]) -> str:
@@ -51,18 +51,18 @@ class PathRule(msgspec.Struct, frozen=True):
         rewritten = re.sub(r"\$(\d)", group, quote(target, safe=_SAFE + "?%"))
         return rewritten if rewritten.startswith("/") else f"/{rewritten}"
 
-    def check(self) -> None:
+    def check_regex(self) -> None:
         """Raises ValueError if the path is a regular expression that RE2 does not support."""
         if self.is_regex:
-            self._pattern()
+            self._path_regex()
 
-    def _pattern(self) -> Any:
+    def _path_regex(self) -> Any:
         end = {"Exact": "$", "Prefix": "(?:/|$)"}.get(self.type, "")
-        return _compiled(f"(?is)^{self.path.rstrip('/') if self.type == 'Prefix' else self.path}{end}")
+        return _compile_regex(f"(?is)^{self.path.rstrip('/') if self.type == 'Prefix' else self.path}{end}")
 
 
 @lru_cache(maxsize=4096)
-def _compiled(pattern: str) -> Any:
+def _compile_regex(pattern: str) -> Any:
     try:
         return re2.compile(pattern, options=_RE2)
     except re2.error as error:

@@ -7,9 +7,9 @@ import socket
 import ssl
 from collections.abc import AsyncIterator, Callable, Mapping
 
-from minik8s.kit.net.bytestream import notice_loss
+from minik8s.kit.net.bytestream import enable_tcp_keepalive
 from minik8s.kit.process.run import StartError
-from minik8s.node.ingress.http.connection import IDLE_S, PeerConnection
+from minik8s.node.ingress.http.connection import IDLE_S, IdleClosingConnection
 from minik8s.node.ingress.http.exchange import ClientConnection, Serve
 from minik8s.node.ingress.reverse_proxy.certificates import SERVER_NAME
 
@@ -19,29 +19,29 @@ _PREFACE = b"PRI "  # The beginning of the preface of HTTP/2, and no method of H
 
 
 @contextlib.asynccontextmanager
-async def listening(serve: Serve, ip: str, ports: Mapping[int, ssl.SSLContext | None]) -> AsyncIterator[None]:
+async def serve_on_ports(serve: Serve, ip: str, ports: Mapping[int, ssl.SSLContext | None]) -> AsyncIterator[None]:
     """Serves requests to `ports` with `serve`, over TLS if the port has a context. Raises StartError."""
     sockets = {}
     for port, tls in ports.items():
         try:
-            sockets[listen_at((ip, port))] = tls
+            sockets[listening_socket((ip, port))] = tls
         except OSError as error:
             for opened in sockets:
                 opened.close()
             raise StartError(f"cannot listen on {ip}:{port}: {error.strerror or error}") from error
-    async with serving(serve, sockets):
+    async with serve_on_sockets(serve, sockets):
         yield
 
 
-def listen_at(address: tuple[str, int]) -> socket.socket:
+def listening_socket(address: tuple[str, int]) -> socket.socket:
     """Returns a socket that listens at an address. Raises OSError."""
     return socket.create_server(address, backlog=_BACKLOG)
 
 
-def bind_at(kind: socket.SocketKind, address: tuple[str, int]) -> socket.socket:
+def bound_socket(kind: socket.SocketKind, address: tuple[str, int]) -> socket.socket:
     """Returns a socket that is bound to an address, and listens if it is a SOCK_STREAM socket. Raises OSError."""
     if kind == socket.SOCK_STREAM:
-        return listen_at(address)
+        return listening_socket(address)
     bound = socket.socket(socket.AF_INET, kind)
     try:
         bound.bind(address)
@@ -52,10 +52,10 @@ def bind_at(kind: socket.SocketKind, address: tuple[str, int]) -> socket.socket:
 
 
 @contextlib.asynccontextmanager
-async def serving(serve: Serve, sockets: Mapping[socket.socket, ssl.SSLContext | None]) -> AsyncIterator[None]:
+async def serve_on_sockets(serve: Serve, sockets: Mapping[socket.socket, ssl.SSLContext | None]) -> AsyncIterator[None]:
     """Serves requests on listening sockets with `serve`, over TLS if the socket has a context."""
     loop = asyncio.get_running_loop()
-    async with connecting(serve) as new:
+    async with protocol_factory(serve) as new:
         servers = [await loop.create_server(new, sock=listener, ssl=tls) for listener, tls in sockets.items()]
         try:
             yield
@@ -65,26 +65,26 @@ async def serving(serve: Serve, sockets: Mapping[socket.socket, ssl.SSLContext |
 
 
 @contextlib.asynccontextmanager
-async def connecting(serve: Serve) -> AsyncIterator[Callable[[], asyncio.Protocol]]:
+async def protocol_factory(serve: Serve) -> AsyncIterator[Callable[[], asyncio.Protocol]]:
     """Yields what creates the protocols of new connections, whose requests `serve` answers."""
-    connections = _Connections()
+    connections = _ClientConnections()
     try:
-        yield functools.partial(_NewConnection, serve, connections)
+        yield functools.partial(_HttpVersionDetector, serve, connections)
     finally:
         await connections.close()
 
 
-class _Connections:
+class _ClientConnections:
     """The open connections of clients."""
 
     def __init__(self) -> None:
-        self._open: set[PeerConnection] = set()
+        self._open: set[IdleClosingConnection] = set()
         self._are_closed = asyncio.Event()
 
-    def add(self, connection: PeerConnection) -> None:
+    def add(self, connection: IdleClosingConnection) -> None:
         self._open.add(connection)
 
-    def remove(self, connection: PeerConnection) -> None:
+    def remove(self, connection: IdleClosingConnection) -> None:
         """Removes a connection that is closed."""
         self._open.discard(connection)
         if not self._open:
@@ -103,13 +103,13 @@ class _Connections:
             connection.abort()
 
 
-class _NewConnection(PeerConnection):
+class _HttpVersionDetector(IdleClosingConnection):
     """A connection of a client, until it is known which version of HTTP it uses.
 
     With TLS the client has said so (ALPN); else HTTP/2 begins with a preface that is no request of HTTP/1.
     """
 
-    def __init__(self, serve: Serve, connections: _Connections) -> None:
+    def __init__(self, serve: Serve, connections: _ClientConnections) -> None:
         super().__init__(IDLE_S, connections.remove)
         self._serve, self._connections = serve, connections
         self._data = b""
@@ -118,16 +118,16 @@ class _NewConnection(PeerConnection):
         super().connection_made(transport)
         self._connections.add(self)
         if encrypted := transport.get_extra_info("ssl_object"):
-            self._become(is_http2=encrypted.selected_alpn_protocol() == "h2")
+            self._switch_to_http_version(is_http2=encrypted.selected_alpn_protocol() == "h2")
 
     def data_received(self, data: bytes) -> None:
         self._data += data
         if self._data.startswith(_PREFACE):
-            self._become(is_http2=True)
+            self._switch_to_http_version(is_http2=True)
         elif not _PREFACE.startswith(self._data):
-            self._become(is_http2=False)
+            self._switch_to_http_version(is_http2=False)
 
-    def _become(self, *, is_http2: bool) -> None:
+    def _switch_to_http_version(self, *, is_http2: bool) -> None:
         # Most clusters never get a request, and need not import h11 and h2.
         from minik8s.node.ingress.http.http1.server import Http1ServerConnection
         from minik8s.node.ingress.http.http2.server import Http2ServerConnection
@@ -137,7 +137,7 @@ class _NewConnection(PeerConnection):
         if not (peer and own and self.is_open):
             self.abort()  # The client has reset the connection already.
             return
-        notice_loss(transport)
+        enable_tcp_keepalive(transport)
         encrypted = transport.get_extra_info("ssl_object")
         client = ClientConnection(peer[0], own[1], encrypted is not None, getattr(encrypted, SERVER_NAME, ""))
         version = Http2ServerConnection if is_http2 else Http1ServerConnection

@@ -20,8 +20,8 @@ from minik8s.api.core_v1 import Container, Pod
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.resource_v1 import RESOURCECLAIMS, ResourceClaim
 from minik8s.client.client import Client
-from minik8s.node.kubelet.devices.device_health import Device, DeviceHealth, Health
-from minik8s.node.kubelet.devices.dra_drivers import DraDriverError, DraDrivers
+from minik8s.node.kubelet.devices.device_health import Device, DeviceHealthCache, DeviceHealthStatus
+from minik8s.node.kubelet.devices.dra_drivers import DraDriverError, DraDriverRegistry
 from minik8s.wire.devices import dra_pb2 as dra
 
 Document = dict[str, Any]
@@ -36,7 +36,7 @@ class PreparedDevice(msgspec.Struct):
     pool: str = ""
     name: str = ""
 
-    def belongs_to(self, request: str | None) -> bool:
+    def belongs_to_request(self, request: str | None) -> bool:
         """Returns whether the device is one of a container that uses this request of the claim; None: all of them."""
         return not request or not self.requests or request in self.requests
 
@@ -53,16 +53,16 @@ class PreparedClaim(msgspec.Struct):
     is_prepared: bool = False
 
 
-class _State(msgspec.Struct):
+class _ClaimCheckpoint(msgspec.Struct):
     """The content of the state file."""
 
     claims: list[PreparedClaim]
 
 
-class ClaimPreparation:
+class ResourceClaimPreparer:
     """Prepares the claims of a node's pods, and releases them after the last pod that uses them."""
 
-    def __init__(self, client: Client, drivers: DraDrivers, file: Path, health: DeviceHealth) -> None:
+    def __init__(self, client: Client, drivers: DraDriverRegistry, file: Path, health: DeviceHealthCache) -> None:
         self._client = client
         self._drivers = drivers
         self._file = file
@@ -74,7 +74,7 @@ class ClaimPreparation:
     def load(self) -> set[str]:
         """Reads the state file. Returns the UIDs of the pods whose claims are prepared. Raises ValueError."""
         try:
-            state = msgspec.json.decode(self._file.read_bytes(), type=_State)
+            state = msgspec.json.decode(self._file.read_bytes(), type=_ClaimCheckpoint)
         except FileNotFoundError:
             return set()
         self._claims = {f"{claim.namespace}/{claim.name}": claim for claim in state.claims}
@@ -85,49 +85,53 @@ class ClaimPreparation:
         claims = await reserved_claims(self._client, pod)
         # Check all before the first is prepared: a pod that cannot start must leave nothing to release.
         for claim in claims:
-            for driver in _drivers_of(claim):
-                self._drivers.check(driver)
+            for driver in _claim_driver_names(claim):
+                self._drivers.check_registered(driver)
         for claim in claims:
-            async with self._lock(key_of(claim)):
-                await self._prepare(pod, claim)
+            async with self._claim_lock(key_of(claim)):
+                await self._prepare_claim(pod, claim)
 
     async def release(self, pod_uid: str) -> None:
         """Has drivers release the claims that no other pod uses. Raises DraDriverError."""
         for key in [key for key, claim in self._claims.items() if pod_uid in claim.pods]:
-            async with self._lock(key):
-                await self._release(pod_uid, key)
+            async with self._claim_lock(key):
+                await self._release_claim(pod_uid, key)
 
     def cdi_devices(self, pod: Pod, container: Container) -> Iterable[str]:
         """Returns the CDI names of the devices that a container of a prepared pod uses."""
         used = [(use.name, use.request) for use in (container.resources and container.resources.claims) or ()]
         used += [("", request) for request in extended_resources.claim_requests(pod, container.name)]
         assert pod.metadata is not None
-        for reference in resource_claims.claims_of(pod):
+        for reference in resource_claims.pod_claim_references(pod):
             claim = self._claims.get(f"{pod.metadata.namespace}/{reference.claim}")
             for name, request in used:
                 if name == reference.name and claim is not None:
                     for device in claim.devices:
-                        if device.belongs_to(request):
+                        if device.belongs_to_request(request):
                             yield from device.cdi_ids
 
-    def statuses(self, pod: Pod, container: Container) -> list[Document]:
+    def device_statuses(self, pod: Pod, container: Container) -> list[Document]:
         """Returns the health of a container's devices, for its `allocatedResourcesStatus`."""
         assert pod.metadata is not None
-        keys = {each.name: f"{pod.metadata.namespace}/{each.claim}" for each in resource_claims.claims_of(pod)}
+        keys = {
+            each.name: f"{pod.metadata.namespace}/{each.claim}" for each in resource_claims.pod_claim_references(pod)
+        }
         statuses = []
         for use in (container.resources and container.resources.claims) or ():
             claim = self._claims.get(keys.get(use.name, ""))
             devices = {
-                _resource_id(device): self._health.of((device.driver, device.pool, device.name))
+                _resource_id(device): self._health.health_of((device.driver, device.pool, device.name))
                 for device in (claim.devices if claim else ())
-                if device.belongs_to(use.request)
+                if device.belongs_to_request(use.request)
             }
             if devices:
                 name = f"claim:{use.name}" + (f"/{use.request}" if use.request else "")
-                statuses.append({"name": name, "resources": [_shown(*each) for each in devices.items()]})
+                statuses.append(
+                    {"name": name, "resources": [_resource_health_status(*each) for each in devices.items()]}
+                )
         return statuses
 
-    def users(self, devices: Collection[Device]) -> set[str]:
+    def pods_using_devices(self, devices: Collection[Device]) -> set[str]:
         """Returns the UIDs of the pods that use any of these devices."""
         return {
             uid
@@ -136,23 +140,25 @@ class ClaimPreparation:
             for uid in claim.pods
         }
 
-    async def _prepare(self, pod: Pod, claim: ResourceClaim) -> None:
+    async def _prepare_claim(self, pod: Pod, claim: ResourceClaim) -> None:
         assert pod.metadata is not None and pod.metadata.uid is not None and claim.metadata is not None
         meta, key = claim.metadata, key_of(claim)
-        new = PreparedClaim(meta.namespace or "", meta.name or "", meta.uid or "", _drivers_of(claim))
+        new = PreparedClaim(meta.namespace or "", meta.name or "", meta.uid or "", _claim_driver_names(claim))
         prepared = self._claims.setdefault(key, new)
         if prepared.uid != new.uid:
             why = f"old ResourceClaim with same name {new.name} and different UID {prepared.uid} still exists"
             raise DraDriverError(f"{why} (previous pod force-deleted?!)")
         if pod.metadata.uid not in prepared.pods:
             prepared.pods.append(pod.metadata.uid)
-            self._save()
+            self._save_checkpoint()
         if prepared.is_prepared:
             return
         devices = []
         for driver in prepared.drivers:
-            response = await self._drivers.call(driver, dra.NodePrepareResourcesRequest(claims=[_message(prepared)]))
-            outcome = _outcome(response, prepared, "NodePrepareResources")
+            response = await self._drivers.call(
+                driver, dra.NodePrepareResourcesRequest(claims=[_claim_message(prepared)])
+            )
+            outcome = _claim_result(response, prepared, "NodePrepareResources")
             if outcome.error:
                 raise DraDriverError(f"NodePrepareResources failed for ResourceClaim {new.name}: {outcome.error}")
             devices += [
@@ -160,41 +166,47 @@ class ClaimPreparation:
                 for each in outcome.devices
             ]
         prepared.devices, prepared.is_prepared = devices, True
-        self._save()
+        self._save_checkpoint()
 
-    async def _release(self, pod_uid: str, key: str) -> None:
+    async def _release_claim(self, pod_uid: str, key: str) -> None:
         claim = self._claims.get(key)
         if claim is None or pod_uid not in claim.pods:
             return
         if claim.pods == [pod_uid]:
             for driver in claim.drivers:
-                response = await self._drivers.call(driver, dra.NodeUnprepareResourcesRequest(claims=[_message(claim)]))
-                if error := _outcome(response, claim, "NodeUnprepareResources").error:
+                response = await self._drivers.call(
+                    driver, dra.NodeUnprepareResourcesRequest(claims=[_claim_message(claim)])
+                )
+                if error := _claim_result(response, claim, "NodeUnprepareResources").error:
                     raise DraDriverError(f"NodeUnprepareResources failed for ResourceClaim {claim.name}: {error}")
             del self._claims[key]
         else:
             claim.pods.remove(pod_uid)
-        self._save()
+        self._save_checkpoint()
 
-    def _lock(self, key: str) -> asyncio.Lock:
+    def _claim_lock(self, key: str) -> asyncio.Lock:
         """Returns the lock of a claim."""
         return self._locks.setdefault(key, asyncio.Lock())
 
-    def _save(self) -> None:
+    def _save_checkpoint(self) -> None:
         """Replaces the state file, which is small."""
         new = self._file.with_suffix(".new")
-        new.write_bytes(msgspec.json.encode(_State([*self._claims.values()])))
+        new.write_bytes(msgspec.json.encode(_ClaimCheckpoint([*self._claims.values()])))
         new.replace(self._file)
 
 
 async def reserved_claims(client: Client, pod: Pod) -> list[ResourceClaim]:
     """Returns the claims of a pod. Raises DraDriverError unless all are reserved for it, and StatusError."""
-    if any(resource_claims.claim_of(pod, each) is None for each in (pod.spec and pod.spec.resourceClaims) or ()):
+    if any(
+        resource_claims.resolve_pod_claim(pod, each) is None for each in (pod.spec and pod.spec.resourceClaims) or ()
+    ):
         raise DraDriverError(f'pod "{key_of(pod)}": ResourceClaim not created yet')
-    return [await _read(client, pod, reference) for reference in resource_claims.claims_of(pod)]
+    return [
+        await _get_reserved_claim(client, pod, reference) for reference in resource_claims.pod_claim_references(pod)
+    ]
 
 
-async def _read(client: Client, pod: Pod, reference: resource_claims.ClaimReference) -> ResourceClaim:
+async def _get_reserved_claim(client: Client, pod: Pod, reference: resource_claims.ClaimReference) -> ResourceClaim:
     """Returns a claim that the pod may use."""
     assert pod.metadata is not None
     claim = await client.get(RESOURCECLAIMS, reference.claim, namespace=pod.metadata.namespace or "")
@@ -211,20 +223,20 @@ def _resource_id(device: PreparedDevice) -> str:
     return device.cdi_ids[0] if device.cdi_ids else f"{device.driver}/{device.pool}/{device.name}"
 
 
-def _shown(resource_id: str, health: Health) -> Document:
+def _resource_health_status(resource_id: str, health: DeviceHealthStatus) -> Document:
     return {"resourceID": resource_id, "health": health.state} | ({"message": health.message} if health.message else {})
 
 
-def _drivers_of(claim: ResourceClaim) -> list[str]:
+def _claim_driver_names(claim: ResourceClaim) -> list[str]:
     devices = claim.status and claim.status.allocation and claim.status.allocation.devices
     return sorted({result.driver for result in (devices and devices.results) or ()})
 
 
-def _message(claim: PreparedClaim) -> dra.Claim:
+def _claim_message(claim: PreparedClaim) -> dra.Claim:
     return dra.Claim(namespace=claim.namespace, uid=claim.uid, name=claim.name)
 
 
-def _outcome(
+def _claim_result(
     response: "dra.NodePrepareResourcesResponse", claim: PreparedClaim, method: str
 ) -> "dra.NodePrepareResourceResponse":
     """Returns the part of a driver's response about a claim."""

@@ -10,7 +10,7 @@ FORMAT = 2
 """Format 1 is a list of assignments without responses."""
 
 
-class Assignment(msgspec.Struct):
+class DeviceAssignment(msgspec.Struct):
     """The devices of one container."""
 
     pod: str  # UID
@@ -26,11 +26,11 @@ class DeviceCheckpoint(msgspec.Struct):
     """What a kubelet has to know about devices after its restart."""
 
     resources: set[str] = set()
-    assignments: list[Assignment] = []
+    assignments: list[DeviceAssignment] = []
     format: int = FORMAT
 
 
-class _Format(msgspec.Struct):
+class _CheckpointFormat(msgspec.Struct):
     format: int
 
 
@@ -40,10 +40,10 @@ def read(file: Path) -> DeviceCheckpoint:
         content = file.read_bytes()
     except FileNotFoundError:
         return DeviceCheckpoint()
-    outline = msgspec.json.decode(content, type=list[Assignment] | _Format)
+    outline = msgspec.json.decode(content, type=list[DeviceAssignment] | _CheckpointFormat)
     if isinstance(outline, list):
         return DeviceCheckpoint({assignment.resource for assignment in outline}, outline)
-    format_versions.check(file, outline.format, FORMAT)
+    format_versions.check_format_version(file, outline.format, FORMAT)
     return msgspec.json.decode(content, type=DeviceCheckpoint)
 
 

@@ -1,6 +1,6 @@
 """The health of devices that DRA drivers report, for the status of the pods that use them.
 
-driver ──NodeWatchResources──▶ HealthMonitor ─▶ DeviceHealth ─▶ allocatedResourcesStatus of containers
+driver ──NodeWatchResources──▶ HealthMonitor ─▶ DeviceHealthCache ─▶ allocatedResourcesStatus of containers
 """
 
 import asyncio
@@ -10,15 +10,15 @@ import msgspec
 
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rpc.channel import Channel
-from minik8s.kit.rpc.protobuf import ProtobufMethods
+from minik8s.kit.rpc.protobuf_calls import ProtobufServiceClient
 from minik8s.kit.rpc.status import RpcError, StatusCode
 from minik8s.kit.time.clock import Clock
-from minik8s.node.kubelet.devices.dra_drivers import DraDrivers
+from minik8s.node.kubelet.devices.dra_drivers import DraDriverRegistry
 from minik8s.wire.devices import dra_health_pb2 as health
 
 log = get_logger(__name__)
 
-_CALLS = ProtobufMethods(health.DESCRIPTOR.services_by_name.values())
+_CALLS = ProtobufServiceClient(health.DESCRIPTOR.services_by_name.values())
 _LOOK_S = 5.0
 _RETRY_S = 5.0
 _TIMEOUT_S = 30  # after the last report of a device, unless the driver names another time
@@ -28,39 +28,42 @@ Device = tuple[str, str, str]
 """Driver, pool and name."""
 
 
-class Health(msgspec.Struct, frozen=True):
+class DeviceHealthStatus(msgspec.Struct, frozen=True):
     """The health of a device as the status of pods shows it."""
 
     state: str = "Unknown"
     message: str = ""
 
 
-class DeviceHealth:
+class DeviceHealthCache:
     """The last reports of all drivers of a node."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._reports: dict[Device, tuple[Health, float]] = {}
+        self._reports: dict[Device, tuple[DeviceHealthStatus, float]] = {}
         """The health of each device, and when it is no longer known."""
 
-    def of(self, device: Device) -> Health:
+    def health_of(self, device: Device) -> DeviceHealthStatus:
         """Returns the health of a device: Unknown without a recent report."""
-        reported, until_s = self._reports.get(device, (Health(), 0.0))
-        return reported if self._clock.monotonic_s() <= until_s else Health()
+        reported, until_s = self._reports.get(device, (DeviceHealthStatus(), 0.0))
+        return reported if self._clock.monotonic_s() <= until_s else DeviceHealthStatus()
 
-    def report(self, driver: str, devices: Iterable[health.DeviceHealth]) -> set[Device]:
+    def record_report(self, driver: str, devices: Iterable[health.DeviceHealth]) -> set[Device]:
         """Takes a driver's report. Returns the devices whose health has changed."""
         changed = set()
         for each in devices:
             device = (driver, each.device.pool_name, each.device.device_name)
             state = {health.HEALTHY: "Healthy", health.UNHEALTHY: "Unhealthy"}.get(each.health, "Unknown")
-            new, timeout_s = Health(state, _shortened(each.message)), each.health_check_timeout_seconds
-            if self.of(device) != new:
+            new, timeout_s = (
+                DeviceHealthStatus(state, _truncate_message(each.message)),
+                each.health_check_timeout_seconds,
+            )
+            if self.health_of(device) != new:
                 changed.add(device)
             self._reports[device] = new, self._clock.monotonic_s() + (timeout_s if timeout_s > 0 else _TIMEOUT_S)
         return changed
 
-    def forget(self, driver: str) -> set[Device]:
+    def forget_driver(self, driver: str) -> set[Device]:
         """Drops the reports of a driver that has ended. Returns its devices."""
         gone = {device for device in self._reports if device[0] == driver}
         for device in gone:
@@ -72,7 +75,7 @@ class HealthMonitor:
     """Receives the reports of the drivers of a node. `on_change` gets the devices whose health has changed."""
 
     def __init__(
-        self, drivers: DraDrivers, reports: DeviceHealth, on_change: Callable[[Collection[Device]], None]
+        self, drivers: DraDriverRegistry, reports: DeviceHealthCache, on_change: Callable[[Collection[Device]], None]
     ) -> None:
         self._drivers = drivers
         self._reports = reports
@@ -86,25 +89,25 @@ class HealthMonitor:
                 current = self._drivers.channels()
                 new = [(name, channel) for name, channel in current if channel not in self._followed]
                 for name, channel in new:
-                    group.create_task(self._follow(name, channel))
+                    group.create_task(self._watch_driver_health(name, channel))
                 self._followed = [channel for _, channel in current]
                 await asyncio.sleep(_LOOK_S)
 
-    async def _follow(self, driver: str, channel: Channel) -> None:
+    async def _watch_driver_health(self, driver: str, channel: Channel) -> None:
         """Takes the reports of one instance of a driver until it is gone."""
         while any(channel is each for _, each in self._drivers.channels()):
             try:
-                async for response in _CALLS.listen(channel, health.NodeWatchResourcesRequest()):
+                async for response in _CALLS.call_streaming(channel, health.NodeWatchResourcesRequest()):
                     if response is not None:
-                        self._on_change(self._reports.report(driver, response.devices))
+                        self._on_change(self._reports.record_report(driver, response.devices))
             except RpcError as error:
                 if error.code is StatusCode.UNIMPLEMENTED:
                     return  # Reporting health is optional.
                 log.debug("no reports about the health of devices", driver=driver, error=error.text)
             finally:
-                self._on_change(self._reports.forget(driver))
+                self._on_change(self._reports.forget_driver(driver))
             await asyncio.sleep(_RETRY_S)
 
 
-def _shortened(message: str) -> str:
+def _truncate_message(message: str) -> str:
     return message if len(message) <= _MESSAGE_CHARS_MAX else f"{message[: _MESSAGE_CHARS_MAX - 3]}..."

@@ -24,12 +24,18 @@ from minik8s.api.syntax import quantity
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.rpc.channel import Channel
-from minik8s.kit.rpc.protobuf import ProtobufMethods, decoded, path_of, resolving, unary
+from minik8s.kit.rpc.protobuf_calls import (
+    ProtobufServiceClient,
+    decode_message,
+    method_path,
+    method_resolver,
+    unary_method,
+)
 from minik8s.kit.rpc.server import RpcServer
 from minik8s.kit.rpc.status import RpcError, StatusCode
 from minik8s.node.kubelet.devices import device_checkpoint
-from minik8s.node.kubelet.devices.device_checkpoint import Assignment, DeviceCheckpoint
-from minik8s.node.kubelet.volumes.plugin_paths import on_node
+from minik8s.node.kubelet.devices.device_checkpoint import DeviceAssignment, DeviceCheckpoint
+from minik8s.node.kubelet.volumes.plugin_paths import path_on_node
 from minik8s.wire.devices import deviceplugin_pb2 as plugins
 
 log = get_logger(__name__)
@@ -45,8 +51,8 @@ _CONNECT_EVERY_S = 0.1
 _FORGET_AFTER_S = 300.0  # as upstream
 _CALL_S = 30.0
 _SERVICES = plugins.DESCRIPTOR.services_by_name
-_CALLS = ProtobufMethods([_SERVICES["DevicePlugin"]])
-_OPTIONS = path_of(_SERVICES["DevicePlugin"].methods_by_name["GetDevicePluginOptions"])
+_CALLS = ProtobufServiceClient([_SERVICES["DevicePlugin"]])
+_OPTIONS = method_path(_SERVICES["DevicePlugin"].methods_by_name["GetDevicePluginOptions"])
 
 
 class DevicesUnavailable(Exception):
@@ -64,7 +70,7 @@ class ContainerDevices(msgspec.Struct):
 
 
 @dataclass(slots=True)
-class _Plugin:
+class _RegisteredPlugin:
     """A registered plugin, and the devices that it reports, by ID: whether they are healthy."""
 
     endpoint: str
@@ -74,21 +80,21 @@ class _Plugin:
     devices: dict[str, bool] = field(default_factory=dict)
 
 
-class DevicePlugins:
-    """The device plugins of one node, and the devices that containers have. `Heartbeat` reports their number."""
+class DevicePluginManager:
+    """The device plugins of one node, and the devices that containers have. The Node's status has their number."""
 
     def __init__(self, folder: Path, on_change: Callable[[str], object] = lambda pod_uid: None) -> None:
         """`on_change` gets the UID of a pod when the health of its devices has changed."""
         self._on_change = on_change
         self._folder = folder
         self._file = folder / "kubelet_internal_checkpoint"
-        self._plugins: dict[str, _Plugin] = {}
+        self._plugins: dict[str, _RegisteredPlugin] = {}
         self._seen: set[str] = set()  # resources that have a plugin, or had one recently
         self._tasks: dict[str, asyncio.Task[None]] = {}  # by resource: follows its plugin, and then forgets it
-        self._assignments: list[Assignment] = []
+        self._assignments: list[DeviceAssignment] = []
         self._group: asyncio.TaskGroup | None = None
 
-    def load(self) -> set[str]:
+    def load_checkpoint(self) -> set[str]:
         """Reads the checkpoint. Returns the UIDs of the pods with devices. Raises ValueError, NewerFormat."""
         checkpoint = device_checkpoint.read(self._file)
         self._seen, self._assignments = checkpoint.resources, checkpoint.assignments
@@ -97,18 +103,18 @@ class DevicePlugins:
     async def run(self) -> None:
         """Accepts plugins until cancelled. Ends if that is impossible, as most nodes have no plugins."""
         method = _SERVICES["Registration"].methods_by_name["Register"]
-        server = RpcServer(resolving({path_of(method): unary(method, self._register)}))
+        server = RpcServer(method_resolver({method_path(method): unary_method(method, self._handle_register)}))
         try:
             self._folder.mkdir(parents=True, exist_ok=True, mode=0o750)
             for path in filter(Path.is_socket, self._folder.iterdir()):
                 path.unlink(missing_ok=True)  # Plugins register again when their socket is deleted.
-            await server.listen_at(self._folder / "kubelet.sock")
+            await server.listen_unix(self._folder / "kubelet.sock")
         except (OSError, StartError) as error:  # The path may be too long for a socket.
             log.warning("the node accepts no device plugins", error=str(error))
             return
         try:
             async with asyncio.TaskGroup() as self._group:
-                self._tasks = {name: self._group.create_task(self._forget_later(name)) for name in self._seen}
+                self._tasks = {name: self._group.create_task(self._expire_resource(name)) for name in self._seen}
                 await asyncio.Event().wait()
         finally:
             self._group = None
@@ -116,11 +122,11 @@ class DevicePlugins:
 
     def capacity(self) -> dict[str, str]:
         """Returns the number of devices by resource."""
-        return self._count(lambda is_healthy: True)
+        return self._count_devices(lambda is_healthy: True)
 
     def allocatable(self) -> dict[str, str]:
         """Returns the number of healthy devices by resource."""
-        return self._count(lambda is_healthy: is_healthy)
+        return self._count_devices(lambda is_healthy: is_healthy)
 
     async def allocate(self, pod: Pod, container: Container) -> ContainerDevices:
         """Assigns devices to a container, which keeps them when it restarts. Raises DevicesUnavailable."""
@@ -132,15 +138,17 @@ class DevicePlugins:
                 continue  # A driver provides it, for example after it has replaced the plugin.
             if resource not in self._seen and not any(each.resource == resource for each in self._assignments):
                 continue
-            if count := quantity.whole(str(amount)):
-                assignment = await self._allocated(pod, container, resource, count)
+            if count := quantity.integer_value(str(amount)):
+                assignment = await self._allocate_resource(pod, container, resource, count)
                 if assignment.needs_start_call:
                     request = plugins.PreStartContainerRequest(devices_ids=assignment.devices)
-                    await _ask(self._plugin(resource), request)
-                _add(plugins.ContainerAllocateResponse.FromString(assignment.response or b""), needs)
+                    await _call_plugin(self._plugin_for_resource(resource), request)
+                _merge_allocate_response(
+                    plugins.ContainerAllocateResponse.FromString(assignment.response or b""), needs
+                )
         return needs
 
-    def statuses(self, pod_uid: str, container: str) -> list[Document]:
+    def device_statuses(self, pod_uid: str, container: str) -> list[Document]:
         """Returns the health of a container's devices, for its `allocatedResourcesStatus`."""
         return [
             {
@@ -166,40 +174,44 @@ class DevicePlugins:
         left = [assignment for assignment in self._assignments if assignment.pod != pod_uid]
         if len(left) < len(self._assignments):
             self._assignments = left
-            self._save()
+            self._save_checkpoint()
 
-    async def admit(self, name: str, endpoint: str, versions: Sequence[str]) -> str:
+    async def register_plugin(self, name: str, endpoint: str, versions: Sequence[str]) -> str:
         """Registers the plugin of a resource. Returns why that is impossible, or ""."""
         if _VERSION not in versions:
             return f'requested API version "{" ".join(versions)}" is not supported by kubelet'
-        if not resource_lists.is_extended(name):
+        if not resource_lists.is_extended_resource(name):
             return f'the ResourceName "{name}" is invalid'
-        channel, plugin = Channel(f"unix:{on_node(endpoint, self._folder.parent)}"), None
+        channel, plugin = Channel(f"unix:{path_on_node(endpoint, self._folder.parent)}"), None
         try:
-            options = await _options(channel)
+            options = await _get_plugin_options(channel)
             if self._group is None:
                 return "the node accepts no device plugins"
             self._seen.add(name)
-            self._save()
-            plugin = _Plugin(endpoint, channel, options.pre_start_required, options.get_preferred_allocation_available)
+            self._save_checkpoint()
+            plugin = _RegisteredPlugin(
+                endpoint, channel, options.pre_start_required, options.get_preferred_allocation_available
+            )
         except (RpcError, OSError) as error:
             return f"failed to get device plugin options: {error}"
         finally:
             if plugin is None:
                 await channel.close()
         self._plugins[name] = plugin
-        self._replace_task(name, self._follow(name, plugin))
+        self._replace_task(name, self._watch_plugin_devices(name, plugin))
         log.info("device plugin registered", resource=name)
         return ""
 
-    async def leave(self, name: str, endpoint: str) -> None:
+    async def deregister_plugin(self, name: str, endpoint: str) -> None:
         """Removes a plugin whose socket in `plugins_registry` is gone."""
         if name in self._plugins and self._plugins[name].endpoint == endpoint:
             del self._plugins[name]
-            self._replace_task(name, self._forget_later(name))
+            self._replace_task(name, self._expire_resource(name))
 
-    async def _register(self, request: plugins.RegisterRequest) -> plugins.Empty:
-        if why := await self.admit(request.resource_name, str(self._folder / request.endpoint), [request.version]):
+    async def _handle_register(self, request: plugins.RegisterRequest) -> plugins.Empty:
+        if why := await self.register_plugin(
+            request.resource_name, str(self._folder / request.endpoint), [request.version]
+        ):
             raise RpcError(StatusCode.UNKNOWN, why)
         return plugins.Empty()
 
@@ -209,77 +221,77 @@ class DevicePlugins:
             previous.cancel()
         self._tasks[name] = self._group.create_task(work)
 
-    async def _follow(self, name: str, plugin: _Plugin) -> None:
+    async def _watch_plugin_devices(self, name: str, plugin: _RegisteredPlugin) -> None:
         """Keeps the devices of a plugin up to date until it ends."""
         try:
-            async for response in _CALLS.listen(plugin.channel, plugins.Empty()):
+            async for response in _CALLS.call_streaming(plugin.channel, plugins.Empty()):
                 if response is not None:
                     before = plugin.devices
                     plugin.devices = {device.ID: device.health == "Healthy" for device in response.devices}
-                    self._report_changes(name, before, plugin.devices)
+                    self._report_health_changes(name, before, plugin.devices)
         except RpcError as error:
             log.warning("device plugin ended", resource=name, error=error.text)
         finally:
             if self._plugins.get(name) is plugin:
                 del self._plugins[name]
             await plugin.channel.close()
-        await self._forget_later(name)
+        await self._expire_resource(name)
 
-    async def _forget_later(self, name: str) -> None:
+    async def _expire_resource(self, name: str) -> None:
         """Forgets a resource whose plugin does not return. The Node keeps the number 0, until someone else sets one."""
         await asyncio.sleep(_FORGET_AFTER_S)
         self._seen.discard(name)
         with suppress(OSError):  # Then the next kubelet forgets it.
-            self._save()
+            self._save_checkpoint()
 
-    def _report_changes(self, name: str, before: Mapping[str, bool], after: Mapping[str, bool]) -> None:
+    def _report_health_changes(self, name: str, before: Mapping[str, bool], after: Mapping[str, bool]) -> None:
         changed = {device for device in {*before, *after} if before.get(device, True) != after.get(device, True)}
         for pod in {
             each.pod for each in self._assignments if each.resource == name and changed.intersection(each.devices)
         }:
             self._on_change(pod)
 
-    def _count(self, counts: Callable[[bool], bool]) -> dict[str, str]:
+    def _count_devices(self, counts: Callable[[bool], bool]) -> dict[str, str]:
         return {
             name: str(sum(map(counts, self._plugins[name].devices.values())) if name in self._plugins else 0)
             for name in sorted(self._seen)
         }
 
-    def _plugin(self, resource: str) -> _Plugin:
+    def _plugin_for_resource(self, resource: str) -> _RegisteredPlugin:
         """Returns the plugin of a resource. Raises DevicesUnavailable."""
         if resource not in self._plugins:
             raise DevicesUnavailable(f"no healthy devices present; cannot allocate unhealthy devices {resource}")
         return self._plugins[resource]
 
-    async def _allocated(self, pod: Pod, container: Container, resource: str, count: int) -> Assignment:
+    async def _allocate_resource(self, pod: Pod, container: Container, resource: str, count: int) -> DeviceAssignment:
         """Returns the devices of a container, with the plugin's response. The plugin is asked only once."""
         assert pod.metadata is not None and pod.metadata.uid is not None and pod.spec is not None
         place = pod.metadata.uid, container.name, resource
         known = next((each for each in self._assignments if (each.pod, each.container, each.resource) == place), None)
         if known and known.response is not None:
             return known
-        plugin = self._plugin(resource)
+        plugin = self._plugin_for_resource(resource)
         if (assignment := known) is None:
             is_init = any(each.name == container.name for each in pod.spec.initContainers or ())
-            devices = await self._select(pod.metadata.uid, resource, count, plugin)
-            assignment = Assignment(*place, devices, is_passing=is_init and container.restartPolicy != "Always")
+            devices = await self._select_devices(pod.metadata.uid, resource, count, plugin)
+            assignment = DeviceAssignment(*place, devices, is_passing=is_init and container.restartPolicy != "Always")
             self._assignments.append(assignment)
         try:
             request = plugins.AllocateRequest()
             request.container_requests.add(devices_ids=assignment.devices)
-            if not (responses := (await _ask(plugin, request)).container_responses):
+            if not (responses := (await _call_plugin(plugin, request)).container_responses):
                 raise DevicesUnavailable("no containers return in allocation response")
         except DevicesUnavailable:
             self._assignments = [each for each in self._assignments if each is known or each is not assignment]
             raise
         assignment.response, assignment.needs_start_call = responses[0].SerializeToString(), plugin.needs_start_call
-        self._save()
+        self._save_checkpoint()
         return assignment
 
-    async def _select(self, pod_uid: str, resource: str, count: int, plugin: _Plugin) -> list[str]:
+    async def _select_devices(self, pod_uid: str, resource: str, count: int, plugin: _RegisteredPlugin) -> list[str]:
         """Returns free devices: first those of the pod's init containers, then those that the plugin prefers."""
         own = [each.devices for each in self._assignments if (each.pod, each.resource) == (pod_uid, resource)]
-        free = self._free(pod_uid, resource, plugin)
+        free = self._free_device_ids(pod_uid, resource, plugin)
         reused = [device for device in free if any(device in devices for devices in own)]
         preferred: Collection[str] = ()
         if plugin.has_preferences and len(reused) < count < len(free):
@@ -288,15 +300,17 @@ class DevicePlugins:
                 available_deviceIDs=free, must_include_deviceIDs=reused, allocation_size=count
             )
             preferred = {
-                each for response in (await _ask(plugin, request)).container_responses for each in response.deviceIDs
+                each
+                for response in (await _call_plugin(plugin, request)).container_responses
+                for each in response.deviceIDs
             }
-            free = self._free(pod_uid, resource, plugin)  # Other pods may have got devices meanwhile.
+            free = self._free_device_ids(pod_uid, resource, plugin)  # Other pods may have got devices meanwhile.
         if len(free) < count:
             why = f"requested number of devices unavailable for {resource}. Requested: {count}, Available: {len(free)}"
             raise DevicesUnavailable(why)
         return sorted(free, key=lambda device: (device not in reused, device not in preferred))[:count]
 
-    def _free(self, pod_uid: str, resource: str, plugin: _Plugin) -> list[str]:
+    def _free_device_ids(self, pod_uid: str, resource: str, plugin: _RegisteredPlugin) -> list[str]:
         """Returns the healthy devices that a container of the pod can get, also those of its init containers."""
         used = {
             device
@@ -306,11 +320,11 @@ class DevicePlugins:
         }
         return [device for device, is_healthy in plugin.devices.items() if is_healthy and device not in used]
 
-    def _save(self) -> None:
+    def _save_checkpoint(self) -> None:
         device_checkpoint.write(self._file, DeviceCheckpoint(self._seen, self._assignments))
 
 
-async def _options(channel: Channel) -> plugins.DevicePluginOptions:
+async def _get_plugin_options(channel: Channel) -> plugins.DevicePluginOptions:
     """Returns the options of a plugin, which may begin to listen shortly after its registration. Raises RpcError."""
     for _ in range(int(_CONNECT_S / _CONNECT_EVERY_S)):
         if attempt := None if channel.is_ready else channel.connect():
@@ -319,18 +333,18 @@ async def _options(channel: Channel) -> plugins.DevicePluginOptions:
             break
         await asyncio.sleep(_CONNECT_EVERY_S)
     response = await channel.call(_OPTIONS, b"", timeout_s=_CALL_S)
-    return decoded(plugins.DevicePluginOptions, response)
+    return decode_message(plugins.DevicePluginOptions, response)
 
 
-async def _ask(plugin: _Plugin, request: Message) -> Any:
+async def _call_plugin(plugin: _RegisteredPlugin, request: Message) -> Any:
     """Returns the response of a plugin. Raises DevicesUnavailable."""
     try:
-        return await _CALLS.ask(plugin.channel, request, timeout_s=_CALL_S)
+        return await _CALLS.call_unary(plugin.channel, request, timeout_s=_CALL_S)
     except RpcError as error:
         raise DevicesUnavailable(f"rpc error: code = {error.code.name} desc = {error.text}") from error
 
 
-def _add(response: plugins.ContainerAllocateResponse, needs: ContainerDevices) -> None:
+def _merge_allocate_response(response: plugins.ContainerAllocateResponse, needs: ContainerDevices) -> None:
     needs.environment |= dict(response.envs.items())
     needs.annotations |= dict(response.annotations.items())
     needs.mounts += response.mounts

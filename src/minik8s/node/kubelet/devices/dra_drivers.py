@@ -1,6 +1,7 @@
 """The drivers of Dynamic Resource Allocation on a node, and calls to them.
 
-They register like CSI drivers, by a socket in `plugins_registry`: `volumes/csi/registry` finds it, and calls `admit`.
+They register like CSI drivers, by a socket in `plugins_registry`: `volumes/csi/registry` finds it, and calls
+`register_plugin`.
 """
 
 from collections.abc import Collection, Sequence
@@ -12,9 +13,9 @@ from google.protobuf.message import Message
 
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rpc.channel import Channel
-from minik8s.kit.rpc.protobuf import ProtobufMethods
+from minik8s.kit.rpc.protobuf_calls import ProtobufServiceClient
 from minik8s.kit.rpc.status import RpcError
-from minik8s.node.kubelet.volumes.plugin_paths import on_node
+from minik8s.node.kubelet.volumes.plugin_paths import path_on_node
 from minik8s.wire.devices import dra_pb2 as dra
 
 log = get_logger(__name__)
@@ -28,7 +29,7 @@ _CALL_S = 45.0  # as upstream
 
 # The messages are the same, but for a field that v1 has added.
 _CALLS = {
-    service: ProtobufMethods(
+    service: ProtobufServiceClient(
         dra.DESCRIPTOR.services_by_name.values(), package=f"k8s.io.kubelet.pkg.apis.dra.{service.partition('.')[0]}"
     )
     for service in SERVICES
@@ -40,7 +41,7 @@ class DraDriverError(Exception):
 
 
 @dataclass(slots=True)
-class _Instance:
+class _DriverInstance:
     """A running instance of a driver."""
 
     channel: Channel
@@ -48,10 +49,10 @@ class _Instance:
 
 
 @dataclass(slots=True)
-class DraDrivers:
+class DraDriverRegistry:
     """The registered drivers by name, with the sockets of their instances: an update runs two for a while."""
 
-    _instances: dict[str, dict[str, _Instance]] = field(default_factory=dict)
+    _instances: dict[str, dict[str, _DriverInstance]] = field(default_factory=dict)
     root: Path | None = None  # of the kubelet; None: sockets are where drivers say
 
     @property
@@ -59,7 +60,7 @@ class DraDrivers:
         """The names of the registered drivers."""
         return self._instances.keys()
 
-    async def admit(self, name: str, endpoint: str, versions: Sequence[str]) -> str:
+    async def register_plugin(self, name: str, endpoint: str, versions: Sequence[str]) -> str:
         """Registers a driver. Returns why that is impossible, or ""."""
         service = next((each for each in versions if each in SERVICES), None)
         if service is None:
@@ -69,12 +70,12 @@ class DraDrivers:
         instances = self._instances.setdefault(name, {})
         if previous := instances.pop(endpoint, None):
             await previous.channel.close()
-        instances[endpoint] = _Instance(
-            Channel(f"unix:{on_node(endpoint, self.root) if self.root else endpoint}"), service
+        instances[endpoint] = _DriverInstance(
+            Channel(f"unix:{path_on_node(endpoint, self.root) if self.root else endpoint}"), service
         )
         return ""
 
-    async def leave(self, name: str, endpoint: str) -> None:
+    async def deregister_plugin(self, name: str, endpoint: str) -> None:
         """Removes an instance of a driver, whose socket is gone."""
         instances = self._instances.get(name, {})
         if instance := instances.pop(endpoint, None):
@@ -86,7 +87,7 @@ class DraDrivers:
         """Returns the name and the connection of each instance."""
         return [(name, each.channel) for name, instances in self._instances.items() for each in instances.values()]
 
-    def connected(self) -> set[str]:
+    def connected_drivers(self) -> set[str]:
         """Returns the drivers with an instance that is connected, and starts to connect to the other instances."""
         for instances in self._instances.values():
             for instance in instances.values():
@@ -94,7 +95,7 @@ class DraDrivers:
                     instance.channel.connect()
         return {name for name, instances in self._instances.items() if any(map(_is_ready, instances.values()))}
 
-    def check(self, name: str) -> None:
+    def check_registered(self, name: str) -> None:
         """Raises DraDriverError if the driver is not registered."""
         if name not in self._instances:
             raise DraDriverError(f"DRA driver {name} is not registered")
@@ -104,15 +105,15 @@ class DraDrivers:
 
         Returns the response. Raises DraDriverError.
         """
-        self.check(name)
+        self.check_registered(name)
         newest_first = [*self._instances[name].values()][::-1]
         instance = next(filter(_is_ready, newest_first), newest_first[0])
         try:
-            return await _CALLS[instance.service].ask(instance.channel, request, timeout_s=_CALL_S)
+            return await _CALLS[instance.service].call_unary(instance.channel, request, timeout_s=_CALL_S)
         except RpcError as error:
             code = error.code.name.title().replace("_", "")
             raise DraDriverError(f"rpc error: code = {code} desc = {error.text}") from error
 
 
-def _is_ready(instance: _Instance) -> bool:
+def _is_ready(instance: _DriverInstance) -> bool:
     return instance.channel.is_ready

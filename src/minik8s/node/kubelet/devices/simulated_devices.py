@@ -1,6 +1,7 @@
 """Offers simulated devices on a node of the engine `fake`, as a driver does: writes ResourceSlices to the API.
 
-`slices_of` (pure) makes them. If the settings have changed since the last start, all slices get a new generation.
+`build_resource_slices` (pure) makes them. If the settings have changed since the last start, all slices get a new
+generation.
 """
 
 import asyncio
@@ -24,21 +25,24 @@ _DEVICES_MAX = 128  # in a slice
 Document = dict[str, Any]
 
 
-def simulated_devices(counts: Mapping[str, int]) -> list[Document]:
+def simulated_slice_specs(counts: Mapping[str, int]) -> list[Document]:
     """Returns specs of ResourceSlices with this number of equal devices for each driver."""
     return [
-        {"driver": driver, "devices": [_device(number) for number in range(start, min(start + _DEVICES_MAX, count))]}
+        {
+            "driver": driver,
+            "devices": [_simulated_device(number) for number in range(start, min(start + _DEVICES_MAX, count))],
+        }
         for driver, count in counts.items()
         for start in range(0, count, _DEVICES_MAX)
     ]
 
 
-def _device(number: int) -> Document:
+def _simulated_device(number: int) -> Document:
     attributes = {"index": {"int": number}, "model": {"string": "simulated"}, "driverVersion": {"version": "1.0.0"}}
     return {"name": f"device-{number}", "attributes": attributes, "capacity": {"memory": {"value": "80Gi"}}}
 
 
-def slices_of(specs: Sequence[Document], node: str, node_uid: str) -> list[Document]:
+def build_resource_slices(specs: Sequence[Document], node: str, node_uid: str) -> list[Document]:
     """Returns the ResourceSlices of a node for these specs, without their generation."""
     counts: dict[str, int] = {}
     slices: list[Document] = []
@@ -54,7 +58,7 @@ def slices_of(specs: Sequence[Document], node: str, node_uid: str) -> list[Docum
 
 
 @dataclass(slots=True)
-class SimulatedDevices:
+class SimulatedDevicePublisher:
     """Publishes the devices of one node. `specs` are those of ResourceSlices, without node and pool."""
 
     client: Client
@@ -67,13 +71,13 @@ class SimulatedDevices:
         backoff = Backoff(self.rng, first_s=0.1)
         while True:
             try:
-                return await self._publish()
+                return await self._publish_slices()
             except StatusError as error:
                 if backoff.attempts > 3:
                     log.warning("cannot offer simulated devices yet", node=self.node, error=error.message)
-                await asyncio.sleep(backoff.next_s())
+                await asyncio.sleep(backoff.next_delay_s())
 
-    async def _publish(self) -> None:
+    async def _publish_slices(self) -> None:
         selector = f"spec.nodeName={self.node}"
         listed = (await self.client.list(RESOURCESLICES, field_selector=selector)).items
         existing = {each.metadata.name or "": each for each in listed if each.metadata}
@@ -81,8 +85,10 @@ class SimulatedDevices:
             return
         node = await self.client.get(NODES, self.node)
         assert node.metadata is not None and node.metadata.uid is not None
-        wanted = {each["metadata"]["name"]: each for each in slices_of(self.specs, self.node, node.metadata.uid)}
-        if {name: _content(each) for name, each in existing.items()} == {
+        wanted = {
+            each["metadata"]["name"]: each for each in build_resource_slices(self.specs, self.node, node.metadata.uid)
+        }
+        if {name: _spec_without_generation(each) for name, each in existing.items()} == {
             name: each["spec"] for name, each in wanted.items()
         }:
             return
@@ -94,7 +100,7 @@ class SimulatedDevices:
             await self.client.create(RESOURCESLICES, each)
 
 
-def _content(slice_: ResourceSlice) -> Document:
+def _spec_without_generation(slice_: ResourceSlice) -> Document:
     spec: Document = document_of(slice_.spec)
     del spec["pool"]["generation"]
     return spec

@@ -15,7 +15,7 @@ from minik8s.client.client import Client
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
-from minik8s.node.kubelet.devices.dra_drivers import DraDrivers
+from minik8s.node.kubelet.devices.dra_drivers import DraDriverRegistry
 
 log = get_logger(__name__)
 
@@ -25,13 +25,13 @@ _LOOK_S = 5.0
 _ALL = ""
 
 
-class Absence:
+class AbsentDriverTracker:
     """Finds the drivers that have been gone for too long. Pure."""
 
     def __init__(self) -> None:
         self._seen_s: dict[str, float] = {}
 
-    def look(self, registered: Iterable[str], connected: Iterable[str], now_s: float) -> set[str]:
+    def overdue_drivers(self, registered: Iterable[str], connected: Iterable[str], now_s: float) -> set[str]:
         """Returns the names of the drivers whose slices have to be deleted now."""
         for name in registered:
             self._seen_s.setdefault(name, now_s)
@@ -42,33 +42,35 @@ class Absence:
         return gone
 
 
-class SliceRemoval:
+class ResourceSliceCleaner:
     """Deletes the ResourceSlices of one node's missing drivers."""
 
-    def __init__(self, client: Client, node_name: str, drivers: DraDrivers, clock: Clock, backoff: Backoff) -> None:
+    def __init__(
+        self, client: Client, node_name: str, drivers: DraDriverRegistry, clock: Clock, backoff: Backoff
+    ) -> None:
         self._client = client
         self._node_name = node_name
         self._drivers = drivers
         self._clock = clock
         self._backoff = backoff
-        self._absence = Absence()
+        self._absence = AbsentDriverTracker()
         self._due = {_ALL}
 
     async def run(self) -> None:
         """Deletes slices until cancelled."""
         while True:
-            await self.look()
-            await asyncio.sleep(self._backoff.next_s() if self._due else _LOOK_S)
+            await self.delete_stale_slices()
+            await asyncio.sleep(self._backoff.next_delay_s() if self._due else _LOOK_S)
 
-    async def look(self) -> None:
+    async def delete_stale_slices(self) -> None:
         """Deletes the slices of drivers that have been gone for too long. Repeats what has failed before."""
-        connected = self._drivers.connected()
-        self._due = (self._due - connected) | self._absence.look(
+        connected = self._drivers.connected_drivers()
+        self._due = (self._due - connected) | self._absence.overdue_drivers(
             self._drivers.names, connected, self._clock.monotonic_s()
         )
         for driver in sorted(self._due):
             try:
-                await self._delete(driver)
+                await self._delete_driver_slices(driver)
             except StatusError as error:
                 if error.reason != "NotFound":  # API servers of older releases have no ResourceSlices.
                     log.warning("cannot delete ResourceSlices; retrying", driver=driver or "all", error=error.message)
@@ -76,7 +78,7 @@ class SliceRemoval:
             self._due.discard(driver)
         self._backoff.reset()
 
-    async def _delete(self, driver: str) -> None:
+    async def _delete_driver_slices(self, driver: str) -> None:
         selector = f"spec.nodeName={self._node_name}" + (f",spec.driver={driver}" if driver else "")
         for each in (await self._client.list(RESOURCESLICES, field_selector=selector)).items:
             assert each.metadata is not None and each.metadata.name is not None

@@ -21,7 +21,7 @@ log = get_logger(__name__)
 CHECK_S = 300.0
 
 
-class ImagePolicy(msgspec.Struct, frozen=True):
+class ImageGcPolicy(msgspec.Struct, frozen=True):
     """The settings of image garbage collection: when it starts, how much it frees, and the minimum age of images."""
 
     high_percent: int = 85  # of the disk in use; 100 disables garbage collection
@@ -38,14 +38,16 @@ class UnusedImage(msgspec.Struct, frozen=True):
     used_at_s: float = 0.0  # 0: no container has used it since it was first seen
 
 
-def to_free_bytes(capacity: int, available: int, policy: ImagePolicy) -> int:
+def to_free_bytes(capacity: int, available: int, policy: ImageGcPolicy) -> int:
     """Returns how many bytes to free to reach the low threshold; 0 while usage is below the high threshold."""
     if not capacity or policy.high_percent >= 100 or 100 - available * 100 // capacity < policy.high_percent:
         return 0
     return max(0, capacity * (100 - policy.low_percent) // 100 - available)
 
 
-def surplus(images: Iterable[UnusedImage], wanted_bytes: int, now_s: float, policy: ImagePolicy) -> list[UnusedImage]:
+def images_to_remove(
+    images: Iterable[UnusedImage], wanted_bytes: int, now_s: float, policy: ImageGcPolicy
+) -> list[UnusedImage]:
     """Returns the images to remove, out of those that are not in use."""
     chosen, freed = [], 0
     for image in sorted(images, key=lambda image: (image.used_at_s, image.seen_at_s)):
@@ -57,13 +59,15 @@ def surplus(images: Iterable[UnusedImage], wanted_bytes: int, now_s: float, poli
     return chosen
 
 
-_EVERYTHING = ImagePolicy(high_percent=0, low_percent=0)
+_EVERYTHING = ImageGcPolicy(high_percent=0, low_percent=0)
 
 
-class ImageCollector:
+class ImageGarbageCollector:
     """Removes unused images of one container runtime. Its events are about `node`."""
 
-    def __init__(self, cri: CriClient, policy: ImagePolicy, *, events: EventRecorder, node: Node, clock: Clock) -> None:
+    def __init__(
+        self, cri: CriClient, policy: ImageGcPolicy, *, events: EventRecorder, node: Node, clock: Clock
+    ) -> None:
         self._cri = cri
         self._policy = policy
         self._events = events
@@ -80,28 +84,28 @@ class ImageCollector:
                 log.debug("image garbage collection failed", error=str(error))
             await asyncio.sleep(CHECK_S)
 
-    async def empty(self) -> None:
+    async def remove_unused_images(self) -> None:
         """Removes all images that no container uses. Raises CriError or OSError."""
         await self.collect(_EVERYTHING)
 
-    async def collect(self, policy: ImagePolicy | None = None) -> None:
+    async def collect(self, policy: ImageGcPolicy | None = None) -> None:
         """Checks the disk once, with `policy` or else the collector's own. Raises CriError or OSError."""
         policy = policy or self._policy
         if not (place := await self._cri.image_directory()):
             return
         now_s = self._clock.now_s()
-        sizes, used = await self._cri.images()
+        sizes, used = await self._cri.image_sizes_and_used_ids()
         images = {name: self._images.get(name) or UnusedImage(name, size, now_s) for name, size in sizes.items()}
         self._images = {
             name: replace(image, used_at_s=now_s) if name in used else image for name, image in images.items()
         }
         disk = await asyncio.to_thread(os.statvfs, place)
         excess_bytes = to_free_bytes(disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize, policy)
-        chosen = surplus(self._images.values(), excess_bytes, now_s, policy) if excess_bytes else []
+        chosen = images_to_remove(self._images.values(), excess_bytes, now_s, policy) if excess_bytes else []
         for image in chosen:
             log.info("image removed", image=image.id, size_bytes=image.size_bytes)
             await self._cri.remove_image(image.id)
-            self._images.pop(image.id, None)  # `empty` may run at the same time.
+            self._images.pop(image.id, None)  # `remove_unused_images` may run at the same time.
         if policy is not _EVERYTHING and (freed := sum(image.size_bytes for image in chosen)) < excess_bytes:
             why = f"Attempted to free {excess_bytes} bytes, but only found {freed} bytes eligible to free."
             message = f"Failed to garbage collect required amount of images. {why}"

@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.kit.process.log import get_logger
-from minik8s.node.kubelet.images.pull_secrets import Login
+from minik8s.node.kubelet.images.pull_secrets import RegistryLogin
 
 log = get_logger(__name__)
 
@@ -24,7 +24,7 @@ class PullCredentials(msgspec.Struct, frozen=True):
     hash: str
 
 
-class _Record(msgspec.Struct):
+class _ImagePullRecord(msgspec.Struct):
     """The record of an image: the credentials that have pulled it, by repository."""
 
     keys: dict[str, list[PullCredentials]] = {}  # by repository; an empty list: available to every pod
@@ -38,53 +38,53 @@ class PullRecords(msgspec.Struct, frozen=True):
 
     directory: Path
 
-    def allows(self, image_id: str, repository: str, logins: Iterable[Login]) -> bool:
+    def allows_image_use(self, image_id: str, repository: str, logins: Iterable[RegistryLogin]) -> bool:
         """Returns whether a pod with these logins may use an image that is on the node, under the name of a
         repository.
         """
-        record = self._read(image_id)
+        record = self._read_record(image_id)
         if record is None:
             return True
         if repository not in record.keys:
             return False
         keys = record.keys[repository]
         secrets, hashes = {key.secret for key in keys}, {key.hash for key in keys}
-        mine = [key_of(login) for login in logins]
+        mine = [hash_credentials(login) for login in logins]
         return not keys or any(key.secret in secrets or key.hash in hashes for key in mine)
 
-    def add(self, image_id: str, repository: str, login: Login | None) -> None:
+    def add(self, image_id: str, repository: str, login: RegistryLogin | None) -> None:
         """Records that an image was pulled with a login, or without credentials (None)."""
-        record = self._read(image_id)
+        record = self._read_record(image_id)
         if record is None and login is None:
             return  # An image without a record is available to every pod.
-        record = record or _Record()
+        record = record or _ImagePullRecord()
         keys = record.keys.get(repository)
         if login is None or keys == []:
             record.keys[repository] = []
         else:
-            record.keys[repository] = [*{*(keys or ()), key_of(login)}]
+            record.keys[repository] = [*{*(keys or ()), hash_credentials(login)}]
         try:
             self.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-            scratch = self._place(image_id).with_suffix(".new")
+            scratch = self._record_path(image_id).with_suffix(".new")
             scratch.write_bytes(msgspec.json.encode(record))
-            scratch.replace(self._place(image_id))
+            scratch.replace(self._record_path(image_id))
         except OSError as error:
             log.warning("cannot record which credentials pulled an image", image=image_id, error=error.strerror)
 
-    def _read(self, image_id: str) -> _Record | None:
+    def _read_record(self, image_id: str) -> _ImagePullRecord | None:
         try:
-            return msgspec.json.decode(self._place(image_id).read_bytes(), type=_Record)
+            return msgspec.json.decode(self._record_path(image_id).read_bytes(), type=_ImagePullRecord)
         except FileNotFoundError:
             return None
         except (OSError, msgspec.DecodeError) as error:
             log.warning("cannot read the pull record of an image; pulling it again", image=image_id, error=str(error))
-            return _Record()
+            return _ImagePullRecord()
 
-    def _place(self, image_id: str) -> Path:
+    def _record_path(self, image_id: str) -> Path:
         return self.directory / hashlib.sha256(image_id.encode()).hexdigest()
 
 
-def key_of(login: Login) -> PullCredentials:
+def hash_credentials(login: RegistryLogin) -> PullCredentials:
     """Returns what is recorded of a login: only hashes, so a record gives no access to a registry."""
     text = msgspec.json.encode([login.auth.username, login.auth.password])
     return PullCredentials(login.secret, hashlib.sha256(text).hexdigest())

@@ -12,22 +12,22 @@ from typing import NamedTuple
 import msgspec
 
 from minik8s.api.core_v1 import Pod, Secret
-from minik8s.api.syntax.docker_auth import decode
-from minik8s.node.kubelet.spec.references import ObjectReference, files, secret
+from minik8s.api.syntax.docker_auth import decode_auth_field
+from minik8s.node.kubelet.spec.configmap_secret_refs import ObjectReference, data_as_bytes, secret_reference
 from minik8s.wire.cri.api_pb2 import AuthConfig
 
 _DOCKER_HUB = "docker.io"
 _DOCKER_HUB_ENTRY = "index.docker.io"  # as `docker login` and kubectl write it
 
 
-class Login(NamedTuple):
+class RegistryLogin(NamedTuple):
     """A user name and password for a registry, and the uid of the Secret that contains them."""
 
     auth: AuthConfig
     secret: str
 
 
-class _Entry(msgspec.Struct):
+class _DockerConfigEntry(msgspec.Struct):
     """The credentials for one registry in a Docker configuration file."""
 
     username: str = ""
@@ -35,49 +35,52 @@ class _Entry(msgspec.Struct):
     auth: str = ""  # both, as base64 of NAME:PASSWORD
 
 
-class _Config(msgspec.Struct):
+class _DockerConfigJson(msgspec.Struct):
     """The content of a `.dockerconfigjson` key, by registry."""
 
-    auths: dict[str, _Entry] = {}
+    auths: dict[str, _DockerConfigEntry] = {}
 
 
-def references(pod: Pod) -> list[ObjectReference]:
+def pull_secret_references(pod: Pod) -> list[ObjectReference]:
     assert pod.spec is not None
-    return [secret(named.name) for named in pod.spec.imagePullSecrets or () if named.name]
+    return [secret_reference(named.name) for named in pod.spec.imagePullSecrets or () if named.name]
 
 
-def logins(image: str, secrets: Iterable[Secret]) -> list[Login]:
+def logins_for_image(image: str, secrets: Iterable[Secret]) -> list[RegistryLogin]:
     """Returns the credentials to try for an image, in this order. Secrets that cannot be parsed are skipped."""
-    place = repository(image)
+    place = image_repository(image)
     matches = [
-        (entry, Login(AuthConfig(username=name, password=password), (each.metadata and each.metadata.uid) or ""))
+        (
+            entry,
+            RegistryLogin(AuthConfig(username=name, password=password), (each.metadata and each.metadata.uid) or ""),
+        )
         for each in secrets
-        for entry, login in _entries(each).items()
-        if _fits(_location(entry), place)
-        for name, password in _decoded(login)
+        for entry, login in _docker_config_entries(each).items()
+        if _matches_repository(_registry_location(entry), place)
+        for name, password in _decode_credentials(login)
     ]
-    return [login for _, login in sorted(matches, key=lambda pair: _location(pair[0]), reverse=True)]
+    return [login for _, login in sorted(matches, key=lambda pair: _registry_location(pair[0]), reverse=True)]
 
 
-def _entries(pull_secret: Secret) -> Mapping[str, _Entry]:
-    content = files(pull_secret)
+def _docker_config_entries(pull_secret: Secret) -> Mapping[str, _DockerConfigEntry]:
+    content = data_as_bytes(pull_secret)
     try:
         if pull_secret.type == "kubernetes.io/dockercfg":
-            return msgspec.json.decode(content.get(".dockercfg", b"{}"), type=dict[str, _Entry])
-        return msgspec.json.decode(content.get(".dockerconfigjson", b"{}"), type=_Config).auths
+            return msgspec.json.decode(content.get(".dockercfg", b"{}"), type=dict[str, _DockerConfigEntry])
+        return msgspec.json.decode(content.get(".dockerconfigjson", b"{}"), type=_DockerConfigJson).auths
     except msgspec.DecodeError:
         return {}
 
 
-def _decoded(login: _Entry) -> Iterator[tuple[str, str]]:
+def _decode_credentials(login: _DockerConfigEntry) -> Iterator[tuple[str, str]]:
     if login.auth:  # `auth` takes precedence, as upstream.
         with contextlib.suppress(ValueError):
-            yield decode(login.auth)
+            yield decode_auth_field(login.auth)
     elif login.username:
         yield login.username, login.password
 
 
-def repository(image: str) -> str:
+def image_repository(image: str) -> str:
     """Returns the name of an image with its registry, without tag and digest."""
     name = image.partition("@")[0]
     head, slash, last = name.rpartition("/")
@@ -87,7 +90,7 @@ def repository(image: str) -> str:
     return name if has_registry else f"{_DOCKER_HUB}/{name}"
 
 
-def _location(entry: str) -> str:
+def _registry_location(entry: str) -> str:
     """Returns the host and path of an entry, without the version of the registry API."""
     host, slash, path = entry.removeprefix("https://").removeprefix("http://").partition("/")
     if path.partition("/")[0] in ("v1", "v2"):
@@ -95,7 +98,7 @@ def _location(entry: str) -> str:
     return (host + slash + path).rstrip("/")
 
 
-def _fits(location: str, repository: str) -> bool:
+def _matches_repository(location: str, repository: str) -> bool:
     wanted_host, _, wanted_path = location.partition("/")
     host, _, path = repository.partition("/")
     if host == _DOCKER_HUB and wanted_host == _DOCKER_HUB_ENTRY:

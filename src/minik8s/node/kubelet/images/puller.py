@@ -12,18 +12,18 @@ import msgspec
 
 from minik8s.api.core_v1 import ConfigMap, Pod, Secret
 from minik8s.api.syntax import image_names
-from minik8s.api.syntax.duration import duration_text
+from minik8s.api.syntax.duration import format_duration
 from minik8s.client.events import NORMAL, WARNING, EventRecorder
 from minik8s.kit.process.log import get_logger
 from minik8s.node.kubelet.images import pull_secrets
 from minik8s.node.kubelet.images.pull_records import PullRecords
-from minik8s.node.kubelet.images.pull_secrets import Login
+from minik8s.node.kubelet.images.pull_secrets import RegistryLogin
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.lifecycle.plan import PULL_ERROR, PULL_ERRORS
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
 from minik8s.node.kubelet.runtime.runtime_view import ImageView
-from minik8s.node.kubelet.spec.pod_containers import field_path, reference
-from minik8s.node.kubelet.spec.references import ObjectReference
+from minik8s.node.kubelet.spec.configmap_secret_refs import ObjectReference
+from minik8s.node.kubelet.spec.pod_containers import container_field_path, event_reference
 from minik8s.wire.cri.api_pb2 import PodSandboxConfig
 
 log = get_logger(__name__)
@@ -48,7 +48,7 @@ class ImagePuller(msgspec.Struct, frozen=True):
     read: Read
     progress_s: Sequence[float] = PROGRESS_S
 
-    async def ensure(
+    async def ensure_image(
         self,
         pod: Pod,
         image: str,
@@ -64,8 +64,8 @@ class ImagePuller(msgspec.Struct, frozen=True):
         """
 
         def tell(type_: str, reason: str, message: str) -> None:
-            path = field_path(pod, container) if container else ""
-            self.events.event(reference(pod), type_, reason, message, field_path=path)
+            path = container_field_path(pod, container) if container else ""
+            self.events.event(event_reference(pod), type_, reason, message, field_path=path)
 
         try:
             image_names.parse(image)
@@ -76,12 +76,14 @@ class ImagePuller(msgspec.Struct, frozen=True):
             raise LaunchError("InvalidImageName", message) from error
         try:
             logins = None
-            if policy != "Always" and (view := await self.cri.image(image, command)).id:
-                logins = await self._logins(pod, image)
-                repository = pull_secrets.repository(image)
-                if not self.records or await asyncio.to_thread(self.records.allows, view.id, repository, logins):
+            if policy != "Always" and (view := await self.cri.image_status(image, command)).id:
+                logins = await self._read_logins(pod, image)
+                repository = pull_secrets.image_repository(image)
+                if not self.records or await asyncio.to_thread(
+                    self.records.allows_image_use, view.id, repository, logins
+                ):
                     there = f'Container image "{image}" already present on machine and can be accessed by the pod'
-                    tell(NORMAL, "Pulled", _unused(image, view) or there)
+                    tell(NORMAL, "Pulled", _unused_image_message(image, view) or there)
                     return view.id
             if policy == "Never":
                 message = f'Container image "{image}" is not present with pull policy of Never'
@@ -89,23 +91,23 @@ class ImagePuller(msgspec.Struct, frozen=True):
                 raise LaunchError("ErrImageNeverPull", message)
             tell(NORMAL, "Pulling", f'Pulling image "{image}"')
             if logins is None:
-                logins = await self._logins(pod, image)
+                logins = await self._read_logins(pod, image)
             begun_s = asyncio.get_running_loop().time()
             telling = asyncio.create_task(
                 self._report_progress(image, lambda message: tell(NORMAL, "Pulling", message))
             )
             try:
-                image_id = await self._pull(image, sandbox, logins, command)
+                image_id = await self._pull_image(image, sandbox, logins, command)
             finally:
                 telling.cancel()
-            took = duration_text(round((asyncio.get_running_loop().time() - begun_s) * 1000) * 10**6)
-            view = await self.cri.image(image, command)
+            took = format_duration(round((asyncio.get_running_loop().time() - begun_s) * 1000) * 10**6)
+            view = await self.cri.image_status(image, command)
             pulled = f'Successfully pulled image "{image}" in {took} ({took} including waiting). '
             pulled += f"Image size: {view.size_bytes} bytes."
-            tell(NORMAL, "Pulled", _unused(image, view) or pulled)
+            tell(NORMAL, "Pulled", _unused_image_message(image, view) or pulled)
             return image_id
         except CriError as error:
-            reason, message = _explained(image, error.message)
+            reason, message = _waiting_reason_and_message(image, error.message)
             if error.code != "UNAVAILABLE":
                 tell(WARNING, "Failed", f'Failed to pull image "{image}": {error.message}')
                 tell(WARNING, "Failed", f"Error: {reason}")
@@ -120,11 +122,13 @@ class ImagePuller(msgspec.Struct, frozen=True):
                     log.info("pulling image", image=image, progress=progress)
                     tell(f'Pulling image "{image}": {progress}')
 
-    async def _pull(self, image: str, sandbox: PodSandboxConfig, logins: Sequence[Login], command: str | None) -> str:
+    async def _pull_image(
+        self, image: str, sandbox: PodSandboxConfig, logins: Sequence[RegistryLogin], command: str | None
+    ) -> str:
         """Pulls with the first login that works, or without credentials if there are none. Returns the image's id.
         Raises CriError.
         """
-        attempts: Sequence[Login | None] = logins or [None]
+        attempts: Sequence[RegistryLogin | None] = logins or [None]
         for number, login in enumerate(attempts, 1):
             try:
                 image_id = await self.cri.pull_image(image, sandbox, login and login.auth, command)
@@ -133,30 +137,30 @@ class ImagePuller(msgspec.Struct, frozen=True):
                     raise
             else:
                 if self.records:
-                    await asyncio.to_thread(self.records.add, image_id, pull_secrets.repository(image), login)
+                    await asyncio.to_thread(self.records.add, image_id, pull_secrets.image_repository(image), login)
                 return image_id
         raise AssertionError("the list of logins to try is never empty")
 
-    async def _logins(self, pod: Pod, image: str) -> list[Login]:
+    async def _read_logins(self, pod: Pod, image: str) -> list[RegistryLogin]:
         """Returns the credentials to try at the image's registry. Raises LaunchError."""
-        if not (references := pull_secrets.references(pod)):
+        if not (references := pull_secrets.pull_secret_references(pod)):
             return []
         secrets = await self.read(pod, references)
         if missing := [each.name for each in references if each not in secrets]:
             message = f"Unable to retrieve some image pull secrets ({', '.join(missing)}); "
             message += "attempting to pull the image may not succeed."
-            self.events.event(reference(pod), WARNING, "FailedToRetrieveImagePullSecret", message)
-        return pull_secrets.logins(image, [each for each in secrets.values() if isinstance(each, Secret)])
+            self.events.event(event_reference(pod), WARNING, "FailedToRetrieveImagePullSecret", message)
+        return pull_secrets.logins_for_image(image, [each for each in secrets.values() if isinstance(each, Secret)])
 
 
-def _unused(image: str, view: ImageView) -> str:
+def _unused_image_message(image: str, view: ImageView) -> str:
     """Returns the message for a container that runs a program of the host instead of its image; "" for all others."""
     if not view.program:
         return ""
     return f'Container runs "{view.program}", a program of this machine, and not the image "{image}"'
 
 
-def _explained(image: str, message: str) -> tuple[str, str]:
+def _waiting_reason_and_message(image: str, message: str) -> tuple[str, str]:
     """Returns the reason and message of a container that waits for an image."""
     reason = next((name for name in _REASONS if message.startswith(name)), "")
     if not reason:

@@ -3,20 +3,20 @@
 from collections.abc import Iterable
 
 from minik8s.kit.time.clock import Clock
-from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoop, CrashLoopPolicy, after_restart
+from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopBackOffState, CrashLoopPolicy, back_off_after_restart
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
-from minik8s.node.kubelet.lifecycle.plan import Action, KillContainer, Plan, StartContainer, StartFailure
+from minik8s.node.kubelet.lifecycle.plan import Action, KillContainer, PodActionPlan, StartContainer, StartFailure
 from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView
 
 _SANDBOX = ""  # the key of the sandbox, where containers have their names
 _SANDBOX_FIRST_S, _SANDBOX_MAX_S = 0.5, 122.0  # its retries: as upstream's of volumes, which are the usual cause
 
 
-class ContainerAttempts:
+class ContainerStartHistory:
     """The start attempts of one pod's containers and its sandbox, by container name."""
 
     def __init__(self, policy: CrashLoopPolicy, clock: Clock) -> None:
-        self.crash_loops: dict[str, CrashLoop] = {}
+        self.crash_loops: dict[str, CrashLoopBackOffState] = {}
         self.failures: dict[str, StartFailure] = {}
         self.failed_hooks: dict[str, str] = {}
         """By container id: the error of its postStart hook."""
@@ -28,7 +28,7 @@ class ContainerAttempts:
         self._policy = policy
         self._clock = clock
 
-    def kill(self, kills: Iterable[KillContainer]) -> None:
+    def record_kills(self, kills: Iterable[KillContainer]) -> None:
         """Records that these containers are stopped now."""
         self._awaited = {kill.id for kill in kills if kill.successor != "by policy"}
         self.replaced |= self._awaited
@@ -36,7 +36,7 @@ class ContainerAttempts:
             if kill.successor == "afresh":
                 self.crash_loops.pop(kill.name, None)
 
-    def is_replacing(self, plan: Plan) -> bool:
+    def is_replacing(self, plan: PodActionPlan) -> bool:
         """Returns whether the plan starts a successor of a container that was stopped to be replaced.
 
         As upstream, the pod's status does not show the gap. It does if the first attempt to start the successor fails.
@@ -45,43 +45,43 @@ class ContainerAttempts:
         starts = [action.replaces for action in plan.actions if isinstance(action, StartContainer)]
         return any(replaced and replaced.id in awaited for replaced in starts)
 
-    def start(self, action: StartContainer) -> None:
+    def record_start(self, action: StartContainer) -> None:
         """Records that a container is started; if it was a restart, the next one waits longer.
 
         As upstream, the replacement of the first attempt does not count.
         """
         if action.replaces and (action.replaces.attempt or action.replaces.id not in self.replaced):
-            self._restart(action.name, action.replaces.finished_at_s)
+            self._advance_back_off(action.name, action.replaces.finished_at_s)
 
-    def remove(self, container_id: str, view: PodView) -> None:
+    def record_removal(self, container_id: str, view: PodView) -> None:
         """Records that the runtime has removed a container."""
         self.failed_hooks.pop(container_id, None)
         for container in view.containers:
             if (
                 container.id == container_id
                 and container.state == "exited"
-                and view.latest(container.name) is container
+                and view.latest_attempt(container.name) is container
             ):
                 self.removed[container.name] = container
 
-    def succeed(self, name: str = _SANDBOX) -> None:
+    def record_success(self, name: str = _SANDBOX) -> None:
         """Records that a container, or the sandbox, has started."""
         self.failures.pop(name, None)
         if name == _SANDBOX:
             self.crash_loops.pop(name, None)
 
-    def fail(self, action: Action, error: LaunchError) -> None:
+    def record_failure(self, action: Action, error: LaunchError) -> None:
         """Records that a container, or the sandbox, could not be started. It is tried again after a delay."""
         name, now_s = action.name if isinstance(action, StartContainer) else _SANDBOX, self._clock.now_s()
         self.failures[name] = StartFailure(error.reason, error.message, now_s)
         if error.reason == "CreateContainerConfigError":
             return  # As upstream, the delay does not grow while a container waits for a ConfigMap or Secret.
         if not isinstance(action, StartContainer) or not action.replaces:
-            self._restart(name, now_s)
+            self._advance_back_off(name, now_s)
 
-    def _restart(self, name: str, ended_at_s: float) -> None:
+    def _advance_back_off(self, name: str, ended_at_s: float) -> None:
         loop = self.crash_loops.get(name)
         policy = self._policy
         if name == _SANDBOX:
             policy = CrashLoopPolicy(min(policy.first_s, _SANDBOX_FIRST_S), min(policy.max_s, _SANDBOX_MAX_S))
-        self.crash_loops[name] = after_restart(loop, ended_at_s, self._clock.now_s(), policy)
+        self.crash_loops[name] = back_off_after_restart(loop, ended_at_s, self._clock.now_s(), policy)

@@ -16,33 +16,35 @@ class CrashLoopPolicy(msgspec.Struct, frozen=True):
     max_s: float = 300.0
 
 
-class CrashLoop(msgspec.Struct, frozen=True):
+class CrashLoopBackOffState(msgspec.Struct, frozen=True):
     """The back-off state of one container: its next delay, its last restart, and the end before that restart."""
 
     delay_s: float
     restarted_at_s: float
     ended_at_s: float = math.inf
 
-    def _is_over(self, at_s: float, policy: CrashLoopPolicy) -> bool:
+    def _has_expired(self, at_s: float, policy: CrashLoopPolicy) -> bool:
         return at_s - self.restarted_at_s > 2 * policy.max_s
 
 
 def eligible_at_s(
-    loop: CrashLoop | None, ended_at_s: float, policy: CrashLoopPolicy, *, is_replaced: bool = False
+    loop: CrashLoopBackOffState | None, ended_at_s: float, policy: CrashLoopPolicy, *, is_replaced: bool = False
 ) -> float:
     """Returns when a container that ended at `ended_at_s` may be restarted.
 
     `is_replaced`: the kubelet stopped it. As upstream, it does not wait if the delay has passed since the end before.
     """
-    if loop is None or loop._is_over(ended_at_s, policy):
+    if loop is None or loop._has_expired(ended_at_s, policy):
         return ended_at_s
     if is_replaced and ended_at_s - loop.ended_at_s >= loop.delay_s:
         return ended_at_s
     return ended_at_s + loop.delay_s
 
 
-def after_restart(loop: CrashLoop | None, ended_at_s: float, now_s: float, policy: CrashLoopPolicy) -> CrashLoop:
+def back_off_after_restart(
+    loop: CrashLoopBackOffState | None, ended_at_s: float, now_s: float, policy: CrashLoopPolicy
+) -> CrashLoopBackOffState:
     """Returns the back-off state after a container was restarted."""
-    if loop is None or loop._is_over(ended_at_s, policy):
-        return CrashLoop(policy.first_s, now_s, ended_at_s)
-    return CrashLoop(min(loop.delay_s * 2, policy.max_s), now_s, ended_at_s)
+    if loop is None or loop._has_expired(ended_at_s, policy):
+        return CrashLoopBackOffState(policy.first_s, now_s, ended_at_s)
+    return CrashLoopBackOffState(min(loop.delay_s * 2, policy.max_s), now_s, ended_at_s)

@@ -6,7 +6,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoop, CrashLoopPolicy
+from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopBackOffState, CrashLoopPolicy
 from minik8s.node.kubelet.lifecycle.rejections import PodRejection
 from minik8s.node.kubelet.lifecycle.resizing import ActuatedResources, ResizeProgress
 from minik8s.node.kubelet.runtime.runtime_view import ContainerView
@@ -67,7 +67,7 @@ class RemoveContainer(msgspec.Struct, frozen=True):
 Action = RunSandbox | StopSandbox | StartContainer | KillContainer | ResizeContainer | RemoveContainer
 
 
-class Stage(Enum):
+class PodStage(Enum):
     """The stages of a pod's life on its node."""
 
     STOPPING = "stopping"
@@ -91,7 +91,7 @@ class StartFailure(msgspec.Struct, frozen=True):
         return self.at_s + PULL_ERROR_S if self.reason in PULL_ERRORS else self.at_s
 
 
-class PodFacts(msgspec.Struct, frozen=True):
+class PodSyncInputs(msgspec.Struct, frozen=True):
     """What the kubelet knows about a pod beside its object and the runtime's view of it."""
 
     now_s: float
@@ -100,7 +100,7 @@ class PodFacts(msgspec.Struct, frozen=True):
     reported_phase: str = ""  # of the last status, which the API may not have yet
     pod_ips: Sequence[str] = ()  # of the last sandbox that was ready
     policy: CrashLoopPolicy = msgspec.field(default_factory=CrashLoopPolicy)
-    crash_loops: Mapping[str, CrashLoop] = msgspec.field(default_factory=dict)  # by container name
+    crash_loops: Mapping[str, CrashLoopBackOffState] = msgspec.field(default_factory=dict)  # by container name
     failures: Mapping[str, StartFailure] = msgspec.field(default_factory=dict)  # by container name; "" is the sandbox
     unhealthy: Mapping[str, str] = msgspec.field(default_factory=dict)  # container id → message of its failed probe
     # container id → whether its startup probe succeeded; absent: has none
@@ -109,7 +109,9 @@ class PodFacts(msgspec.Struct, frozen=True):
     ready: Mapping[str, bool] = msgspec.field(default_factory=dict)
     failed_hooks: Mapping[str, str] = msgspec.field(default_factory=dict)  # container id → why its postStart failed
     replaced: Collection[str] = ()  # ids of containers that were stopped to be replaced
-    removed: Mapping[str, ContainerView] = msgspec.field(default_factory=dict)  # by name: see ContainerAttempts.removed
+    removed: Mapping[str, ContainerView] = msgspec.field(
+        default_factory=dict
+    )  # by name: see ContainerStartHistory.removed
     having: Mapping[str, ActuatedResources] = msgspec.field(default_factory=dict)  # container id → resources it has
     resizes: Collection[ResizeProgress] = ()  # conditions that are true
     # fields of the pod's status about all containers together
@@ -120,10 +122,10 @@ class PodFacts(msgspec.Struct, frozen=True):
     resize_at_s: float = 0.0  # when a failed resize may be tried again
 
 
-class Plan(msgspec.Struct, frozen=True):
+class PodActionPlan(msgspec.Struct, frozen=True):
     """The actions to carry out for a pod now, in order, and when to decide again if nothing changes."""
 
-    stage: Stage
+    stage: PodStage
     actions: tuple[Action, ...] = ()
     wake_at_s: float | None = None
     is_finished: bool = False  # nothing of a stopping pod is left

@@ -1,9 +1,9 @@
 """The life cycle of a pod on its node: decides which actions to take next. Pure.
 
 The input is the pod, the runtime's view of it, and the time. Rules of this file: every decision about starting and
-stopping is here, and nothing here carries it out. pod_worker.py calls `decide` after every change, carries out the
-actions in order, and calls it again. So each decision depends only on the current state, and a restarted kubelet simply
-continues.
+stopping is here, and nothing here carries it out. pod_worker.py calls `compute_pod_actions` after every change, carries
+out the actions in order, and calls it again. So each decision depends only on the current state, and a restarted
+kubelet simply continues.
 
     STOPPING      the pod is being deleted, or is gone: stop the containers, then the sandboxes
     ENDED         all containers have completed, or the kubelet ends the pod: stop the sandbox, keep the logs
@@ -28,16 +28,16 @@ from minik8s.node.kubelet.lifecycle.plan import (
     FAILED_HOOK,
     Action,
     KillContainer,
-    Plan,
-    PodFacts,
+    PodActionPlan,
+    PodStage,
+    PodSyncInputs,
     RemoveContainer,
     ResizeContainer,
     RunSandbox,
-    Stage,
     StartContainer,
     StopSandbox,
 )
-from minik8s.node.kubelet.lifecycle.rejections import deadline_s
+from minik8s.node.kubelet.lifecycle.rejections import active_deadline_s
 from minik8s.node.kubelet.lifecycle.restarts import is_sidecar, will_restart
 from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView
 from minik8s.node.kubelet.spec.pod_containers import ephemeral_containers
@@ -46,7 +46,7 @@ FINAL_PHASES = ("Succeeded", "Failed")
 KEPT_ATTEMPTS = 2  # of each container: the newest, and the one before it for `kubectl logs --previous`
 
 
-class _Step:
+class _ContainerStep:
     """What one container needs: an action now, a time to wait for, or nothing (both None)."""
 
     __slots__ = ("action", "at_s")
@@ -56,76 +56,76 @@ class _Step:
         self.at_s = at_s
 
 
-def decide(pod: Pod | None, view: PodView, facts: PodFacts) -> Plan:
+def compute_pod_actions(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
     """Returns what to do about a pod; `pod` is None if the API has deleted it."""
     for stage, applies, act in STAGES:
         if applies(pod, view, facts):
             plan = act(stage, pod, view, facts)
-            return plan if stage in (Stage.STOPPING, Stage.ENDED) else _within_deadline(pod, plan, facts)
+            return plan if stage in (PodStage.STOPPING, PodStage.ENDED) else _apply_active_deadline(pod, plan, facts)
     raise AssertionError("the last stage always applies")
 
 
-def is_stopping(pod: Pod | None, view: PodView, facts: PodFacts) -> bool:
+def is_stopping(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> bool:
     """Returns whether the pod is being deleted, or is gone from the API."""
     return pod is None or pod.metadata is None or pod.metadata.deletionTimestamp is not None
 
 
-def has_ended(pod: Pod | None, view: PodView, facts: PodFacts) -> bool:
+def has_ended(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> bool:
     """Returns whether no container will run again: the pod succeeded or failed."""
     assert pod is not None and pod.spec is not None
     if facts.verdict or (pod.status and pod.status.phase in FINAL_PHASES):
         return True
     if restarts_all_containers(pod, view, facts):
         return False
-    if init_failure(pod, view):
+    if failed_init_container(pod, view):
         return True
-    latest = [view.latest(container.name) for container in pod.spec.containers]
+    latest = [view.latest_attempt(container.name) for container in pod.spec.containers]
     return all(
         attempt is not None and attempt.state == "exited" and not will_restart(pod, attempt, facts.replaced)
         for attempt in latest
     )
 
 
-def restarts_all_containers(pod: Pod | None, view: PodView, facts: PodFacts) -> bool:
+def restarts_all_containers(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> bool:
     """Returns whether the exit of a container restarts all containers."""
     assert pod is not None
     return bool(restarts.exits_that_restart_all(pod, view))
 
 
-def lacks_sandbox(pod: Pod | None, view: PodView, facts: PodFacts) -> bool:
+def lacks_sandbox(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> bool:
     """Returns whether the pod has no sandbox to run containers in."""
     return view.ready_sandbox is None
 
 
-def is_initializing(pod: Pod | None, view: PodView, facts: PodFacts) -> bool:
+def is_initializing(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> bool:
     """Returns whether the containers must still wait for the init containers."""
     assert pod is not None and pod.spec is not None
     return bool(pod.spec.initContainers) and not is_initialized(pod, view, facts)
 
 
-def is_initialized(pod: Pod, view: PodView, facts: PodFacts) -> bool:
+def is_initialized(pod: Pod, view: PodView, facts: PodSyncInputs) -> bool:
     """Returns whether every init container has completed, or has started if it is a sidecar.
 
     Once a container of the pod was created, this stays true.
     """
     assert pod.spec is not None
-    if any(_in_sandbox(view, container.name) for container in pod.spec.containers):
+    if any(_latest_attempt_in_sandbox(view, container.name) for container in pod.spec.containers):
         return True
     return all(_has_done_its_part(init, view, facts) for init in pod.spec.initContainers or ())
 
 
-def init_failure(pod: Pod, view: PodView) -> ContainerView | None:
+def failed_init_container(pod: Pod, view: PodView) -> ContainerView | None:
     """Returns the init container whose failure fails the pod, because it may not be restarted."""
     assert pod.spec is not None
     for init in pod.spec.initContainers or ():
-        attempt = view.latest(init.name)
+        attempt = view.latest_attempt(init.name)
         has_failed = not is_sidecar(init) and attempt and attempt.state == "exited" and attempt.exit_code != 0
         if attempt and has_failed and not will_restart(pod, attempt):
             return attempt
     return None
 
 
-def retry_at_s(name: str, ended: ContainerView | None, facts: PodFacts) -> float:
+def retry_at_s(name: str, ended: ContainerView | None, facts: PodSyncInputs) -> float:
     """Returns the earliest time to start or restart the container `name`."""
     loop, at_s = facts.crash_loops.get(name), 0.0
     if ended:
@@ -135,18 +135,18 @@ def retry_at_s(name: str, ended: ContainerView | None, facts: PodFacts) -> float
     return at_s
 
 
-def _within_deadline(pod: Pod | None, plan: Plan, facts: PodFacts) -> Plan:
+def _apply_active_deadline(pod: Pod | None, plan: PodActionPlan, facts: PodSyncInputs) -> PodActionPlan:
     assert pod is not None
-    at_s = deadline_s(pod, facts.began_at_s)
+    at_s = active_deadline_s(pod, facts.began_at_s)
     if at_s is None:
         return plan
     if at_s <= facts.now_s:
-        return Plan(plan.stage, is_overdue=True)
+        return PodActionPlan(plan.stage, is_overdue=True)
     return replace(plan, wake_at_s=min(at_s, plan.wake_at_s or at_s))
 
 
-def _stop(stage: Stage, pod: Pod | None, view: PodView, facts: PodFacts) -> Plan:
-    running = view.running()
+def _plan_stop(stage: PodStage, pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
+    running = view.running_containers()
     sidecars = [init.name for init in (pod.spec.initContainers if pod and pod.spec else None) or () if is_sidecar(init)]
     # Sidecars serve the other containers: they stop last, in the reverse of the order in which they started.
     first = [container for container in running if container.name not in sidecars]
@@ -154,30 +154,32 @@ def _stop(stage: Stage, pod: Pod | None, view: PodView, facts: PodFacts) -> Plan
         last_name = max((container.name for container in running), key=sidecars.index)
         first = [container for container in running if container.name == last_name]
     if first:
-        return Plan(stage, tuple(_kill(container, f"Stopping container {container.name}") for container in first))
+        return PodActionPlan(
+            stage, tuple(_kill_action(container, f"Stopping container {container.name}") for container in first)
+        )
     if ready := [sandbox for sandbox in view.sandboxes if sandbox.is_ready]:
-        return Plan(stage, tuple(StopSandbox(sandbox.id) for sandbox in ready))
-    return Plan(stage, is_finished=True)
+        return PodActionPlan(stage, tuple(StopSandbox(sandbox.id) for sandbox in ready))
+    return PodActionPlan(stage, is_finished=True)
 
 
-def _release(stage: Stage, pod: Pod | None, view: PodView, facts: PodFacts) -> Plan:
-    plan = _stop(stage, pod, view, facts)
-    return Plan(stage, plan.actions)
+def _plan_release(stage: PodStage, pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
+    plan = _plan_stop(stage, pod, view, facts)
+    return PodActionPlan(stage, plan.actions)
 
 
-def _make_sandbox(stage: Stage, pod: Pod | None, view: PodView, facts: PodFacts) -> Plan:
-    if lost := view.running():
+def _plan_sandbox_creation(stage: PodStage, pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
+    if lost := view.running_containers():
         # Their sandbox is gone; upstream restarts them in the new one as well.
         message = "Pod sandbox changed, it will be killed and re-created."
-        return Plan(stage, tuple(_kill(container, message) for container in lost))
+        return PodActionPlan(stage, tuple(_kill_action(container, message) for container in lost))
     at_s = retry_at_s("", None, facts)
     if at_s > facts.now_s:
-        return Plan(stage, wake_at_s=at_s)
+        return PodActionPlan(stage, wake_at_s=at_s)
     attempt = view.sandboxes[0].attempt + 1 if view.sandboxes else 0
-    return Plan(stage, (RunSandbox(attempt),))
+    return PodActionPlan(stage, (RunSandbox(attempt),))
 
 
-def _begin_again(stage: Stage, pod: Pod | None, view: PodView, facts: PodFacts) -> Plan:
+def _plan_restart_all(stage: PodStage, pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
     """Stops and removes all containers. The one that caused the restart is removed last.
 
     So a kubelet that is restarted meanwhile still sees the cause, and continues.
@@ -186,94 +188,106 @@ def _begin_again(stage: Stage, pod: Pod | None, view: PodView, facts: PodFacts) 
     members = [container for container in view.containers if not restarts.is_ephemeral(pod, container.name)]
     if running := [container for container in members if container.state in ("running", "unknown")]:
         why = "Stopping container"
-        return Plan(
+        return PodActionPlan(
             stage, tuple(KillContainer(each.id, each.name, f"{why} {each.name}", is_abrupt=True) for each in running)
         )
     causes = {container.id for container in restarts.exits_that_restart_all(pod, view)}
     ended = sorted(members, key=lambda container: container.id in causes)
-    return Plan(stage, tuple(RemoveContainer(container.id) for container in ended))
+    return PodActionPlan(stage, tuple(RemoveContainer(container.id) for container in ended))
 
 
-def _initialize(stage: Stage, pod: Pod | None, view: PodView, facts: PodFacts) -> Plan:
+def _plan_init_containers(stage: PodStage, pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
     assert pod is not None and pod.spec is not None
     steps = []
     for init in pod.spec.initContainers or ():
-        steps.append(_step(pod, init, view, facts, restarts=True))
+        steps.append(_container_step(pod, init, view, facts, restarts=True))
         if not _has_done_its_part(init, view, facts):
             break
-    return _plan(stage, [*steps, *_debug(pod, view, facts)])
+    return _plan_from_steps(stage, [*steps, *_ephemeral_container_steps(pod, view, facts)])
 
 
-def _run(stage: Stage, pod: Pod | None, view: PodView, facts: PodFacts) -> Plan:
+def _plan_app_containers(stage: PodStage, pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
     assert pod is not None and pod.spec is not None
     sidecars = [init for init in pod.spec.initContainers or () if is_sidecar(init)]
-    steps = [_step(pod, sidecar, view, facts, restarts=True) for sidecar in sidecars]
+    steps = [_container_step(pod, sidecar, view, facts, restarts=True) for sidecar in sidecars]
     for container in pod.spec.containers:
-        attempt = view.latest(container.name)
+        attempt = view.latest_attempt(container.name)
         is_wanted = attempt is None or attempt.state != "exited" or will_restart(pod, attempt, facts.replaced)
-        steps.append(_step(pod, container, view, facts, restarts=is_wanted))
-    return _plan(stage, [*steps, *_debug(pod, view, facts)], outdated_attempts(pod, view))
+        steps.append(_container_step(pod, container, view, facts, restarts=is_wanted))
+    return _plan_from_steps(
+        stage, [*steps, *_ephemeral_container_steps(pod, view, facts)], old_attempt_removals(pod, view)
+    )
 
 
-def _debug(pod: Pod, view: PodView, facts: PodFacts) -> list[_Step]:
+def _ephemeral_container_steps(pod: Pod, view: PodView, facts: PodSyncInputs) -> list[_ContainerStep]:
     """Starts ephemeral containers, each once, even while the pod is initializing."""
     return [
-        _step(pod, container, view, facts, restarts=view.latest(container.name) is None)
+        _container_step(pod, container, view, facts, restarts=view.latest_attempt(container.name) is None)
         for container in ephemeral_containers(pod)
     ]
 
 
-def _step(pod: Pod, container: Container, view: PodView, facts: PodFacts, *, restarts: bool) -> _Step:
+def _container_step(
+    pod: Pod, container: Container, view: PodView, facts: PodSyncInputs, *, restarts: bool
+) -> _ContainerStep:
     """Returns what one container needs."""
-    latest = view.latest(container.name)
-    current = _in_sandbox(view, container.name)
+    latest = view.latest_attempt(container.name)
+    current = _latest_attempt_in_sandbox(view, container.name)
     if current and current.state == "running":
-        return _change(pod, container, current, facts)
+        return _running_container_step(pod, container, current, facts)
     if current and current.state in ("created", "unknown"):
         # An earlier kubelet exited between create and start, or the runtime lost track of the container.
-        return _Step(RemoveContainer(current.id) if current.state == "created" else _kill(current, "state unknown"))
-    if not restarts or (current and _is_complete(container, current, pod)):
-        return _Step()
+        return _ContainerStep(
+            RemoveContainer(current.id) if current.state == "created" else _kill_action(current, "state unknown")
+        )
+    if not restarts or (current and _has_init_succeeded(container, current, pod)):
+        return _ContainerStep()
     at_s = retry_at_s(container.name, latest, facts)
     if at_s > facts.now_s:
         failure = facts.failures.get(container.name)
-        return _Step(at_s=failure.backs_off_at_s if failure and failure.backs_off_at_s > facts.now_s else at_s)
-    return _Step(
-        StartContainer(container.name, latest.attempt + 1 if latest else _lost(pod, container.name, facts), latest)
+        return _ContainerStep(at_s=failure.backs_off_at_s if failure and failure.backs_off_at_s > facts.now_s else at_s)
+    return _ContainerStep(
+        StartContainer(
+            container.name, latest.attempt + 1 if latest else _attempt_from_status(pod, container.name, facts), latest
+        )
     )
 
 
-def _change(pod: Pod, container: Container, running: ContainerView, facts: PodFacts) -> _Step:
+def _running_container_step(
+    pod: Pod, container: Container, running: ContainerView, facts: PodSyncInputs
+) -> _ContainerStep:
     """Returns what a running container needs."""
     assert pod.spec is not None
     is_init = container in (pod.spec.initContainers or ())
     who = f"{'Init container' if is_init else 'Container'} {container.name}"
-    is_other = running.definition not in ("", restarts.definition(container))
+    is_other = running.definition not in ("", restarts.container_hash(container))
     if is_other and (is_sidecar(container) or not is_init) and not restarts.is_ephemeral(pod, container.name):
-        return _Step(KillContainer(running.id, running.name, f"{who} definition changed, will be restarted", "afresh"))
+        return _ContainerStep(
+            KillContainer(running.id, running.name, f"{who} definition changed, will be restarted", "afresh")
+        )
     if message := facts.unhealthy.get(running.id):
-        if message == FAILED_HOOK or not restarts.is_replaced(pod, container):
-            return _Step(_kill(running, message))
-        return _Step(KillContainer(running.id, running.name, f"{message}, will be restarted", "always"))
+        if message == FAILED_HOOK or not restarts.restarts_when_unhealthy(pod, container):
+            return _ContainerStep(_kill_action(running, message))
+        return _ContainerStep(KillContainer(running.id, running.name, f"{message}, will be restarted", "always"))
     has, due = facts.having.get(running.id), ""
     if has and (has.resources != container.resources or pod.spec.resources):
-        due = resizing.due(container, has, resizing.having(pod, container))
+        due = resizing.required_resize_action(container, has, resizing.fully_actuated_resources(pod, container))
     if due and facts.resize_at_s > facts.now_s:
-        return _Step(at_s=facts.resize_at_s)
+        return _ContainerStep(at_s=facts.resize_at_s)
     if due == "restart":
-        return _Step(KillContainer(running.id, running.name, f"{who} resize requires restart", "afresh"))
-    return _Step(ResizeContainer(running.id, running.name) if due else None)
+        return _ContainerStep(KillContainer(running.id, running.name, f"{who} resize requires restart", "afresh"))
+    return _ContainerStep(ResizeContainer(running.id, running.name) if due else None)
 
 
-def _lost(pod: Pod, name: str, facts: PodFacts) -> int:
+def _attempt_from_status(pod: Pod, name: str, facts: PodSyncInputs) -> int:
     """Returns the number of an attempt if the runtime has no earlier one; the pod's status may have its count."""
     if removed := facts.removed.get(name):
         return removed.attempt + 1
-    former = former_status(pod, name)
+    former = last_container_status(pod, name)
     return former.restartCount + 1 if former else 0
 
 
-def former_status(pod: Pod, name: str) -> ContainerStatus | None:
+def last_container_status(pod: Pod, name: str) -> ContainerStatus | None:
     """Returns the status that the API has of a container that has run; None if it never ran."""
     pod_status = pod.status
     for status in (
@@ -285,37 +299,37 @@ def former_status(pod: Pod, name: str) -> ContainerStatus | None:
     return None
 
 
-def outdated_attempts(pod: Pod, view: PodView) -> list[Action]:
+def old_attempt_removals(pod: Pod, view: PodView) -> list[Action]:
     """Returns the removal of old attempts whose logs cannot be requested any more."""
     assert pod.spec is not None
     names = [container.name for container in [*(pod.spec.initContainers or ()), *pod.spec.containers]]
     return [
         RemoveContainer(old.id)
         for name in names
-        for old in view.attempts(name)[KEPT_ATTEMPTS:]
+        for old in view.container_attempts(name)[KEPT_ATTEMPTS:]
         if old.state == "exited"
     ]
 
 
-def _plan(stage: Stage, steps: Iterable[_Step], extra: Iterable[Action] = ()) -> Plan:
+def _plan_from_steps(stage: PodStage, steps: Iterable[_ContainerStep], extra: Iterable[Action] = ()) -> PodActionPlan:
     steps = list(steps)
     actions = [step.action for step in steps if step.action]
     times = [step.at_s for step in steps if step.at_s is not None]
-    return Plan(stage, (*actions, *extra), wake_at_s=min(times, default=None))
+    return PodActionPlan(stage, (*actions, *extra), wake_at_s=min(times, default=None))
 
 
-def _kill(container: ContainerView, message: str) -> KillContainer:
+def _kill_action(container: ContainerView, message: str) -> KillContainer:
     return KillContainer(container.id, container.name, message)
 
 
-def _in_sandbox(view: PodView, name: str) -> ContainerView | None:
+def _latest_attempt_in_sandbox(view: PodView, name: str) -> ContainerView | None:
     """Returns the newest attempt of a container, if it was created in the current sandbox."""
-    latest = view.latest(name)
+    latest = view.latest_attempt(name)
     return latest if latest and view.sandbox and latest.sandbox_id == view.sandbox.id else None
 
 
-def _has_done_its_part(init: Container, view: PodView, facts: PodFacts) -> bool:
-    attempt = _in_sandbox(view, init.name)
+def _has_done_its_part(init: Container, view: PodView, facts: PodSyncInputs) -> bool:
+    attempt = _latest_attempt_in_sandbox(view, init.name)
     if attempt is None:
         return False
     if is_sidecar(init):
@@ -323,21 +337,21 @@ def _has_done_its_part(init: Container, view: PodView, facts: PodFacts) -> bool:
     return attempt.state == "exited" and attempt.exit_code == 0
 
 
-def _is_complete(container: Container, current: ContainerView, pod: Pod) -> bool:
+def _has_init_succeeded(container: Container, current: ContainerView, pod: Pod) -> bool:
     """Returns whether an init container succeeded, and so is not run again in the same sandbox."""
     assert pod.spec is not None
     is_init = container.name in {init.name for init in pod.spec.initContainers or ()}
     return is_init and not is_sidecar(container) and current.state == "exited" and current.exit_code == 0
 
 
-_Question = Callable[[Pod | None, PodView, PodFacts], bool]
-_Answer = Callable[[Stage, Pod | None, PodView, PodFacts], Plan]
+_Question = Callable[[Pod | None, PodView, PodSyncInputs], bool]
+_Answer = Callable[[PodStage, Pod | None, PodView, PodSyncInputs], PodActionPlan]
 
-STAGES: tuple[tuple[Stage, _Question, _Answer], ...] = (
-    (Stage.STOPPING, is_stopping, _stop),
-    (Stage.ENDED, has_ended, _release),
-    (Stage.RESTARTING, restarts_all_containers, _begin_again),
-    (Stage.STARTING, lacks_sandbox, _make_sandbox),
-    (Stage.INITIALIZING, is_initializing, _initialize),
-    (Stage.RUNNING, lambda pod, view, facts: True, _run),
+STAGES: tuple[tuple[PodStage, _Question, _Answer], ...] = (
+    (PodStage.STOPPING, is_stopping, _plan_stop),
+    (PodStage.ENDED, has_ended, _plan_release),
+    (PodStage.RESTARTING, restarts_all_containers, _plan_restart_all),
+    (PodStage.STARTING, lacks_sandbox, _plan_sandbox_creation),
+    (PodStage.INITIALIZING, is_initializing, _plan_init_containers),
+    (PodStage.RUNNING, lambda pod, view, facts: True, _plan_app_containers),
 )

@@ -17,7 +17,7 @@ class PodRejection(msgspec.Struct, frozen=True):
 DEADLINE_EXCEEDED = PodRejection("DeadlineExceeded", "Pod was active on the node longer than the specified deadline")
 
 
-def deadline_s(pod: Pod, began_at_s: float) -> float | None:
+def active_deadline_s(pod: Pod, began_at_s: float) -> float | None:
     """Returns when the pod's activeDeadlineSeconds are over; None if it has none."""
     assert pod.spec is not None
     allowed_s = pod.spec.activeDeadlineSeconds

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from minik8s.api.core_v1 import Container, Pod, ResourceRequirements
 from minik8s.api.meta_v1 import document_of
 from minik8s.api.syntax import quantity
-from minik8s.node.kubelet.spec.resources import GUARANTEED, amounts_of, qos_class
+from minik8s.node.kubelet.spec.resources import GUARANTEED, declared_amounts, qos_class
 
 PENDING, IN_PROGRESS = "PodResizePending", "PodResizeInProgress"
 DEFERRED, ERROR = "Deferred", "Error"
@@ -47,22 +47,22 @@ class DeferredResize(msgspec.Struct, frozen=True):
     since_s: float
 
     @property
-    def order(self) -> tuple[int, bool, float]:
+    def sort_key(self) -> tuple[int, bool, float]:
         """The sort key of the order in which the node grants deferred resizes."""
         assert self.pod.spec is not None
         return (-(self.pod.spec.priority or 0), qos_class(self.pod) != GUARANTEED, self.since_s)
 
 
-def grant_of(pod: Pod) -> dict[str, ResourceRequirements | None]:
+def requested_resources(pod: Pod) -> dict[str, ResourceRequirements | None]:
     """Returns the resources that a pod requests."""
     assert pod.spec is not None
     everyone = (*(pod.spec.initContainers or ()), *pod.spec.containers)
     return {"": pod.spec.resources} | {container.name: container.resources for container in everyone}
 
 
-def remembered(pod: Pod) -> dict[str, ResourceRequirements | None]:
+def grant_from_status(pod: Pod) -> dict[str, ResourceRequirements | None]:
     """Returns what a pod was granted before this kubelet started: all it requests, unless its status says otherwise."""
-    grant = grant_of(pod)
+    grant = requested_resources(pod)
     if pod.status is None or not any(condition.type == PENDING for condition in pod.status.conditions or ()):
         return grant
     for status in (*(pod.status.initContainerStatuses or ()), *(pod.status.containerStatuses or ())):
@@ -71,10 +71,10 @@ def remembered(pod: Pod) -> dict[str, ResourceRequirements | None]:
     return grant
 
 
-def with_grant(pod: Pod, grant: Grant) -> Pod:
+def with_granted_resources(pod: Pod, grant: Grant) -> Pod:
     """Returns the pod with the granted resources; the same object if they are what it requests."""
     assert pod.spec is not None
-    if grant_of(pod) == grant:
+    if requested_resources(pod) == grant:
         return pod
 
     def granted(container: Container) -> Container:
@@ -89,17 +89,19 @@ def with_grant(pod: Pod, grant: Grant) -> Pod:
     return replace(pod, spec=spec)
 
 
-def having(pod: Pod, container: Container) -> ActuatedResources:
+def fully_actuated_resources(pod: Pod, container: Container) -> ActuatedResources:
     """Returns the resources of a container that has all that was granted."""
     assert pod.spec is not None
     amounts = {}
-    for name, count in (("cpu", quantity.milli), ("memory", quantity.whole)):
-        request, limit = (count(amounts_of(container, kind).get(name, "0")) for kind in ("requests", "limits"))
-        amounts[name] = (request, limit or count(amounts_of(pod.spec, "limits").get(name, "0")))
+    for name, count in (("cpu", quantity.milli_value), ("memory", quantity.integer_value)):
+        request, limit = (count(declared_amounts(container, kind).get(name, "0")) for kind in ("requests", "limits"))
+        amounts[name] = (request, limit or count(declared_amounts(pod.spec, "limits").get(name, "0")))
     return ActuatedResources(container.resources, amounts)
 
 
-def due(container: Container, has: ActuatedResources, granted: ActuatedResources) -> Literal["", "update", "restart"]:
+def required_resize_action(
+    container: Container, has: ActuatedResources, granted: ActuatedResources
+) -> Literal["", "update", "restart"]:
     """Returns how a running container gets the granted resources."""
     changed = {name for name, amounts in granted.amounts.items() if has.amounts.get(name) != amounts}
     policies = {policy.resourceName: policy.restartPolicy for policy in container.resizePolicy or ()}
@@ -108,7 +110,7 @@ def due(container: Container, has: ActuatedResources, granted: ActuatedResources
     return "update" if changed else ""
 
 
-def shown(granted: ResourceRequirements | None, has: ActuatedResources | None) -> dict[str, Any]:
+def status_resources(granted: ResourceRequirements | None, has: ActuatedResources | None) -> dict[str, Any]:
     """Returns `resources` of a container's status: as granted, but with the actual cpu and memory of a running
     container.
     """

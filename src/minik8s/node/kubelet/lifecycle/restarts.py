@@ -39,21 +39,21 @@ def will_restart(pod: Pod, ended: ContainerView, replaced: Collection[str] = ())
     """Returns whether a container or init container is restarted. `replaced` are ids that were stopped to be
     replaced.
     """
-    container = _find(pod, ended.name)
+    container = _find_container(pod, ended.name)
     if container is None:
         return False
-    if ended.id in replaced or _action(container, ended.exit_code):
+    if ended.id in replaced or _restart_rule_action(container, ended.exit_code):
         return True
     policy = restart_policy(pod, container)
     return policy == ALWAYS or (policy == ON_FAILURE and ended.exit_code != 0)
 
 
-def is_replaced(pod: Pod, container: Container) -> bool:
+def restarts_when_unhealthy(pod: Pod, container: Container) -> bool:
     """Returns whether a container that was stopped because it was unhealthy is started again."""
     return restart_policy(pod, container) != NEVER
 
 
-def definition(container: Container) -> str:
+def container_hash(container: Container) -> str:
     """Returns a hash of a container's name and image, which shows whether a running container is outdated.
 
     All other fields of a container are immutable.
@@ -72,7 +72,7 @@ def settled_at_s(pod: Pod, view: PodView, now_s: float, settling_s: float = SETT
         running.started_at_s + settling_s
         for container in pod.spec.containers
         if restart_policy(pod, container) != ALWAYS
-        and (running := view.latest(container.name))
+        and (running := view.latest_attempt(container.name))
         and running.state == "running"
         and 0 <= now_s - running.started_at_s < settling_s
     ]
@@ -84,8 +84,8 @@ def exits_that_restart_all(pod: Pod, view: PodView) -> list[ContainerView]:
     assert pod.spec is not None
     causes = []
     for container in (*(pod.spec.initContainers or ()), *pod.spec.containers):
-        if container.restartPolicyRules and (ended := view.latest(container.name)) and ended.state == "exited":
-            causes += [ended] if _action(container, ended.exit_code) == ALL_CONTAINERS else []
+        if container.restartPolicyRules and (ended := view.latest_attempt(container.name)) and ended.state == "exited":
+            causes += [ended] if _restart_rule_action(container, ended.exit_code) == ALL_CONTAINERS else []
     return causes
 
 
@@ -96,7 +96,7 @@ def can_restart_all_containers(pod: Pod) -> bool:
     return any(rule.action == ALL_CONTAINERS for each in everyone for rule in each.restartPolicyRules or ())
 
 
-def _action(container: Container, exit_code: int) -> str:
+def _restart_rule_action(container: Container, exit_code: int) -> str:
     """Returns the action of the first restartPolicyRule that matches the exit code; "" if none does."""
     for rule in container.restartPolicyRules or ():
         if codes := rule.exitCodes:
@@ -106,7 +106,7 @@ def _action(container: Container, exit_code: int) -> str:
     return ""
 
 
-def _find(pod: Pod, name: str) -> Container | None:
+def _find_container(pod: Pod, name: str) -> Container | None:
     assert pod.spec is not None
     everyone = (*(pod.spec.initContainers or ()), *pod.spec.containers)
     return next((container for container in everyone if container.name == name), None)

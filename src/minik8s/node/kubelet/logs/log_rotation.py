@@ -21,7 +21,7 @@ from minik8s.node.kubelet.runtime.cri import CriClient, CriError
 log = get_logger(__name__)
 
 
-class LogPolicy(msgspec.Struct, frozen=True):
+class LogRotationPolicy(msgspec.Struct, frozen=True):
     """The size and number limits for the log files of each container, and how often they are checked."""
 
     bytes_max: int = 10 << 20  # maximum size of a file
@@ -29,31 +29,35 @@ class LogPolicy(msgspec.Struct, frozen=True):
     check_s: float = 10.0  # interval between checks
 
 
-class LogRotation(msgspec.Struct, frozen=True):
+class LogRotator(msgspec.Struct, frozen=True):
     """Rotates all logs below `root`: NAMESPACE_NAME_UID/CONTAINER/ATTEMPT.log."""
 
     root: Path
-    policy: LogPolicy
+    policy: LogRotationPolicy
     cri: CriClient
     clock: Clock
 
     async def run(self) -> None:
         """Checks all logs at an interval, until cancelled."""
         while True:
-            for path in await asyncio.to_thread(full, self.root, self.policy.bytes_max):
+            for path in await asyncio.to_thread(find_full_logs, self.root, self.policy.bytes_max):
                 try:
-                    await self._rotate(path)
+                    await self._rotate_log(path)
                 except (OSError, CriError) as error:
                     log.warning("log not rotated", path=str(path), error=str(error))
             await asyncio.sleep(self.policy.check_s)
 
-    async def _rotate(self, path: Path) -> None:
+    async def _rotate_log(self, path: Path) -> None:
         """Rotates one log, if its container is running. Raises OSError or CriError."""
         uid = path.parent.parent.name.rpartition("_")[2]
-        writers = [container for container in (await self.cri.pod(uid)).running() if container.log_path == str(path)]
+        writers = [
+            container
+            for container in (await self.cri.pod_view(uid)).running_containers()
+            if container.log_path == str(path)
+        ]
         if not writers:
             return  # An exited container writes no more, and its last output stays where users expect it.
-        await asyncio.to_thread(make_room, path, self.policy.files_max)
+        await asyncio.to_thread(compress_and_prune, path, self.policy.files_max)
         stamp = datetime.fromtimestamp(self.clock.now_s(), UTC).strftime("%Y%m%d-%H%M%S")
         moved = path.rename(f"{path}.{stamp}")
         try:
@@ -63,13 +67,13 @@ class LogRotation(msgspec.Struct, frozen=True):
             raise
 
 
-def full(root: Path, bytes_max: int) -> list[Path]:
+def find_full_logs(root: Path, bytes_max: int) -> list[Path]:
     """Returns the logs of at least that size. Blocking."""
     paths = (root / name for name in glob("*/*/*.log", root_dir=root))  # noqa: PTH207 (Path's raises if a pod goes)
-    return [path for path in paths if _size_bytes(path) >= bytes_max]
+    return [path for path in paths if _file_size_bytes(path) >= bytes_max]
 
 
-def make_room(path: Path, files_max: int) -> None:
+def compress_and_prune(path: Path, files_max: int) -> None:
     """Compresses earlier files of a log, and deletes the oldest so that two more fit. Blocking."""
     for scratch in path.parent.glob(f"{path.name}.*.tmp"):
         scratch.unlink()
@@ -86,13 +90,13 @@ def make_room(path: Path, files_max: int) -> None:
             old.unlink()
 
 
-def remove(path: Path) -> None:
+def remove_log_files(path: Path) -> None:
     """Deletes a log with its earlier files. Blocking."""
     for file in [path, *path.parent.glob(f"{path.name}.*")]:
         file.unlink(missing_ok=True)
 
 
-def _size_bytes(path: Path) -> int:
+def _file_size_bytes(path: Path) -> int:
     try:
         return path.stat().st_size
     except OSError:

@@ -1,7 +1,8 @@
 """Reads the log files that a CRI runtime writes, and returns their text for `kubectl logs`.
 
-`LogOptions` (pure) selects and formats entries; `stream` reads a file, and follows it. Logs of component pods are plain
-text, which `PlainText` converts. Simulated containers have no file: `simulated` returns their only line.
+`LogOptions` (pure) selects and formats entries; `stream_log` reads a file, and follows it. Logs of component pods are
+plain text, which `PlainTextToCriConverter` converts. Simulated containers have no file: `stream_simulated_log` returns
+their only line.
 """
 
 import asyncio
@@ -31,7 +32,7 @@ class LogOptions(msgspec.Struct, frozen=True):
     limit_bytes: int | None = None
     is_plain: bool = False  # the file is plain text, and not in the format of CRI
 
-    def render(self, entry: bytes) -> bytes:
+    def render_entry(self, entry: bytes) -> bytes:
         """Returns the text of one entry, which is a line of the file without its newline; b"" if it is not selected."""
         stamp, _, rest = entry.partition(b" ")
         _, _, rest = rest.partition(b" ")  # stdout or stderr
@@ -43,13 +44,13 @@ class LogOptions(msgspec.Struct, frozen=True):
         return stamp + b" " + text if self.timestamps else text
 
 
-class PlainText:
+class PlainTextToCriConverter:
     """Converts lines of plain text to entries in the format of CRI. Lines without a time have that of the last one."""
 
     def __init__(self) -> None:
         self._stamp = b"-"
 
-    def entry(self, line: bytes) -> bytes:
+    def line_to_entry(self, line: bytes) -> bytes:
         """Returns the entry for the next line."""
         stamp = line.partition(b" ")[0]
         if _written_at_s(stamp):
@@ -57,7 +58,9 @@ class PlainText:
         return self._stamp + b" stderr F " + line
 
 
-async def stream(path: Path, selection: LogOptions, is_running: Callable[[], Awaitable[bool]]) -> AsyncIterator[bytes]:
+async def stream_log(
+    path: Path, selection: LogOptions, is_running: Callable[[], Awaitable[bool]]
+) -> AsyncIterator[bytes]:
     """Yields chunks of the log's text. Following ends when the container does. Raises OSError if the file does not
     exist.
     """
@@ -70,7 +73,7 @@ async def stream(path: Path, selection: LogOptions, is_running: Callable[[], Awa
         if selection.tail_lines is not None:
             lines = selection.tail_lines
             file.seek(await asyncio.to_thread(_tail_offset, path, size, lines, is_plain=selection.is_plain))
-        rest, text_of_file = b"", PlainText()
+        rest, text_of_file = b"", PlainTextToCriConverter()
         while left > 0:
             # Checked before the read, so that everything a container wrote before it exited is read.
             goes_on = selection.follow and await is_running()
@@ -78,8 +81,8 @@ async def stream(path: Path, selection: LogOptions, is_running: Callable[[], Awa
             was_replaced = selection.follow and await asyncio.to_thread(_was_replaced, path, file)
             while block := await asyncio.to_thread(file.read, min(BLOCK_BYTES, end - file.tell())):
                 *entries, rest = (rest + block).split(b"\n")
-                entries = [*map(text_of_file.entry, entries)] if selection.is_plain else entries
-                text = b"".join(map(selection.render, entries))[:left]
+                entries = [*map(text_of_file.line_to_entry, entries)] if selection.is_plain else entries
+                text = b"".join(map(selection.render_entry, entries))[:left]
                 left -= len(text)
                 if text:
                     yield text
@@ -97,12 +100,12 @@ async def stream(path: Path, selection: LogOptions, is_running: Callable[[], Awa
         file.close()
 
 
-async def simulated(
+async def stream_simulated_log(
     started_at_s: float, selection: LogOptions, is_running: Callable[[], Awaitable[bool]]
 ) -> AsyncIterator[bytes]:
     """Yields the log of a simulated container. Following ends when the container does."""
     if selection.tail_lines != 0:
-        text = selection.render(f"{rfc3339(started_at_s)} stdout F {SIMULATED}".encode())
+        text = selection.render_entry(f"{rfc3339(started_at_s)} stdout F {SIMULATED}".encode())
         yield text[: selection.limit_bytes]
     while selection.follow:
         if not await is_running():
@@ -122,13 +125,13 @@ def _tail_offset(path: Path, size: int, lines: int, *, is_plain: bool) -> int:
             file.seek(position)
             tail = file.read(min(BLOCK_BYTES, end - position)) + tail
             end = position
-            starts = _line_starts(tail, is_whole=position == 0, is_plain=is_plain)
+            starts = _line_start_offsets(tail, is_whole=position == 0, is_plain=is_plain)
             if len(starts) >= lines + (position > 0):
                 return position + starts[-lines]
     return 0
 
 
-def _line_starts(data: bytes, *, is_whole: bool, is_plain: bool) -> list[int]:
+def _line_start_offsets(data: bytes, *, is_whole: bool, is_plain: bool) -> list[int]:
     """Returns the offsets at which lines of text begin: entries that do not continue a partial one."""
     starts = []
     at, continues = 0, not is_whole  # the first entry of a part of a file is cut

@@ -13,7 +13,7 @@ from cryptography import x509
 from minik8s.api.errors import StatusError
 from minik8s.client.certificates import CertificateSpec, RefusedError, request_certificate
 from minik8s.client.client import Client
-from minik8s.kit.crypto.tls import write_private
+from minik8s.kit.crypto.tls import write_private_file
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock, without_offset
@@ -23,7 +23,7 @@ log = get_logger(__name__)
 _LOOK_EVERY_S = 3600.0  # The machine's clock may be changed or suspended meanwhile.
 
 
-class Rotation:
+class CertificateRotation:
     """Requests the certificate in one file, and renews it before it expires."""
 
     def __init__(
@@ -40,17 +40,20 @@ class Rotation:
 
     async def run(self) -> None:
         """Renews the certificate in time, until cancelled."""
-        due_s = renewal_s(_read(self._file), self._rng)
+        due_s = renewal_time_s(_read_certificate(self._file), self._rng)
         while True:
             if (left_s := due_s - self._clock.now_s()) > 0:
                 await sleep(min(left_s, _LOOK_EVERY_S))
                 continue
             await self.renew()
-            due_s = renewal_s(_read(self._file), self._rng)
+            due_s = renewal_time_s(_read_certificate(self._file), self._rng)
 
-    async def ensure(self) -> None:
+    async def ensure_certificate(self) -> None:
         """Requests the first certificate, if there is none or it has expired. Waits for approval."""
-        if not self._file.exists() or _read(self._file).not_valid_after_utc.timestamp() < self._clock.now_s():
+        if (
+            not self._file.exists()
+            or _read_certificate(self._file).not_valid_after_utc.timestamp() < self._clock.now_s()
+        ):
             await self.renew()
 
     async def renew(self) -> None:
@@ -61,18 +64,18 @@ class Rotation:
                 data = await request_certificate(self._client, self._wish)
             except (StatusError, RefusedError) as error:
                 log.warning("certificate not issued yet; retrying", signer=self._wish.signer, error=str(error))
-                await sleep(backoff.next_s())
+                await sleep(backoff.next_delay_s())
                 continue
-            await to_thread(write_private, self._file, data)
+            await to_thread(write_private_file, self._file, data)
             log.info("certificate renewed", signer=self._wish.signer, file=str(self._file))
             return
 
 
-def renewal_s(certificate: x509.Certificate, rng: random.Random) -> float:
+def renewal_time_s(certificate: x509.Certificate, rng: random.Random) -> float:
     """Returns when to request the next certificate."""
     begin_s, end_s = certificate.not_valid_before_utc.timestamp(), certificate.not_valid_after_utc.timestamp()
     return begin_s + (end_s - begin_s) * (0.7 + 0.2 * rng.random())
 
 
-def _read(file: Path) -> x509.Certificate:
+def _read_certificate(file: Path) -> x509.Certificate:
     return x509.load_pem_x509_certificate(file.read_bytes())

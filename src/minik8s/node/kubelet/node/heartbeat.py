@@ -19,11 +19,11 @@ from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import Clock, micro_timestamp, timestamp
-from minik8s.node.kubelet.devices.device_plugins import DevicePlugins
-from minik8s.node.kubelet.node.node import (
-    HostFacts,
-    advertised,
-    has_changed,
+from minik8s.node.kubelet.devices.device_plugins import DevicePluginManager
+from minik8s.node.kubelet.node.node_object import (
+    StaticNodeInfo,
+    extended_allocatable,
+    has_status_changed,
     image_list,
     node_conditions,
     node_document,
@@ -45,7 +45,7 @@ CHECK_UNREADY_S, CHECK_UNREADY_S_MAX = 0.1, 1.0
 IMAGES_S = 30.0  # interval between listings of the runtime's images
 
 
-class Heartbeat:
+class NodeHeartbeatSender:
     """Registers one node, and keeps its status and its Lease up to date.
 
     `node` returns the Node as the informer has it, `on_ready` is called when the node becomes ready, and `pressures`
@@ -55,7 +55,7 @@ class Heartbeat:
 
     def __init__(
         self,
-        machine: HostFacts,
+        machine: StaticNodeInfo,
         *,
         client: Client,
         cri: CriClient,
@@ -64,7 +64,7 @@ class Heartbeat:
         pressures: Callable[[], Collection[str]],
         clock: Clock,
         rng: random.Random,
-        plugins: DevicePlugins | None = None,
+        plugins: DevicePluginManager | None = None,
         lease_duration_s: int = LEASE_DURATION_S,
         check_s: float = CHECK_S,
     ) -> None:
@@ -102,10 +102,10 @@ class Heartbeat:
 
     async def run(self) -> None:
         """Registers the node, then sends heartbeats until cancelled."""
-        await self._register()
+        await self._register_node()
         async with TaskGroup() as group:
-            group.create_task(self._keep_status())
-            group.create_task(self._keep_lease())
+            group.create_task(self._run_status_updates())
+            group.create_task(self._run_lease_renewals())
 
     async def keep_former_lease(self) -> None:
         """Renews the Lease of an earlier start until cancelled, for a kubelet that waits for its turn to run."""
@@ -118,22 +118,22 @@ class Heartbeat:
                     return
             await sleep(next_renewal_s(self._clock.monotonic_s(), self._renew_s))
 
-    async def _register(self) -> None:
+    async def _register_node(self) -> None:
         backoff = Backoff(self._rng, first_s=0.05, max_s=2.0)
         while True:
-            await self._look()  # Static pods need the runtime, but no API server.
+            await self._refresh_runtime_state()  # Static pods need the runtime, but no API server.
             try:
                 await self._create_or_label()
             except StatusError as error:
                 if backoff.attempts > 5:
                     log.warning("node not registered yet", node=self._machine.name, error=error.message)
-                await sleep(backoff.next_s())
+                await sleep(backoff.next_delay_s())
             else:
                 log.info("node registered", node=self._machine.name)
                 return
 
     async def _create_or_label(self) -> None:
-        status, now_s = self._status(), self._clock.monotonic_s()
+        status, now_s = self._build_node_status(), self._clock.monotonic_s()
         try:
             await self._client.create(NODES, node_document(self._machine) | {"status": status})
         except StatusError as error:
@@ -143,18 +143,18 @@ class Heartbeat:
         else:
             self._sent, self._sent_at_s, self._has_lease = status, now_s, False
 
-    def follow(self, type_: str, old: Node | None, new: Node) -> None:
+    def on_node_changed(self, type_: str, old: Node | None, new: Node) -> None:
         """Handles changes of the Node: the runtime may be waiting for its pod CIDR."""
         self._node_changed.set()
 
-    async def _keep_status(self) -> None:
+    async def _run_status_updates(self) -> None:
         unready_since_s: float | None = None
         backoff = Backoff(self._rng, first_s=0.05, max_s=2.0)
         while True:
             self._node_changed.clear()
-            await self._look()
+            await self._refresh_runtime_state()
             try:
-                await self._send()
+                await self._send_node_status()
                 backoff.reset()
             except StatusError as error:
                 self._node_changed.set()
@@ -162,11 +162,11 @@ class Heartbeat:
                     # The Node was deleted. Upstream creates it again only when the kubelet restarts; this kubelet does
                     # it at once.
                     self._sent = None
-                    await self._register()
-                await sleep(backoff.next_s())
+                    await self._register_node()
+                await sleep(backoff.next_delay_s())
             if not self.problems:
                 unready_since_s = None
-                await self._next_check()
+                await self._wait_for_next_check()
                 continue
             now_s = self._clock.monotonic_s()
             unready_since_s = now_s if unready_since_s is None else unready_since_s
@@ -175,21 +175,21 @@ class Heartbeat:
                 async with asyncio.timeout(unready_check_s(now_s - unready_since_s)):
                     await self._node_changed.wait()
 
-    async def _next_check(self) -> None:
+    async def _wait_for_next_check(self) -> None:
         """Waits until the status of a ready node may have changed."""
         for _ in range(max(1, round(self._check_s / CHECK_S))):
             await cluster_timers.sleep(CHECK_S)
             if self._node_changed.is_set():
                 return
 
-    async def _look(self) -> None:
+    async def _refresh_runtime_state(self) -> None:
         """Gets the runtime's state, and sets the pod CIDR if its network needs one."""
         was_ready = not self.problems
         try:
-            self.runtime = await self._cri.state()
-            if any(type_ == "NetworkReady" for type_, _ in self.runtime.unmet) and (cidr := self._cidr()):
+            self.runtime = await self._cri.runtime_status()
+            if any(type_ == "NetworkReady" for type_, _ in self.runtime.unmet) and (cidr := self._pod_cidr()):
                 await self._cri.set_pod_cidr(cidr)
-                self.runtime = await self._cri.state()
+                self.runtime = await self._cri.runtime_status()
             if self.runtime_version.startswith("unknown"):
                 self.cgroup_driver = await self._cri.cgroup_driver()
                 self.runtime_version = await self._cri.version()
@@ -214,12 +214,12 @@ class Heartbeat:
         except CriError as error:
             log.debug("cannot list the runtime's images", error=error.message)
 
-    def _cidr(self) -> str:
+    def _pod_cidr(self) -> str:
         node = self._node()
         spec = node.spec if node else None
         return self._machine.pod_cidr or ",".join((spec and spec.podCIDRs) or ()) or (spec and spec.podCIDR) or ""
 
-    def _is_contradicted(self) -> bool:
+    def _were_conditions_overwritten(self) -> bool:
         """Returns whether another client has changed the conditions, as the node controller does after missed
         heartbeats.
         """
@@ -229,25 +229,27 @@ class Heartbeat:
         shown = {each.type: each.status for each in (node and node.status and node.status.conditions) or ()}
         return any(shown.get(ours["type"], ours["status"]) != ours["status"] for ours in self._sent["conditions"])
 
-    async def _send(self) -> None:
-        if self._is_contradicted():
+    async def _send_node_status(self) -> None:
+        if self._were_conditions_overwritten():
             self._sent = None
-        status = self._status()
+        status = self._build_node_status()
         node = self._node()
-        status["allocatable"] = advertised(node) | status["allocatable"]
+        status["allocatable"] = extended_allocatable(node) | status["allocatable"]
         if self._machine.has_cloud and node and node.status and node.status.addresses:
             del status["addresses"]  # The cloud controller sets more accurate addresses.
         now_s = self._clock.monotonic_s()
-        if not has_changed(self._sent, status) and now_s - self._sent_at_s < STATUS_S:
+        if not has_status_changed(self._sent, status) and now_s - self._sent_at_s < STATUS_S:
             return
         await self._client.patch(NODES, self._machine.name, {"status": status}, subresource="status")
-        if self._sent is None or _ready(self._sent["conditions"]) != _ready(status["conditions"]):
+        if self._sent is None or _ready_condition_status(self._sent["conditions"]) != _ready_condition_status(
+            status["conditions"]
+        ):
             log.info("node status", node=self._machine.name, ready=not self.problems, problems="; ".join(self.problems))
         self._sent, self._sent_at_s = status, now_s
 
-    def _status(self) -> dict[str, Any]:
+    def _build_node_status(self) -> dict[str, Any]:
         """Returns the complete status of the Node."""
-        former = self._sent["conditions"] if self._sent else self._known_conditions()
+        former = self._sent["conditions"] if self._sent else self._previous_conditions()
         conditions = node_conditions(self.problems, self._pressures(), former, timestamp(self._clock))
         status = node_status(self._machine, self.runtime_version, conditions, self._images, self.runtime)
         if self._plugins:
@@ -255,7 +257,7 @@ class Heartbeat:
             status["allocatable"] = status["allocatable"] | self._plugins.allocatable()
         return status
 
-    def _known_conditions(self) -> list[dict[str, Any]]:
+    def _previous_conditions(self) -> list[dict[str, Any]]:
         """Returns the conditions that the API has from before this kubelet started."""
         node = self._node()
         return [
@@ -268,19 +270,19 @@ class Heartbeat:
             if condition.lastTransitionTime
         ]
 
-    async def _keep_lease(self) -> None:
+    async def _run_lease_renewals(self) -> None:
         backoff = Backoff(self._rng, first_s=0.2, max_s=self._renew_s / 2)
         while True:
             try:
-                await self._renew()
+                await self._renew_lease()
             except StatusError as error:
                 log.debug("lease not renewed", node=self._machine.name, error=error.message)
-                await sleep(backoff.next_s())
+                await sleep(backoff.next_delay_s())
             else:
                 backoff.reset()
                 await cluster_timers.sleep(next_renewal_s(self._clock.monotonic_s(), self._renew_s))
 
-    async def _renew(self) -> None:
+    async def _renew_lease(self) -> None:
         spec = {
             "holderIdentity": self._machine.name,
             "leaseDurationSeconds": self._lease_duration_s,
@@ -304,7 +306,7 @@ class Heartbeat:
             if error.reason != ("NotFound" if self._has_lease else "AlreadyExists"):
                 raise
             self._has_lease = not self._has_lease
-            await self._renew()
+            await self._renew_lease()
 
 
 def next_renewal_s(now_s: float, renew_s: float) -> float:
@@ -323,6 +325,6 @@ def unready_check_s(waited_s: float) -> float:
     return min(max(CHECK_UNREADY_S, waited_s / 20), CHECK_UNREADY_S_MAX)
 
 
-def _ready(conditions: Sequence[Mapping[str, Any]]) -> str:
+def _ready_condition_status(conditions: Sequence[Mapping[str, Any]]) -> str:
     """Returns the status of the condition Ready."""
     return next(condition["status"] for condition in conditions if condition["type"] == "Ready")

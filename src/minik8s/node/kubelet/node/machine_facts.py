@@ -11,41 +11,43 @@ _SYSTEMD_STUBS = {"127.0.0.53", "127.0.0.54"}
 """The addresses at which systemd-resolved listens, on the machine's own loopback interface."""
 
 
-def capacity(root: Path) -> dict[str, str]:
+def machine_capacity(root: Path) -> dict[str, str]:
     """Returns the capacity of this machine: CPUs, memory, and the file system for the pods' files."""
-    match = re.search(r"^MemTotal:\s+(\d+) kB", read("/proc/meminfo"), re.MULTILINE)
+    match = re.search(r"^MemTotal:\s+(\d+) kB", read_text_or_empty("/proc/meminfo"), re.MULTILINE)
     disk = os.statvfs(next(place for place in (root, *root.parents) if place.exists()))
     return {
         "cpu": str(os.cpu_count() or 1),
         "memory": f"{match[1] if match else 0}Ki",
-        "ephemeral-storage": quantity.render(disk.f_blocks * disk.f_frsize, "binary"),
+        "ephemeral-storage": quantity.format_quantity(disk.f_blocks * disk.f_frsize, "binary"),
         "pods": "110",
-    } | _huge_pages()
+    } | _huge_page_capacity()
 
 
-def _huge_pages() -> dict[str, str]:
+def _huge_page_capacity() -> dict[str, str]:
     amounts = {}
     for place in Path("/sys/kernel/mm/hugepages").glob("hugepages-*kB"):
         size_bytes = int(place.name.removeprefix("hugepages-").removesuffix("kB")) * 1024
-        amount = size_bytes * int(read(f"{place}/nr_hugepages") or 0)
-        amounts[f"hugepages-{quantity.render(size_bytes, 'binary')}"] = quantity.render(amount, "binary")
+        amount = size_bytes * int(read_text_or_empty(f"{place}/nr_hugepages") or 0)
+        amounts[f"hugepages-{quantity.format_quantity(size_bytes, 'binary')}"] = quantity.format_quantity(
+            amount, "binary"
+        )
     return amounts
 
 
 def os_image() -> str:
     """Returns the name of the machine's distribution."""
-    match = re.search(r'^PRETTY_NAME="?([^"\n]*)', read("/etc/os-release"), re.MULTILINE)
+    match = re.search(r'^PRETTY_NAME="?([^"\n]*)', read_text_or_empty("/etc/os-release"), re.MULTILINE)
     return match[1] if match else "Linux"
 
 
-def resolv_conf(root: Path = Path("/")) -> Path:
+def resolv_conf_path(root: Path = Path("/")) -> Path:
     """Returns the file with the DNS servers that pods can reach, too: systemd-resolved's if /etc has only its stub."""
     usual, behind_stub = root / "etc/resolv.conf", root / "run/systemd/resolve/resolv.conf"
-    servers = resolv.parse(read(str(usual))).nameservers
+    servers = resolv.parse(read_text_or_empty(str(usual))).nameservers
     return behind_stub if servers and _SYSTEMD_STUBS.issuperset(servers) and behind_stub.exists() else usual
 
 
-def read(path: str) -> str:
+def read_text_or_empty(path: str) -> str:
     """Returns the text of a file without white space at its ends; "" if it cannot be read."""
     try:
         return Path(path).read_text().strip()

@@ -8,10 +8,10 @@ from collections.abc import Iterable, Mapping
 from functools import lru_cache
 
 from minik8s.api.compute_resources import extended_resources
-from minik8s.api.compute_resources.resource_lists import Amounts, add, pod_amounts
+from minik8s.api.compute_resources.resource_lists import Amounts, add, pod_requests_or_limits
 from minik8s.api.core_v1 import Node, Pod
 from minik8s.api.meta_v1 import document_of
-from minik8s.api.nodes.node_selectors import wants
+from minik8s.api.nodes.node_selectors import pod_matches_node
 from minik8s.api.nodes.taints import tolerates
 from minik8s.api.syntax import quantity
 from minik8s.node.kubelet.lifecycle.rejections import PodRejection
@@ -28,7 +28,7 @@ _PREDICATES = {
 _ANY = ("", "0.0.0.0", "::")  # noqa: S104
 
 
-def refusal(
+def pod_rejection(
     pod: Pod, other_pods: Iterable[Pod], node: Node, allocatable: Mapping[str, str], *, has_group_policies: bool = True
 ) -> PodRejection | None:
     """Returns why the node rejects the pod beside `other_pods`; None if it accepts it.
@@ -43,50 +43,56 @@ def refusal(
         why = "SupplementalGroupsPolicy=Strict is not supported in this node"
         return PodRejection("SupplementalGroupsPolicyNotSupported", why)
     other_pods = list(other_pods)
-    if short := shortage(pod, other_pods, allocatable):
+    if short := resource_rejection(pod, other_pods, allocatable):
         return short
     predicate = _failed_predicate(pod, other_pods, node)
     return PodRejection(predicate, f"Predicate {predicate} failed: {_PREDICATES[predicate]}") if predicate else None
 
 
-def shortage(pod: Pod, other_pods: Iterable[Pod], allocatable: Mapping[str, str]) -> PodRejection | None:
+def resource_rejection(pod: Pod, other_pods: Iterable[Pod], allocatable: Mapping[str, str]) -> PodRejection | None:
     """Returns which resource the node lacks for the pod beside `other_pods`; None if there is enough."""
     other_pods = list(other_pods)
-    for name in missing(pod, other_pods, allocatable):
-        taken, room = sum(requested(other, name) for other in other_pods), _number(name, allocatable[name])
-        amounts = f"requested: {requested(pod, name)}, used: {taken}, capacity: {room}"
+    for name in missing_resources(pod, other_pods, allocatable):
+        taken, room = (
+            sum(requested_amount(other, name) for other in other_pods),
+            _amount_to_int(name, allocatable[name]),
+        )
+        amounts = f"requested: {requested_amount(pod, name)}, used: {taken}, capacity: {room}"
         return PodRejection(f"OutOf{name}", f"Node didn't have enough resource: {name}, {amounts}")
     return None
 
 
-def missing(pod: Pod, other_pods: Iterable[Pod], allocatable: Mapping[str, str]) -> dict[str, int]:
+def missing_resources(pod: Pod, other_pods: Iterable[Pod], allocatable: Mapping[str, str]) -> dict[str, int]:
     """Returns how much of each resource the node lacks for the pod beside `other_pods`, the most common first."""
-    requests, other_pods = _requests(pod), list(other_pods)
+    requests, other_pods = _pod_requests(pod), list(other_pods)
     shortages = {}
     for name in sorted(requests, key=lambda name: _FIRST.index(name) if name in _FIRST else len(_FIRST)):
-        request = _number(name, requests[name])
+        request = _amount_to_int(name, requests[name])
         if name not in allocatable or request <= 0:
             continue  # The scheduler or a device plugin is responsible for resources that the node does not count.
         if name in extended_resources.claimed_resources(pod):
             continue  # The pod's ResourceClaim has the devices.
-        taken, room = sum(requested(other, name) for other in other_pods), _number(name, allocatable[name])
+        taken, room = (
+            sum(requested_amount(other, name) for other in other_pods),
+            _amount_to_int(name, allocatable[name]),
+        )
         if request > room - taken:
             shortages[name] = request - (room - taken)
     return shortages
 
 
-def requested(pod: Pod, name: str) -> int:
+def requested_amount(pod: Pod, name: str) -> int:
     """Returns how much of a resource a pod requests: thousandths of cpu, else whole units."""
-    return 1 if name == "pods" else _number(name, _requests(pod).get(name, "0"))
+    return 1 if name == "pods" else _amount_to_int(name, _pod_requests(pod).get(name, "0"))
 
 
 def _failed_predicate(pod: Pod, other_pods: Iterable[Pod], node: Node) -> str:
     assert pod.spec is not None
-    if not wants(pod.spec, node):
+    if not pod_matches_node(pod.spec, node):
         return "NodeAffinity"
     if ports := _host_ports(pod):
         taken = [port for other in other_pods for port in _host_ports(other)]
-        if any(_collide(port, other) for port in ports for other in taken):
+        if any(_host_ports_conflict(port, other) for port in ports for other in taken):
             return "NodePorts"
     for taint in (node.spec and node.spec.taints) or ():
         if taint.effect == "NoExecute" and not any(tolerates(each, taint) for each in pod.spec.tolerations or ()):
@@ -94,18 +100,18 @@ def _failed_predicate(pod: Pod, other_pods: Iterable[Pod], node: Node) -> str:
     return ""
 
 
-def _requests(pod: Pod) -> Amounts:
+def _pod_requests(pod: Pod) -> Amounts:
     assert pod.spec is not None
     spec = pod.spec
     if len(spec.containers) == 1 and not (spec.initContainers or spec.overhead or spec.resources):
         resources = spec.containers[0].resources
         return {**((resources and resources.requests) or {}), "pods": "1"}
-    return add(pod_amounts(document_of(spec), "requests"), {**(spec.overhead or {}), "pods": "1"})
+    return add(pod_requests_or_limits(document_of(spec), "requests"), {**(spec.overhead or {}), "pods": "1"})
 
 
 @lru_cache(maxsize=4096)
-def _number(name: str, amount: str) -> int:
-    return quantity.milli(amount) if name == "cpu" else quantity.whole(amount)
+def _amount_to_int(name: str, amount: str) -> int:
+    return quantity.milli_value(amount) if name == "cpu" else quantity.integer_value(amount)
 
 
 def _host_ports(pod: Pod) -> list[tuple[str, str, int]]:
@@ -118,5 +124,5 @@ def _host_ports(pod: Pod) -> list[tuple[str, str, int]]:
     ]
 
 
-def _collide(one: tuple[str, str, int], other: tuple[str, str, int]) -> bool:
+def _host_ports_conflict(one: tuple[str, str, int], other: tuple[str, str, int]) -> bool:
     return one[1:] == other[1:] and (one[0] == other[0] or one[0] in _ANY or other[0] in _ANY)

@@ -12,7 +12,7 @@ KERNEL_SETTING = "/sys/module/apparmor/parameters/enabled"
 """This file contains `Y` if AppArmor is enabled."""
 
 
-def refusal(pod: Pod, *, is_enabled: bool) -> PodRejection | None:
+def apparmor_rejection(pod: Pod, *, is_enabled: bool) -> PodRejection | None:
     """Returns why the node rejects the pod; None if it needs no profile of the machine, or if there can be some."""
     profiles = (apparmor_profile(pod, container) for container in all_containers(pod))
     if is_enabled or not any(profile and profile.type == "Localhost" for profile in profiles):

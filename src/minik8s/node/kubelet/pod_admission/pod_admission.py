@@ -12,7 +12,7 @@ from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
 from minik8s.node.kubelet.lifecycle.rejections import PodRejection
 from minik8s.node.kubelet.lifecycle.resizing import DeferredResize
-from minik8s.node.kubelet.node.node import HostFacts, node_document
+from minik8s.node.kubelet.node.node_object import StaticNodeInfo, node_document
 from minik8s.node.kubelet.pod_admission import admission_rules, apparmor, preemption, sysctls
 from minik8s.node.kubelet.pod_eviction import pressure
 from minik8s.node.kubelet.pods.pod_worker import PodWorker
@@ -25,7 +25,7 @@ class PodAdmission:
     `workers` are those of the node's pods, by uid. `node` returns the Node, None if it is not known yet.
     """
 
-    machine: HostFacts
+    machine: StaticNodeInfo
     client: Client
     workers: Mapping[str, PodWorker]
     node: Callable[[], Node | None]
@@ -34,63 +34,65 @@ class PodAdmission:
     allowed_sysctls: Collection[str] = ()  # beside the safe ones
     has_apparmor: bool = True
 
-    def inside(self) -> list[Pod]:
+    def admitted_pods(self) -> list[Pod]:
         """Returns the pods that use resources of the node. The threads that write cgroups call this, too."""
-        return [pod for worker in list(self.workers.values()) if worker.takes_room and (pod := worker.pod)]
+        return [pod for worker in list(self.workers.values()) if worker.uses_node_resources and (pod := worker.pod)]
 
     async def admit(self, pod: Pod) -> PodRejection | None:
         """Returns why a new pod is rejected; None if it may start. Preempts other pods if that makes it fit."""
-        if refused := pressure.refusal(pod, self.pressures()):
+        if refused := pressure.pressure_rejection(pod, self.pressures()):
             return refused
-        if refused := sysctls.refusal(pod, self.allowed_sysctls):
+        if refused := sysctls.sysctl_rejection(pod, self.allowed_sysctls):
             return refused
-        if refused := apparmor.refusal(pod, is_enabled=self.has_apparmor):
+        if refused := apparmor.apparmor_rejection(pod, is_enabled=self.has_apparmor):
             return refused
-        verdict = self._judge(pod, self._known_node())
+        verdict = self._find_rejection(pod, self._current_node())
         if verdict and verdict.reason in admission_rules.OF_THE_NODE:
             # The pod may have been bound because of a change of the Node that the informer does not have yet.
             with suppress(StatusError):
-                verdict = self._judge(pod, await self.client.get(NODES, self.machine.name))
-        while verdict and (leaving := preemption.victims(pod, self.inside(), self.machine.allocatable)):
-            node = self._known_node()
-            if refused := self._judge(pod, node, without=leaving):
+                verdict = self._find_rejection(pod, await self.client.get(NODES, self.machine.name))
+        while verdict and (leaving := preemption.select_victims(pod, self.admitted_pods(), self.machine.allocatable)):
+            node = self._current_node()
+            if refused := self._find_rejection(pod, node, without=leaving):
                 return refused  # It would not fit even then.
-            await self._preempt(leaving)
-            verdict = self._judge(pod, node)  # Another pod may have taken the resources meanwhile.
+            await self._preempt_pods(leaving)
+            verdict = self._find_rejection(pod, node)  # Another pod may have taken the resources meanwhile.
         return verdict
 
-    async def room(self, pod: Pod) -> str:
+    async def resize_shortage(self, pod: Pod) -> str:
         """Returns why the node cannot grant a running pod the resources it requests; "" if it can.
 
         Deferred resizes of other pods that come first and now fit count as granted, and their workers are woken.
         """
         assert pod.metadata is not None
         own_uid = pod.metadata.uid or ""
-        pods = {uid: worker.pod for uid, worker in self.workers.items() if worker.takes_room and worker.pod}
+        pods = {uid: worker.pod for uid, worker in self.workers.items() if worker.uses_node_resources and worker.pod}
         deferred = {uid: resize for uid, worker in self.workers.items() if (resize := worker.deferred_resize)}
         own = deferred.pop(own_uid, None) or DeferredResize(pod, math.inf)
-        for uid, resize in sorted(deferred.items(), key=lambda item: item[1].order):
-            if resize.order < own.order and not self._shortage(uid, resize.pod, pods):
+        for uid, resize in sorted(deferred.items(), key=lambda item: item[1].sort_key):
+            if resize.sort_key < own.sort_key and not self._resource_shortage(uid, resize.pod, pods):
                 pods[uid] = resize.pod
-                self.workers[uid].poke()
-        return self._shortage(own_uid, pod, pods)
+                self.workers[uid].wake()
+        return self._resource_shortage(own_uid, pod, pods)
 
-    def _shortage(self, uid: str, pod: Pod, pods: Mapping[str, Pod]) -> str:
+    def _resource_shortage(self, uid: str, pod: Pod, pods: Mapping[str, Pod]) -> str:
         """Returns which resource the node lacks for a pod beside the others of `pods`, which are by uid."""
         other_pods = [other for other_uid, other in pods.items() if other_uid != uid]
-        verdict = admission_rules.shortage(pod, other_pods, self.machine.allocatable)
+        verdict = admission_rules.resource_rejection(pod, other_pods, self.machine.allocatable)
         return verdict.message if verdict else ""
 
-    def _known_node(self) -> Node:
+    def _current_node(self) -> Node:
         return self.node() or msgspec.convert(node_document(self.machine), Node)
 
-    def _judge(self, pod: Pod, node: Node, *, without: Collection[Pod] = ()) -> PodRejection | None:
-        other_pods = [other for other in self.inside() if other not in without] if without else self.inside()
-        return admission_rules.refusal(
+    def _find_rejection(self, pod: Pod, node: Node, *, without: Collection[Pod] = ()) -> PodRejection | None:
+        other_pods = (
+            [other for other in self.admitted_pods() if other not in without] if without else self.admitted_pods()
+        )
+        return admission_rules.pod_rejection(
             pod, other_pods, node, self.machine.allocatable, has_group_policies=self.has_group_policies()
         )
 
-    async def _preempt(self, pods: Iterable[Pod]) -> None:
+    async def _preempt_pods(self, pods: Iterable[Pod]) -> None:
         """Evicts pods, and waits until all their containers have stopped."""
         workers = [self.workers[pod.metadata.uid or ""] for pod in pods if pod.metadata]
         for worker in workers:

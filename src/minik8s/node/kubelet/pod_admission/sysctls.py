@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable
 
 from minik8s.api.core_v1 import Pod
-from minik8s.api.nodes.sysctls import dotted, namespace
+from minik8s.api.nodes.sysctls import kernel_namespace, normalize_sysctl_name
 from minik8s.node.kubelet.lifecycle.rejections import PodRejection
 
 SAFE = (
@@ -33,29 +33,29 @@ def parse_patterns(text: str) -> tuple[str, ...]:
     for pattern in patterns:
         if len(pattern) > _PATTERN_CHARS_MAX or not _PATTERN.fullmatch(pattern):
             raise ValueError(f"{pattern!r} is not the name of a sysctl, or a prefix of one followed by *")
-        if not namespace(pattern.removesuffix("*")):
+        if not kernel_namespace(pattern.removesuffix("*")):
             raise ValueError(f"{pattern!r} is not known to be namespaced")
-    return tuple(map(dotted, patterns))
+    return tuple(map(normalize_sysctl_name, patterns))
 
 
-def refusal(pod: Pod, allowed: Iterable[str]) -> PodRejection | None:
+def sysctl_rejection(pod: Pod, allowed: Iterable[str]) -> PodRejection | None:
     """Returns why the node rejects the pod; None if all its sysctls are safe or match one of the patterns `allowed`."""
     assert pod.spec is not None
     security_context = pod.spec.securityContext
     allowed = (*SAFE, *allowed)
     for sysctl in (security_context and security_context.sysctls) or ():
-        name = dotted(sysctl.name)
-        if not any(_matches(name, pattern) for pattern in allowed):
-            return _forbidden(f'"{name}" not allowlisted')
-        kind = namespace(name)
+        name = normalize_sysctl_name(sysctl.name)
+        if not any(_matches_pattern(name, pattern) for pattern in allowed):
+            return _forbidden_rejection(f'"{name}" not allowlisted')
+        kind = kernel_namespace(name)
         if {"Net": pod.spec.hostNetwork, "IPC": pod.spec.hostIPC}.get(kind):
-            return _forbidden(f'"{name}" not allowed with host {kind} enabled')
+            return _forbidden_rejection(f'"{name}" not allowed with host {kind} enabled')
     return None
 
 
-def _matches(name: str, pattern: str) -> bool:
+def _matches_pattern(name: str, pattern: str) -> bool:
     return name.startswith(pattern[:-1]) if pattern.endswith("*") else name == pattern
 
 
-def _forbidden(why: str) -> PodRejection:
+def _forbidden_rejection(why: str) -> PodRejection:
     return PodRejection("SysctlForbidden", f"forbidden sysctl: {why}")

@@ -16,14 +16,14 @@ from minik8s.api.core_v1 import Node, Pod
 from minik8s.client.events import NORMAL, WARNING, EventRecorder
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
-from minik8s.node.kubelet.node.node import CONDITION_MESSAGES
+from minik8s.node.kubelet.node.node_object import CONDITION_MESSAGES
 from minik8s.node.kubelet.pod_eviction import pressure
-from minik8s.node.kubelet.pod_eviction.local_storage import StorageUse, excess, is_limited
-from minik8s.node.kubelet.pod_eviction.pressure import SIGNALS, Amount, Pressure, Threshold
+from minik8s.node.kubelet.pod_eviction.local_storage import PodStorageUsage, has_storage_limit, storage_limit_eviction
+from minik8s.node.kubelet.pod_eviction.pressure import SIGNALS, PressureTracker, SignalObservation, Threshold
 from minik8s.node.kubelet.pods.cri_configs import log_directory
 from minik8s.node.kubelet.pods.pod_worker import PodWorker
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
-from minik8s.node.kubelet.runtime.usage import ContainerUsage, by_pod
+from minik8s.node.kubelet.runtime.usage import ContainerUsage, group_by_pod
 from minik8s.node.kubelet.volumes import sub_paths
 from minik8s.node.kubelet.volumes.volumes import host_path
 
@@ -73,79 +73,81 @@ class EvictionManager:
         self._clock = clock
         self._last: PodWorker | None = None  # of the pod evicted last
         self._last_at_s = 0.0
-        self._pressure = Pressure(policy.thresholds, policy.transition_s)
+        self._pressure = PressureTracker(policy.thresholds, policy.transition_s)
 
     async def run(self) -> None:
         """Checks the node at an interval, until cancelled."""
         while True:
             try:
-                await self._enforce()
+                await self._enforce_storage_limits()
                 if self._policy.thresholds:
-                    await self._look()
+                    await self._relieve_node_pressure()
             except (CriError, OSError) as error:
                 log.warning("cannot check the node for resource pressure", error=str(error))
             await asyncio.sleep(self._policy.check_s)
 
-    async def _enforce(self) -> None:
+    async def _enforce_storage_limits(self) -> None:
         """Evicts pods that have exceeded their own storage limits. Raises CriError or OSError."""
-        workers = [each for each in self._workers() if each.takes_room and each.pod and is_limited(each.pod)]
+        workers = [
+            each for each in self._workers() if each.uses_node_resources and each.pod and has_storage_limit(each.pod)
+        ]
         if not workers:
             return
-        written = by_pod(await self._cri.usage())
+        written = group_by_pod(await self._cri.container_usages())
         for worker in workers:
             if (pod := worker.pod) is None:
                 continue  # deleted meanwhile
             beside = {container.name: container.written_bytes for container in written.get(worker.uid, ())}
-            use = await asyncio.to_thread(self._storage_use, pod, beside)
-            if verdict := excess(pod, use):
+            use = await asyncio.to_thread(self._pod_storage_use, pod, beside)
+            if verdict := storage_limit_eviction(pod, use):
                 worker.evict(verdict, HARD_GRACE_S)
 
-    def _storage_use(self, pod: Pod, written: Mapping[str, int]) -> StorageUse:
+    def _pod_storage_use(self, pod: Pod, written: Mapping[str, int]) -> PodStorageUsage:
         """Returns how much disk space a pod uses. Blocking."""
         assert pod.spec is not None and pod.metadata is not None
         home = self._root / "pods" / (pod.metadata.uid or "")
         logs = log_directory(self._root / "logs", pod)
         volumes = {each.name: host_path(home, each) for each in pod.spec.volumes or () if each.emptyDir}
-        return StorageUse(
-            {name: sum(map(_size_bytes, tree_on_disk([place]))) for name, place in volumes.items()},
+        return PodStorageUsage(
+            {name: sum(map(_file_size_bytes, tree_on_disk([place]))) for name, place in volumes.items()},
             {
-                name: written.get(name, 0) + sum(map(_size_bytes, tree_on_disk([logs / name])))
+                name: written.get(name, 0) + sum(map(_file_size_bytes, tree_on_disk([logs / name])))
                 # Init containers count while they run.
                 for name in {*written, *(each.name for each in pod.spec.containers)}
             },
         )
 
-    async def _look(self) -> None:
+    async def _relieve_node_pressure(self) -> None:
         """Evicts a pod if a threshold is met and reclaiming disk space does not help. Raises CriError or OSError."""
-        due = await self._see()
+        due = await self._update_pressure()
         if due is None:
             return
         resource = SIGNALS[due.signal].resource
         self._events.event(self._node, WARNING, "EvictionThresholdMet", f"Attempting to reclaim {resource}")
         if SIGNALS[due.signal].condition == "DiskPressure":
             await self._reclaim()
-            if (due := await self._see()) is None:
+            if (due := await self._update_pressure()) is None:
                 return
-        await self._evict(due)
+        await self._evict_one_pod(due)
 
-    async def _see(self) -> Threshold | None:
+    async def _update_pressure(self) -> Threshold | None:
         now_s = self._clock.now_s()
-        due = self._pressure.see(await asyncio.to_thread(amounts, self._root), now_s)
-        before, self.conditions = self.conditions, self._pressure.conditions(now_s)
+        due = self._pressure.observe(await asyncio.to_thread(observe_signals, self._root), now_s)
+        before, self.conditions = self.conditions, self._pressure.true_conditions(now_s)
         for name in sorted({*before} ^ {*self.conditions}):
             reason = CONDITION_MESSAGES[name][name in self.conditions][0].replace("Kubelet", "Node")
             message = f"Node {self._node.metadata.name if self._node.metadata else ''} status is now: {reason}"
             self._events.event(self._node, NORMAL, reason, message)
         return due
 
-    async def _evict(self, due: Threshold) -> None:
+    async def _evict_one_pod(self, due: Threshold) -> None:
         """Evicts one pod. The next check shows whether that was enough."""
         resource = SIGNALS[due.signal].resource
         now_s = self._clock.now_s()
         if self._last and self._last.is_ending and now_s - self._last_at_s < CLEANUP_S:
             return
-        workers = {worker.uid: worker for worker in self._workers() if worker.takes_room}
-        usage_by_pod = by_pod(await self._cri.usage())
+        workers = {worker.uid: worker for worker in self._workers() if worker.uses_node_resources}
+        usage_by_pod = group_by_pod(await self._cri.container_usages())
         memory: dict[str, dict[str, int]] = {}
         if resource == "memory":
             memory = {
@@ -154,18 +156,20 @@ class EvictionManager:
             }
         used = {uid: sum(containers.values()) for uid, containers in memory.items()}
         if SIGNALS[due.signal].condition == "DiskPressure":
-            used = await asyncio.to_thread(self._disk_use, list(workers), resource, usage_by_pod)
-        candidates = pressure.ranked((worker.pod for worker in workers.values() if worker.pod), resource, used)
+            used = await asyncio.to_thread(self._disk_use_by_pod, list(workers), resource, usage_by_pod)
+        candidates = pressure.rank_for_eviction(
+            (worker.pod for worker in workers.values() if worker.pod), resource, used
+        )
         if not candidates:
             log.warning("the node is under pressure, but has no pod to evict", resource=resource)
             return
-        pod, amount = candidates[0], (await asyncio.to_thread(amounts, self._root))[due.signal]
+        pod, amount = candidates[0], (await asyncio.to_thread(observe_signals, self._root))[due.signal]
         uid = (pod.metadata and pod.metadata.uid) or ""
         grace_s = HARD_GRACE_S if due.grace_s is None else self._policy.pod_grace_s_max
         self._last, self._last_at_s = workers[uid], now_s
-        workers[uid].evict(pressure.eviction(due, amount, pod, memory.get(uid, {})), grace_s)
+        workers[uid].evict(pressure.eviction_rejection(due, amount, pod, memory.get(uid, {})), grace_s)
 
-    def _disk_use(
+    def _disk_use_by_pod(
         self, uids: Iterable[str], resource: str, running: Mapping[str, Iterable[ContainerUsage]]
     ) -> dict[str, int]:
         """Returns bytes or inodes used in volumes, logs and containers' writable layers, by uid. Blocking."""
@@ -173,7 +177,7 @@ class EvictionManager:
         for uid in uids:
             own = [path for path in self._root.glob(f"pods/{uid}/*") if path.name != sub_paths.DIRECTORY]
             places = [*own, *self._root.glob(f"logs/*_{uid}")]
-            sizes = [_size_bytes(path) for path in tree_on_disk(places)]
+            sizes = [_file_size_bytes(path) for path in tree_on_disk(places)]
             if resource == "inodes":
                 totals[uid] = len(sizes) + sum(container.written_inodes for container in running.get(uid, ()))
             else:
@@ -187,13 +191,13 @@ def tree_on_disk(places: Iterable[Path]) -> Iterator[Path]:
     Path.rglob cannot be used: it raises when a directory is deleted meanwhile.
     """
     for place in places:
-        device = _device(place)
+        device = _device_number(place)
         for directory, names, files in os.walk(place):
-            names[:] = [name for name in names if _device(Path(directory, name)) == device]
+            names[:] = [name for name in names if _device_number(Path(directory, name)) == device]
             yield from (Path(directory, name) for name in (*names, *files))
 
 
-def _device(path: Path) -> int:
+def _device_number(path: Path) -> int:
     """Returns the device number of a directory's file system; -1 if the directory was deleted."""
     try:
         return path.lstat().st_dev
@@ -201,14 +205,14 @@ def _device(path: Path) -> int:
         return -1
 
 
-def _size_bytes(path: Path) -> int:
+def _file_size_bytes(path: Path) -> int:
     try:
         return path.lstat().st_blocks * 512
     except OSError:
         return 0  # deleted meanwhile
 
 
-def amounts(root: Path) -> dict[str, Amount]:
+def observe_signals(root: Path) -> dict[str, SignalObservation]:
     """Returns what the machine has available, by signal; `root` is on the disk that pods use. Blocking. Raises
     OSError.
     """
@@ -217,14 +221,14 @@ def amounts(root: Path) -> dict[str, Amount]:
     memory = {name: int(kib) * 1024 for name, kib in re.findall(r"^(\S+):\s+(\d+) kB", text, re.MULTILINE)}
     pids_max = min(int(Path("/proc/sys/kernel", name).read_text()) for name in ("pid_max", "threads-max"))
     pids = int(Path("/proc/loadavg").read_text().split()[3].partition("/")[2])
-    space = Amount(disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize)
-    inodes = Amount(disk.f_ffree, disk.f_files)
+    space = SignalObservation(disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize)
+    inodes = SignalObservation(disk.f_ffree, disk.f_files)
     return {
         # As upstream: everything except memory that cannot be reclaimed.
-        "memory.available": Amount(memory["MemFree"] + memory.get("Inactive(file)", 0), memory["MemTotal"]),
+        "memory.available": SignalObservation(memory["MemFree"] + memory.get("Inactive(file)", 0), memory["MemTotal"]),
         "nodefs.available": space,
         "nodefs.inodesFree": inodes,
         "imagefs.available": space,
         "imagefs.inodesFree": inodes,
-        "pid.available": Amount(pids_max - pids, pids_max),
+        "pid.available": SignalObservation(pids_max - pids, pids_max),
     }

@@ -7,19 +7,19 @@ from collections.abc import Mapping
 
 import msgspec
 
-from minik8s.api.compute_resources.resource_lists import pod_amounts
+from minik8s.api.compute_resources.resource_lists import pod_requests_or_limits
 from minik8s.api.core_v1 import Pod
 from minik8s.api.meta_v1 import document_of
 from minik8s.api.syntax import quantity
 from minik8s.node.kubelet.lifecycle.rejections import PodRejection
 from minik8s.node.kubelet.pod_eviction.pressure import EVICTED
 from minik8s.node.kubelet.spec.critical_pods import is_critical
-from minik8s.node.kubelet.spec.resources import amounts_of
+from minik8s.node.kubelet.spec.resources import declared_amounts
 
 STORAGE = "ephemeral-storage"
 
 
-class StorageUse(msgspec.Struct, frozen=True):
+class PodStorageUsage(msgspec.Struct, frozen=True):
     """The disk space that a pod uses, in bytes."""
 
     volumes: Mapping[str, int] = msgspec.field(default_factory=dict)  # of emptyDirs, by the volume's name
@@ -28,32 +28,36 @@ class StorageUse(msgspec.Struct, frozen=True):
     )  # written by each container outside of volumes, with its logs
 
 
-def is_limited(pod: Pod) -> bool:
+def has_storage_limit(pod: Pod) -> bool:
     """Returns whether the pod has any storage limit to enforce."""
     assert pod.spec is not None
     sizes = (volume.emptyDir and volume.emptyDir.sizeLimit for volume in pod.spec.volumes or ())
     everyone = (*pod.spec.containers, *(pod.spec.initContainers or ()))
-    return not is_critical(pod) and (any(sizes) or any(STORAGE in amounts_of(each, "limits") for each in everyone))
+    return not is_critical(pod) and (
+        any(sizes) or any(STORAGE in declared_amounts(each, "limits") for each in everyone)
+    )
 
 
-def excess(pod: Pod, use: StorageUse) -> PodRejection | None:
+def storage_limit_eviction(pod: Pod, use: PodStorageUsage) -> PodRejection | None:
     """Returns why the pod has to be evicted; None if it is within its limits."""
     assert pod.spec is not None
     for volume in pod.spec.volumes or ():
         size = str((volume.emptyDir and volume.emptyDir.sizeLimit) or "0")
-        if 0 < quantity.whole(size) < use.volumes.get(volume.name, 0):
-            return _evicted(f'Usage of EmptyDir volume "{volume.name}" exceeds the limit "{size}". ')
+        if 0 < quantity.integer_value(size) < use.volumes.get(volume.name, 0):
+            return _eviction_rejection(f'Usage of EmptyDir volume "{volume.name}" exceeds the limit "{size}". ')
     on_disk = {each.name for each in pod.spec.volumes or () if each.emptyDir and not each.emptyDir.medium}
     total = sum(size for name, size in use.volumes.items() if name in on_disk) + sum(use.containers.values())
-    limit = pod_amounts(document_of(pod.spec), "limits").get(STORAGE)
-    if limit is not None and total > quantity.whole(limit):
-        return _evicted(f"Pod ephemeral local storage usage exceeds the total limit of containers {limit}. ")
+    limit = pod_requests_or_limits(document_of(pod.spec), "limits").get(STORAGE)
+    if limit is not None and total > quantity.integer_value(limit):
+        return _eviction_rejection(f"Pod ephemeral local storage usage exceeds the total limit of containers {limit}. ")
     for container in pod.spec.containers:
-        own = amounts_of(container, "limits").get(STORAGE, "0")
-        if 0 < quantity.whole(own) < use.containers.get(container.name, 0):
-            return _evicted(f'Container {container.name} exceeded its local ephemeral storage limit "{own}". ')
+        own = declared_amounts(container, "limits").get(STORAGE, "0")
+        if 0 < quantity.integer_value(own) < use.containers.get(container.name, 0):
+            return _eviction_rejection(
+                f'Container {container.name} exceeded its local ephemeral storage limit "{own}". '
+            )
     return None
 
 
-def _evicted(message: str) -> PodRejection:
+def _eviction_rejection(message: str) -> PodRejection:
     return PodRejection(EVICTED, message, is_disruption=True)

@@ -10,12 +10,12 @@ from typing import NamedTuple
 
 import msgspec
 
-from minik8s.api.compute_resources.resource_lists import pod_amounts
+from minik8s.api.compute_resources.resource_lists import pod_requests_or_limits
 from minik8s.api.core_v1 import Pod, Taint
 from minik8s.api.meta_v1 import document_of
 from minik8s.api.nodes.taints import tolerates
 from minik8s.api.syntax import quantity
-from minik8s.api.syntax.duration import duration_s
+from minik8s.api.syntax.duration import parse_duration_s
 from minik8s.node.kubelet.lifecycle.rejections import PodRejection
 from minik8s.node.kubelet.spec.critical_pods import is_critical
 from minik8s.node.kubelet.spec.resources import BEST_EFFORT, qos_class
@@ -26,7 +26,7 @@ EVICTED = "Evicted"
 _MEMORY_TAINT = Taint(key="node.kubernetes.io/memory-pressure", effect="NoSchedule")
 
 
-class Signal(NamedTuple):
+class EvictionSignal(NamedTuple):
     """The resource and the node condition that belong to an eviction signal."""
 
     resource: str
@@ -34,17 +34,17 @@ class Signal(NamedTuple):
 
 
 SIGNALS = {
-    "memory.available": Signal("memory", "MemoryPressure"),  # First: it is the most urgent.
-    "nodefs.available": Signal("ephemeral-storage", "DiskPressure"),
-    "nodefs.inodesFree": Signal("inodes", "DiskPressure"),
-    "imagefs.available": Signal("ephemeral-storage", "DiskPressure"),
-    "imagefs.inodesFree": Signal("inodes", "DiskPressure"),
-    "pid.available": Signal("pids", "PIDPressure"),
+    "memory.available": EvictionSignal("memory", "MemoryPressure"),  # First: it is the most urgent.
+    "nodefs.available": EvictionSignal("ephemeral-storage", "DiskPressure"),
+    "nodefs.inodesFree": EvictionSignal("inodes", "DiskPressure"),
+    "imagefs.available": EvictionSignal("ephemeral-storage", "DiskPressure"),
+    "imagefs.inodesFree": EvictionSignal("inodes", "DiskPressure"),
+    "pid.available": EvictionSignal("pids", "PIDPressure"),
 }
 _RESERVED = ("memory.available", "nodefs.available", "pid.available")
 
 
-class Amount(NamedTuple):
+class SignalObservation(NamedTuple):
     """How much of a resource is available, out of its capacity."""
 
     available: int
@@ -61,39 +61,39 @@ class Threshold(msgspec.Struct, frozen=True):
     text: str  # a quantity, or a percentage of the capacity: 10%
     grace_s: float | None = None  # None: a hard threshold
 
-    def least(self, capacity: int) -> int:
+    def minimum_available(self, capacity: int) -> int:
         """Returns the amount that has to be available."""
         if self.text.endswith("%"):
             return int(capacity * float(self.text[:-1]) / 100)
-        return quantity.whole(self.text)
+        return quantity.integer_value(self.text)
 
-    def is_met(self, amount: Amount) -> bool:
+    def is_met(self, amount: SignalObservation) -> bool:
         """Returns whether less than the threshold is available."""
-        return amount.available < self.least(amount.capacity)
+        return amount.available < self.minimum_available(amount.capacity)
 
 
-def thresholds(hard: str, soft: str = "", soft_grace: str = "") -> tuple[Threshold, ...]:
+def parse_thresholds(hard: str, soft: str = "", soft_grace: str = "") -> tuple[Threshold, ...]:
     """Parses the flags --eviction-hard, --eviction-soft and --eviction-soft-grace-period. Raises ValueError."""
-    graces = {signal: duration_s(text) for signal, text in _pairs(soft_grace, "=")}
-    parsed = [Threshold(*pair) for pair in _pairs(hard, "<")]
-    for signal, text in _pairs(soft, "<"):
+    graces = {signal: parse_duration_s(text) for signal, text in _parse_signal_values(soft_grace, "=")}
+    parsed = [Threshold(*pair) for pair in _parse_signal_values(hard, "<")]
+    for signal, text in _parse_signal_values(soft, "<"):
         if signal not in graces:
             raise ValueError(f"grace period must be specified for the soft eviction threshold {signal}")
         parsed.append(Threshold(signal, text, graces[signal]))
     for threshold in parsed:
-        if threshold.least(100) < 0:
+        if threshold.minimum_available(100) < 0:
             raise ValueError(f"eviction threshold {threshold.signal} must be positive")
     return tuple(parsed)
 
 
-def reserved(capacity: Mapping[str, str], thresholds: Iterable[Threshold]) -> dict[str, str]:
+def eviction_reservation(capacity: Mapping[str, str], thresholds: Iterable[Threshold]) -> dict[str, str]:
     """Returns the part of a node's capacity that pods cannot use without reaching a hard eviction threshold."""
     names = {
         threshold.signal: SIGNALS[threshold.signal].resource for threshold in thresholds if threshold.grace_s is None
     }
     return {
-        names[threshold.signal]: quantity.render(
-            threshold.least(quantity.whole(capacity[names[threshold.signal]])), "binary"
+        names[threshold.signal]: quantity.format_quantity(
+            threshold.minimum_available(quantity.integer_value(capacity[names[threshold.signal]])), "binary"
         )
         for threshold in thresholds
         if threshold.grace_s is None and threshold.signal in _RESERVED and names[threshold.signal] in capacity
@@ -101,7 +101,7 @@ def reserved(capacity: Mapping[str, str], thresholds: Iterable[Threshold]) -> di
 
 
 @dataclass(slots=True)
-class Pressure:
+class PressureTracker:
     """Tracks which eviction thresholds a node has reached, and derives its pressure conditions."""
 
     thresholds: Collection[Threshold]
@@ -109,7 +109,7 @@ class Pressure:
     _met_since_s: dict[Threshold, float] = field(default_factory=dict)
     _lacked_at_s: dict[str, float] = field(default_factory=dict)
 
-    def see(self, amounts: Mapping[str, Amount], now_s: float) -> Threshold | None:
+    def observe(self, amounts: Mapping[str, SignalObservation], now_s: float) -> Threshold | None:
         """Takes the current amounts, by signal. Returns the most urgent threshold for which a pod has to be evicted."""
         met = [threshold for threshold in self.thresholds if threshold.is_met(amounts[threshold.signal])]
         self._met_since_s = {threshold: self._met_since_s.get(threshold, now_s) for threshold in met}
@@ -122,12 +122,12 @@ class Pressure:
             due, key=lambda threshold: (order.index(threshold.signal), threshold.grace_s is not None), default=None
         )
 
-    def conditions(self, now_s: float) -> list[str]:
+    def true_conditions(self, now_s: float) -> list[str]:
         """Returns the node's pressure conditions that are true."""
         return sorted(name for name, at_s in self._lacked_at_s.items() if now_s - at_s <= self.transition_s)
 
 
-def ranked(pods: Iterable[Pod], resource: str, used: Mapping[str, int]) -> list[Pod]:
+def rank_for_eviction(pods: Iterable[Pod], resource: str, used: Mapping[str, int]) -> list[Pod]:
     """Returns the pods that may be evicted, in this order: those over their requests, lowest priority, largest excess.
 
     `used` is by uid.
@@ -135,30 +135,35 @@ def ranked(pods: Iterable[Pod], resource: str, used: Mapping[str, int]) -> list[
 
     def place(pod: Pod) -> tuple[bool, int, int]:
         assert pod.metadata is not None and pod.spec is not None
-        request = quantity.whole(pod_amounts(document_of(pod.spec), "requests").get(resource, "0"))
+        request = quantity.integer_value(pod_requests_or_limits(document_of(pod.spec), "requests").get(resource, "0"))
         excess = used.get(pod.metadata.uid or "", 0) - request
         return excess <= 0, pod.spec.priority or 0, -excess
 
     return sorted((pod for pod in pods if not is_critical(pod)), key=place)
 
 
-def eviction(threshold: Threshold, amount: Amount, pod: Pod, used: Mapping[str, int]) -> PodRejection:
+def eviction_rejection(
+    threshold: Threshold, amount: SignalObservation, pod: Pod, used: Mapping[str, int]
+) -> PodRejection:
     """Returns the eviction of a pod with its message; `used` is by container, where it is known."""
     assert pod.spec is not None
     resource = SIGNALS[threshold.signal].resource
-    least = quantity.render(threshold.least(amount.capacity), "binary")
-    available = quantity.render(amount.available, "binary")
+    least = quantity.format_quantity(threshold.minimum_available(amount.capacity), "binary")
+    available = quantity.format_quantity(amount.available, "binary")
     message = f"The node was low on resource: {resource}. Threshold quantity: {least}, available: {available}. "
     for container in pod.spec.containers:
         requests = (container.resources and container.resources.requests) or {}
         request = str(requests.get(resource, "0"))
-        if (has := used.get(container.name, 0)) > quantity.whole(request):
-            message += f"Container {container.name} was using {quantity.render(has, 'binary')}, request is {request}, "
+        if (has := used.get(container.name, 0)) > quantity.integer_value(request):
+            message += (
+                f"Container {container.name} was using {quantity.format_quantity(has, 'binary')}, "
+                f"request is {request}, "
+            )
             message += f"has larger consumption of {resource}. "
     return PodRejection(EVICTED, message, is_disruption=True)
 
 
-def refusal(pod: Pod, conditions: Collection[str]) -> PodRejection | None:
+def pressure_rejection(pod: Pod, conditions: Collection[str]) -> PodRejection | None:
     """Returns why a node under pressure rejects a pod; None if it accepts it."""
     if not conditions or is_critical(pod):
         return None
@@ -170,7 +175,7 @@ def refusal(pod: Pod, conditions: Collection[str]) -> PodRejection | None:
     return PodRejection(EVICTED, f"The node had condition: [{' '.join(conditions)}]. ")
 
 
-def _pairs(text: str, sign: str) -> list[tuple[str, str]]:
+def _parse_signal_values(text: str, sign: str) -> list[tuple[str, str]]:
     pairs = [pair.strip().partition(sign) for pair in text.split(",") if pair.strip()]
     for signal, separator, value in pairs:
         if signal not in SIGNALS:

@@ -30,9 +30,9 @@ from minik8s.node.kubelet.spec.resources import (
     SHARES_MAX,
     SHARES_MIN,
     cpu_shares,
-    of_pod,
+    pod_cgroup_resources,
     qos_class,
-    requested_milli,
+    requested_milli_cpu,
 )
 from minik8s.wire.cri.api_pb2 import LinuxContainerResources
 
@@ -43,13 +43,13 @@ _CLASSES = {GUARANTEED: (), BURSTABLE: ("burstable",), BEST_EFFORT: ("besteffort
 _SYSTEMCTL_S = 10.0
 
 
-def names(pod: Pod) -> tuple[str, ...]:
+def pod_cgroup_names(pod: Pod) -> tuple[str, ...]:
     """Returns the names of a pod's cgroup and of those that contain it, from `kubepods` inwards."""
     assert pod.metadata is not None
     return (TOP, *_CLASSES[qos_class(pod)], f"pod{pod.metadata.uid}")
 
 
-def path(driver: Driver, steps: Sequence[str]) -> str:
+def cgroup_path(driver: Driver, steps: Sequence[str]) -> str:
     """Returns the path of a cgroup in the kernel's file system, which runtimes use, too."""
     if driver == "cgroupfs":
         return "/" + "/".join(steps)
@@ -58,7 +58,7 @@ def path(driver: Driver, steps: Sequence[str]) -> str:
     return "/" + "/".join("-".join(plain[:number]) + ".slice" for number in range(1, len(plain) + 1))
 
 
-def weight(shares: int) -> int:
+def cpu_shares_to_weight(shares: int) -> int:
     """Converts cpu shares of cgroups v1 to the cpu weight of v2, as runtimes do for containers.
 
     Minimum, default and maximum of both scales correspond.
@@ -69,7 +69,7 @@ def weight(shares: int) -> int:
     return math.ceil(10 ** ((power**2 + 125 * power) / 612 - 7 / 34))
 
 
-def files(resources: LinuxContainerResources, *, is_unified: bool) -> dict[str, str]:
+def cgroup_file_contents(resources: LinuxContainerResources, *, is_unified: bool) -> dict[str, str]:
     """Returns the contents of the cgroup's files, by path below the root; `{}` stands for the cgroup.
 
     A resource of 0 is not limited.
@@ -77,7 +77,7 @@ def files(resources: LinuxContainerResources, *, is_unified: bool) -> dict[str, 
     quota, memory = resources.cpu_quota or -1, resources.memory_limit_in_bytes or -1
     if is_unified:
         return {
-            "{}/cpu.weight": str(weight(resources.cpu_shares)),
+            "{}/cpu.weight": str(cpu_shares_to_weight(resources.cpu_shares)),
             "{}/cpu.max": f"{quota if quota > 0 else 'max'} {CPU_PERIOD_US}",
             "{}/memory.max": str(memory) if memory > 0 else "max",
         }
@@ -89,7 +89,7 @@ def files(resources: LinuxContainerResources, *, is_unified: bool) -> dict[str, 
     }
 
 
-def properties(resources: LinuxContainerResources, *, is_unified: bool) -> list[str]:
+def systemd_properties(resources: LinuxContainerResources, *, is_unified: bool) -> list[str]:
     """Returns the same limits as properties of a systemd slice, which takes whole percents of a cpu.
 
     They are rounded up: a lower limit for the pod would keep its containers from reaching theirs.
@@ -97,18 +97,20 @@ def properties(resources: LinuxContainerResources, *, is_unified: bool) -> list[
     percent = math.ceil(resources.cpu_quota * 100 / CPU_PERIOD_US)
     memory = str(resources.memory_limit_in_bytes or "infinity")
     return [
-        f"CPUWeight={weight(resources.cpu_shares)}" if is_unified else f"CPUShares={resources.cpu_shares}",
+        f"CPUWeight={cpu_shares_to_weight(resources.cpu_shares)}"
+        if is_unified
+        else f"CPUShares={resources.cpu_shares}",
         f"CPUQuota={f'{percent}%' if percent > 0 else ''}",
         f"MemoryMax={memory}" if is_unified else f"MemoryLimit={memory}",
     ]
 
 
-class PodCgroups(msgspec.Struct, frozen=True):
+class PodCgroupManager(msgspec.Struct, frozen=True):
     """Creates and removes the cgroups of a node's pods.
 
     `driver` returns the runtime's cgroup driver, `pods` the pods on the node. `cpu_milli` is the node's allocatable cpu
     in thousandths, `parents` are the names of the cgroups that contain `kubepods`, the outermost first. All methods
-    except `parent` block.
+    except `cgroup_parent` block.
     """
 
     driver: Callable[[], Driver]
@@ -117,56 +119,58 @@ class PodCgroups(msgspec.Struct, frozen=True):
     cpu_milli: int = 1000
     parents: tuple[str, ...] = ()
 
-    def parent(self, pod: Pod) -> str:
+    def cgroup_parent(self, pod: Pod) -> str:
         """Returns the cgroup in which the runtime has to place the pod's containers."""
-        return path(self.driver(), (*self.parents, *names(pod)))
+        return cgroup_path(self.driver(), (*self.parents, *pod_cgroup_names(pod)))
 
     def set_up(self, pod: Pod, limits: LinuxContainerResources | None = None) -> None:
         """Creates or updates a pod's cgroup, by default with the limits of the pod. Raises OSError."""
-        self._write(names(pod), limits or of_pod(pod))
-        self._weigh()
+        self._write_limits(pod_cgroup_names(pod), limits or pod_cgroup_resources(pod))
+        self._update_qos_weights()
 
     def remove(self, pod: Pod) -> None:
         """Removes a pod's cgroup, after its containers have stopped."""
-        steps = (*self.parents, *names(pod))
+        steps = (*self.parents, *pod_cgroup_names(pod))
         if self.driver() == "systemd":
-            slice_ = path("systemd", steps).rpartition("/")[2]
+            slice_ = cgroup_path("systemd", steps).rpartition("/")[2]
             for verb in ("stop", "revert"):
                 with suppress(OSError):
-                    self._systemctl(verb, slice_)
-        place = path(self.driver(), steps).strip("/")
+                    self._run_systemctl(verb, slice_)
+        place = cgroup_path(self.driver(), steps).strip("/")
         for directory in [self.root / place] if self._is_unified else self.root.glob(f"*/{place}"):
             with suppress(OSError):
                 directory.rmdir()
         with suppress(OSError):
-            self._weigh()
+            self._update_qos_weights()
 
-    def _weigh(self) -> None:
+    def _update_qos_weights(self) -> None:
         """Sets the cpu weight of all pods together, and those of the QoS classes from the requests of their pods.
 
         With the kernel's default weight, all pods together would get as much as one busy process of the machine.
         """
-        self._write((TOP,), LinuxContainerResources(cpu_shares=cpu_shares(self.cpu_milli)))
-        burstable = sum(requested_milli(pod) for pod in self.pods() if qos_class(pod) == BURSTABLE)
-        self._write((TOP, "burstable"), LinuxContainerResources(cpu_shares=cpu_shares(burstable)))
-        self._write((TOP, "besteffort"), LinuxContainerResources(cpu_shares=SHARES_MIN))
+        self._write_limits((TOP,), LinuxContainerResources(cpu_shares=cpu_shares(self.cpu_milli)))
+        burstable = sum(requested_milli_cpu(pod) for pod in self.pods() if qos_class(pod) == BURSTABLE)
+        self._write_limits((TOP, "burstable"), LinuxContainerResources(cpu_shares=cpu_shares(burstable)))
+        self._write_limits((TOP, "besteffort"), LinuxContainerResources(cpu_shares=SHARES_MIN))
 
-    def _write(self, inner: Sequence[str], resources: LinuxContainerResources) -> None:
+    def _write_limits(self, inner: Sequence[str], resources: LinuxContainerResources) -> None:
         steps = (*self.parents, *inner)
         if self.driver() == "systemd":
-            slice_ = path("systemd", steps).rpartition("/")[2]
-            self._systemctl("set-property", "--runtime", slice_, *properties(resources, is_unified=self._is_unified))
+            slice_ = cgroup_path("systemd", steps).rpartition("/")[2]
+            self._run_systemctl(
+                "set-property", "--runtime", slice_, *systemd_properties(resources, is_unified=self._is_unified)
+            )
             return
-        place = path("cgroupfs", steps).strip("/")
-        for file, text in files(resources, is_unified=self._is_unified).items():
+        place = cgroup_path("cgroupfs", steps).strip("/")
+        for file, text in cgroup_file_contents(resources, is_unified=self._is_unified).items():
             target = self.root / file.format(place)
             if not target.parent.exists():
                 target.parent.mkdir(parents=True)
                 if self._is_unified:
-                    self._open_up(target.parent)
+                    self._enable_controllers(target.parent)
             target.write_text(text)
 
-    def _open_up(self, directory: Path) -> None:
+    def _enable_controllers(self, directory: Path) -> None:
         """Enables the controllers in all parent cgroups, without which cgroups v2 has no files for them."""
         for above in reversed(directory.relative_to(self.root).parents):
             (self.root / above / "cgroup.subtree_control").write_text("+cpu +memory +pids")
@@ -175,7 +179,7 @@ class PodCgroups(msgspec.Struct, frozen=True):
     def _is_unified(self) -> bool:
         return (self.root / "cgroup.controllers").exists()
 
-    def _systemctl(self, *arguments: str) -> None:
+    def _run_systemctl(self, *arguments: str) -> None:
         """Raises OSError."""
         try:
             done = subprocess.run(["systemctl", *arguments], capture_output=True, timeout=_SYSTEMCTL_S, check=False)

@@ -10,12 +10,12 @@ from pathlib import Path
 from minik8s.api.core_v1 import Pod
 from minik8s.api.meta_v1 import key_of
 from minik8s.node.kubelet.pods.host_component import Follow, HostComponent
-from minik8s.node.kubelet.pods.manifest import ManifestSource, static_pod
-from minik8s.node.kubelet.pods.mirrors import Mirrors
+from minik8s.node.kubelet.pods.mirrors import MirrorPodManager
+from minik8s.node.kubelet.pods.static_pod_manifest import ManifestSource, static_pod
 from minik8s.node.kubelet.runtime.usage import ContainerUsage, NodeUsage
 
 
-class ComponentPods:
+class ComponentStaticPods:
     """Shows the cluster's components on this machine as static pods. Stores the pods and their log files, by uid."""
 
     def __init__(self, follow: Follow | None, *, node: str, ips: Sequence[str]) -> None:
@@ -27,24 +27,24 @@ class ComponentPods:
         addresses = [{"ip": ip} for ip in ips]
         self._addresses = {"hostIP": ips[0], "hostIPs": addresses, "podIP": ips[0], "podIPs": addresses}
 
-    async def run(self, mirrors: Mirrors) -> None:
+    async def run(self, mirrors: MirrorPodManager) -> None:
         """Follows the components until cancelled, and passes their status to `mirrors`."""
         if self._follow is None:
             return
         async for components in self._follow():
             gone = set(self.pods)
             for component in components:
-                pod = self._known(component) or static_pod(component.manifest, ManifestSource(self._node, ""))
+                pod = self._cached_pod(component) or static_pod(component.manifest, ManifestSource(self._node, ""))
                 assert pod.metadata is not None and pod.metadata.uid
                 uid = pod.metadata.uid
                 gone.discard(uid)
                 self.pods[uid], self.logs[uid], self._components[uid] = pod, component.log, component
-                mirrors.show(uid, component.status | self._addresses)
+                mirrors.set_status(uid, component.status | self._addresses)
             for uid in gone:
                 del self.pods[uid], self.logs[uid], self._components[uid]
-                mirrors.forget(uid)
+                mirrors.forget_pod(uid)
 
-    def _known(self, component: HostComponent) -> Pod | None:
+    def _cached_pod(self, component: HostComponent) -> Pod | None:
         """Returns the pod of a component whose manifest has not changed: a new one takes half a millisecond."""
         uids = (uid for uid, known in self._components.items() if known.manifest == component.manifest)
         return next((self.pods[uid] for uid in uids), None)

@@ -10,9 +10,9 @@ from typing import Any
 
 from minik8s.api.core_v1 import Container, ContainerStatus, Pod, VolumeMount
 from minik8s.api.meta_v1 import document_of
-from minik8s.api.syntax.duration import duration_text
+from minik8s.api.syntax.duration import format_duration
 from minik8s.node.kubelet.lifecycle import pod_actions, resizing, restarts
-from minik8s.node.kubelet.lifecycle.plan import PULL_ERRORS, PodFacts, StartFailure
+from minik8s.node.kubelet.lifecycle.plan import PULL_ERRORS, PodSyncInputs, StartFailure
 from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView
 
 Document = dict[str, Any]
@@ -27,14 +27,14 @@ def container_status(
     pod: Pod,
     container: Container,
     view: PodView,
-    facts: PodFacts,
+    facts: PodSyncInputs,
     runtime_name: str,
     *,
     waiting: str,
     is_init: bool = False,
 ) -> Document:
     """Returns the status of a container. `waiting` is the reason if nothing of it was created yet."""
-    attempts = view.attempts(container.name)
+    attempts = view.container_attempts(container.name)
     latest = attempts[0] if attempts else None
     is_running = latest is not None and latest.state == "running"
     started = bool(latest and is_running and facts.started.get(latest.id, True))
@@ -42,26 +42,26 @@ def container_status(
     last_state: Document = {}
     if latest is not None:
         is_over = pod_actions.is_stopping(pod, view, facts) or pod_actions.has_ended(pod, view, facts)
-        state, previous = _state(pod, container, latest, facts, runtime_name, is_over=is_over)
+        state, previous = _container_state(pod, container, latest, facts, runtime_name, is_over=is_over)
         if previous:
             last_state = {"terminated": previous}
         elif len(attempts) > 1 and attempts[1].state == "exited":
-            last_state = {"terminated": _terminated(attempts[1], runtime_name)}
-        elif latest.attempt and (end := _former_end(pod, latest, facts, runtime_name)):
+            last_state = {"terminated": _terminated_state(attempts[1], runtime_name)}
+        elif latest.attempt and (end := _previous_termination(pod, latest, facts, runtime_name)):
             last_state = {"terminated": end}
     elif failure := facts.failures.get(container.name):
-        state = {"waiting": _failed(container, failure, facts)}
+        state = {"waiting": _start_failure_state(container, failure, facts)}
     elif (failure := facts.failures.get("")) and not view.ready_sandbox:
         # Upstream reports this only as an event; the status is where users look first.
         state = {"waiting": {"reason": waiting, "message": failure.message}}
     removed = facts.removed.get(container.name)
-    former = pod_actions.former_status(pod, container.name)
+    former = pod_actions.last_container_status(pod, container.name)
     if latest is None and removed:
         if "message" not in state["waiting"]:
             state = {"waiting": _RESTARTING}
-        last_state = {"terminated": _terminated(removed, runtime_name)}
+        last_state = {"terminated": _terminated_state(removed, runtime_name)}
     elif latest is None and former:
-        last_state = {"terminated": _lost(former)}
+        last_state = {"terminated": _lost_container_state(former)}
     if is_init and not restarts.is_sidecar(container):
         ready = bool(latest and latest.state == "exited" and latest.exit_code == 0)
     else:
@@ -77,23 +77,23 @@ def container_status(
         "state": state,
         "lastState": last_state,
         "volumeMounts": [_mount_status(mount, facts) for mount in container.volumeMounts or ()] or None,
-        "user": {"linux": _user(*latest.user)} if latest and latest.user else None,
+        "user": {"linux": _user_status(*latest.user)} if latest and latest.user else None,
         "allocatedResourcesStatus": facts.devices.get(container.name) or None,
-        **_resources(container, latest, facts),
+        **_resource_status(container, latest, facts),
     }
 
 
-def _resources(container: Container, latest: ContainerView | None, facts: PodFacts) -> Document:
+def _resource_status(container: Container, latest: ContainerView | None, facts: PodSyncInputs) -> Document:
     """Returns the granted and the actual resources; nothing before the container is created."""
     if latest is None:
         return {}
     granted = container.resources
     requests = {name: str(amount) for name, amount in ((granted and granted.requests) or {}).items()}
-    resources = resizing.shown(granted, facts.having.get(latest.id) if latest.state == "running" else None)
+    resources = resizing.status_resources(granted, facts.having.get(latest.id) if latest.state == "running" else None)
     return {"resources": resources, "allocatedResources": requests or None}
 
 
-def _mount_status(mount: VolumeMount, facts: PodFacts) -> Document:
+def _mount_status(mount: VolumeMount, facts: PodSyncInputs) -> Document:
     document: Document = {"name": mount.name, "mountPath": mount.mountPath}
     if mount.readOnly:
         is_recursive = mount.recursiveReadOnly not in (None, "Disabled") and facts.has_recursive_readonly
@@ -101,25 +101,25 @@ def _mount_status(mount: VolumeMount, facts: PodFacts) -> Document:
     return document
 
 
-def _user(uid: int, gid: int, groups: Sequence[int]) -> Document:
+def _user_status(uid: int, gid: int, groups: Sequence[int]) -> Document:
     return {"uid": uid, "gid": gid, "supplementalGroups": [*groups]}
 
 
-def _state(
+def _container_state(
     pod: Pod,
     container: Container,
     latest: ContainerView,
-    facts: PodFacts,
+    facts: PodSyncInputs,
     runtime_name: str,
     *,
     is_over: bool,
 ) -> tuple[Document, Document | None]:
     """Returns the state, and how this attempt ended if the container waits for the next one."""
     if latest.state == "running":
-        return {"running": {"startedAt": time_text(latest.started_at_s)}}, None
+        return {"running": {"startedAt": format_timestamp(latest.started_at_s)}}, None
     if latest.state != "exited":
         return {"waiting": {"reason": "ContainerCreating"}}, None
-    end = _terminated(latest, runtime_name)
+    end = _terminated_state(latest, runtime_name)
     if is_over or not restarts.will_restart(pod, latest, facts.replaced):
         return {"terminated": end}, None
     failure = facts.failures.get(container.name)
@@ -127,20 +127,20 @@ def _state(
     if pod_actions.retry_at_s(container.name, latest, facts) > latest.finished_at_s and (loop or failure):
         delay_s = loop.delay_s if loop else facts.policy.first_s
         name = f"{container.name} pod={pod.metadata.name}_{pod.metadata.namespace}" if pod.metadata else container.name
-        delay = duration_text(round(delay_s * 1e9))
+        delay = format_duration(round(delay_s * 1e9))
         crashing = {
             "reason": "CrashLoopBackOff",
-            "message": f"back-off {delay} restarting failed container={name}({_uid(pod)})",
+            "message": f"back-off {delay} restarting failed container={name}({_pod_uid(pod)})",
         }
         if failure and failure.at_s > latest.finished_at_s:
-            crashing = _failed(container, failure, facts)
+            crashing = _start_failure_state(container, failure, facts)
         return {"waiting": crashing}, end
     if message := facts.failed_hooks.get(latest.id):
         return {"waiting": {"reason": "PostStartHookError", "message": message}}, end
     return {"terminated": end}, None
 
 
-def _failed(container: Container, failure: StartFailure, facts: PodFacts) -> Document:
+def _start_failure_state(container: Container, failure: StartFailure, facts: PodSyncInputs) -> Document:
     """Returns why a container is not started."""
     if failure.reason in PULL_ERRORS and failure.backs_off_at_s <= facts.now_s:
         why = f'Back-off pulling image "{container.image}": {failure.reason}: {failure.message}'
@@ -148,44 +148,44 @@ def _failed(container: Container, failure: StartFailure, facts: PodFacts) -> Doc
     return {"reason": failure.reason, "message": failure.message}
 
 
-def _uid(pod: Pod) -> str:
+def _pod_uid(pod: Pod) -> str:
     """Returns the pod's uid for messages."""
     return (pod.metadata.uid if pod.metadata else "") or ""
 
 
-def _terminated(ended: ContainerView, runtime_name: str) -> Document:
+def _terminated_state(ended: ContainerView, runtime_name: str) -> Document:
     document: Document = {
         "exitCode": ended.exit_code,
         "reason": ended.reason or ("Completed" if ended.exit_code == 0 else "Error"),
         "containerID": f"{runtime_name}://{ended.id}",
-        "startedAt": time_text(ended.started_at_s) if ended.started_at_s else None,
-        "finishedAt": time_text(ended.finished_at_s) if ended.finished_at_s else None,
+        "startedAt": format_timestamp(ended.started_at_s) if ended.started_at_s else None,
+        "finishedAt": format_timestamp(ended.finished_at_s) if ended.finished_at_s else None,
     }
     if ended.message:
         document["message"] = ended.message
     return {key: value for key, value in document.items() if value is not None}
 
 
-def time_text(at_s: float) -> str:
-    return _second_text(int(at_s))
+def format_timestamp(at_s: float) -> str:
+    return _format_whole_second(int(at_s))
 
 
 @lru_cache(maxsize=4096)
-def _second_text(at_s: int) -> str:
+def _format_whole_second(at_s: int) -> str:
     return datetime.fromtimestamp(at_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def _former_end(pod: Pod, latest: ContainerView, facts: PodFacts, runtime_name: str) -> Document | None:
+def _previous_termination(pod: Pod, latest: ContainerView, facts: PodSyncInputs, runtime_name: str) -> Document | None:
     """Returns how the attempt before `latest` ended, if the runtime has removed it; None if that is unknown."""
     if removed := facts.removed.get(latest.name):
-        return _terminated(removed, runtime_name)
-    former = pod_actions.former_status(pod, latest.name)
+        return _terminated_state(removed, runtime_name)
+    former = pod_actions.last_container_status(pod, latest.name)
     if former and (former.containerID or "").endswith(f"//{latest.id}"):
         return document_of(former.lastState.terminated) if former.lastState and former.lastState.terminated else None
-    return _lost(former) if former else None
+    return _lost_container_state(former) if former else None
 
 
-def _lost(last: ContainerStatus) -> Document:
+def _lost_container_state(last: ContainerStatus) -> Document:
     """Returns how a container ended that the runtime does not know."""
     ended = (last.state and last.state.terminated) or (last.lastState and last.lastState.terminated)
     if ended:

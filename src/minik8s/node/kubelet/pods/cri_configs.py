@@ -4,11 +4,11 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from minik8s.api.core_v1 import Container, Pod
-from minik8s.node.kubelet.lifecycle.restarts import definition, restart_policy
+from minik8s.node.kubelet.lifecycle.restarts import container_hash, restart_policy
 from minik8s.node.kubelet.runtime.cri import CONTAINER_NAME, DEFINITION, POD_NAME, POD_NAMESPACE, POD_UID
 from minik8s.node.kubelet.spec import resources, security
-from minik8s.node.kubelet.spec.expansion import expand
 from minik8s.node.kubelet.spec.hosts import FQDN_MAX
+from minik8s.node.kubelet.spec.variable_expansion import expand
 from minik8s.node.kubelet.volumes.volumes import BlockDevice, DirectoryMount
 from minik8s.wire.cri import api_pb2 as cri
 
@@ -50,13 +50,13 @@ def sandbox_config(
         log_directory=str(log_directory(logs, pod)) if logs else "",
         dns_config=dns_config,
         port_mappings=ports,
-        labels={**(meta.labels or {}), **_labels(pod)},
-        annotations={**(meta.annotations or {}), **_node_name(pod)},
-        linux=security.of_sandbox(pod),
+        labels={**(meta.labels or {}), **_pod_identity_labels(pod)},
+        annotations={**(meta.annotations or {}), **_node_name_annotation(pod)},
+        linux=security.sandbox_security_config(pod),
     )
 
 
-def _node_name(pod: Pod) -> dict[str, str]:
+def _node_name_annotation(pod: Pod) -> dict[str, str]:
     """Returns an annotation that gives our runtime the hostname of a pod on the node's network.
 
     Nodes may share a machine, so the machine's hostname is not theirs. CRI's `hostname` stays empty, as upstream.
@@ -83,7 +83,7 @@ def container_config(
     An ephemeral container may share the processes of the container `target_id`. `profiles` is the directory of the
     node's seccomp profiles, `host` the resources of the node. `cdi_devices` are names that the runtime looks up.
     """
-    context = security.of_container(pod, container, profiles)
+    context = security.container_security_context(pod, container, profiles)
     if target_id:
         context.namespace_options.pid = cri.NamespaceMode.TARGET
         context.namespace_options.target_id = target_id
@@ -94,35 +94,35 @@ def container_config(
         args=[expand(part, env) for part in container.args or ()],
         working_dir=container.workingDir or "",
         envs=[cri.KeyValue(key=key, value=value.encode(errors="surrogateescape")) for key, value in env.items()],
-        mounts=[_mount(mount) for mount in mounts],
+        mounts=[_cri_mount(mount) for mount in mounts],
         devices=[
             cri.Device(container_path=device.container_path, host_path=device.host_path, permissions=device.permissions)
             for device in devices
         ],
         CDI_devices=[cri.CDIDevice(name=name) for name in dict.fromkeys(cdi_devices)],
-        labels={**_labels(pod), CONTAINER_NAME: container.name},
+        labels={**_pod_identity_labels(pod), CONTAINER_NAME: container.name},
         annotations={
             "io.kubernetes.container.restartCount": str(attempt),
             "minik8s.io/restart-policy": restart_policy(pod, container),
-            DEFINITION: definition(container),
+            DEFINITION: container_hash(container),
         },
         log_path=f"{container.name}/{attempt}.log",
         stdin=bool(container.stdin),
         stdin_once=bool(container.stdinOnce),
         tty=bool(container.tty),
         linux=cri.LinuxContainerConfig(
-            resources=resources.of_container(pod, container, host), security_context=context
+            resources=resources.container_resources(pod, container, host), security_context=context
         ),
     )
 
 
-def _labels(pod: Pod) -> dict[str, str]:
+def _pod_identity_labels(pod: Pod) -> dict[str, str]:
     assert pod.metadata is not None
     meta = pod.metadata
     return {POD_NAME: meta.name or "", POD_NAMESPACE: meta.namespace or "", POD_UID: meta.uid or ""}
 
 
-def _mount(mount: DirectoryMount) -> cri.Mount:
+def _cri_mount(mount: DirectoryMount) -> cri.Mount:
     message = cri.Mount(
         container_path=mount.container_path,
         host_path=mount.host_path,

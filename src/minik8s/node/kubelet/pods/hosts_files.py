@@ -14,7 +14,7 @@ from minik8s.api.core_v1 import Container, Pod, Service
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.kit.process.log import get_logger
 from minik8s.node.kubelet.spec import hosts
-from minik8s.node.kubelet.spec.dns import ClusterDns, asks_cluster
+from minik8s.node.kubelet.spec.dns import ClusterDns, uses_cluster_dns
 from minik8s.node.kubelet.volumes.volumes import DirectoryMount
 
 log = get_logger(__name__)
@@ -24,7 +24,7 @@ _HOST_FILE = Path("/etc/hosts")
 
 
 @dataclass(slots=True)
-class HostsFiles:
+class EtcHostsWriter:
     """Writes the /etc/hosts files of a node's pods, and updates the Services in them.
 
     `home` returns the directory of a pod by its uid.
@@ -37,24 +37,24 @@ class HostsFiles:
     _changed: asyncio.Event = field(default_factory=asyncio.Event)
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
-    async def mounts(self, pod: Pod, container: Container, pod_ips: Sequence[str]) -> list[DirectoryMount]:
+    async def write_and_mount(self, pod: Pod, container: Container, pod_ips: Sequence[str]) -> list[DirectoryMount]:
         """Writes the pod's hosts file, and returns its mount.
 
         No mount is returned if the container mounts something else there. Raises OSError.
         """
         if any(mount.mountPath.rstrip("/") in ("", "/etc", hosts.PATH) for mount in container.volumeMounts or ()):
             return []
-        host_file = await asyncio.to_thread(_read, _HOST_FILE) if pod.spec and pod.spec.hostNetwork else ""
+        host_file = await asyncio.to_thread(_read_hosts_file, _HOST_FILE) if pod.spec and pod.spec.hostNetwork else ""
         text = hosts.hosts_file(pod, pod_ips, self.cluster.domain, host_file)
-        if self._has_services(pod):
-            text = hosts.with_services(text, self._section(pod))
-        path = self._path(pod)
+        if self._lists_services(pod):
+            text = hosts.replace_services_section(text, self._services_section(pod))
+        path = self._hosts_file_path(pod)
         path.parent.mkdir(parents=True, exist_ok=True)
         async with self._lock:
-            await asyncio.to_thread(_write, path, text)
+            await asyncio.to_thread(_write_in_place, path, text)
         return [DirectoryMount(hosts.PATH, str(path), readonly=False)]
 
-    def services_changed(self, type_: str, old: Any, new: Any) -> None:
+    def on_services_changed(self, type_: str, old: Any, new: Any) -> None:
         """Handles changes of Services from an informer."""
         self._changed.set()
 
@@ -67,40 +67,40 @@ class HostsFiles:
             sections: dict[str, str] = {}
             for pod in pods():
                 assert pod.metadata is not None
-                if self._has_services(pod):
+                if self._lists_services(pod):
                     namespace = pod.metadata.namespace or ""
-                    section = sections[namespace] = sections.get(namespace) or self._section(pod)
-                    await self._refresh(pod, section)
+                    section = sections[namespace] = sections.get(namespace) or self._services_section(pod)
+                    await self._refresh_hosts_file(pod, section)
 
-    async def _refresh(self, pod: Pod, section: str) -> None:
+    async def _refresh_hosts_file(self, pod: Pod, section: str) -> None:
         async with self._lock:
             try:
-                await asyncio.to_thread(_replace_services, self._path(pod), section)
+                await asyncio.to_thread(_replace_services, self._hosts_file_path(pod), section)
             except FileNotFoundError:
                 pass  # not started yet, or deleted
             except OSError as error:
-                log.warning("hosts file not refreshed", path=str(self._path(pod)), error=error.strerror)
+                log.warning("hosts file not refreshed", path=str(self._hosts_file_path(pod)), error=error.strerror)
 
-    def _has_services(self, pod: Pod) -> bool:
-        return self.cluster.has_hosts_file and asks_cluster(pod)
+    def _lists_services(self, pod: Pod) -> bool:
+        return self.cluster.has_hosts_file and uses_cluster_dns(pod)
 
-    def _section(self, pod: Pod) -> str:
+    def _services_section(self, pod: Pod) -> str:
         assert pod.metadata is not None
         return hosts.services_section(pod.metadata.namespace or "", self.services(), self.slices(), self.cluster.domain)
 
-    def _path(self, pod: Pod) -> Path:
+    def _hosts_file_path(self, pod: Pod) -> Path:
         assert pod.metadata is not None
         return self.home(pod.metadata.uid or "") / "etc-hosts"
 
 
-def _read(path: Path) -> str:
+def _read_hosts_file(path: Path) -> str:
     try:
         return path.read_text(errors="surrogateescape")
     except FileNotFoundError:
         return ""
 
 
-def _write(path: Path, text: str) -> None:
+def _write_in_place(path: Path, text: str) -> None:
     """Writes in place, so that readers never see an empty file."""
     path.touch()
     path.chmod(0o644)  # Containers may run as any user.
@@ -111,6 +111,6 @@ def _write(path: Path, text: str) -> None:
 
 def _replace_services(path: Path, section: str) -> None:
     before = path.read_text(errors="surrogateescape")
-    after = hosts.with_services(before, section)
+    after = hosts.replace_services_section(before, section)
     if after != before:
-        _write(path, after)
+        _write_in_place(path, after)

@@ -32,25 +32,25 @@ from minik8s.client.events import NORMAL, WARNING, EventRecorder
 from minik8s.kit.linux import kernel
 from minik8s.kit.net import resolv
 from minik8s.kit.process.log import get_logger
-from minik8s.node.kubelet.devices.claim_preparation import ClaimPreparation
-from minik8s.node.kubelet.devices.device_plugins import ContainerDevices, DevicePlugins, DevicesUnavailable
+from minik8s.node.kubelet.devices.claim_preparation import ResourceClaimPreparer
+from minik8s.node.kubelet.devices.device_plugins import ContainerDevices, DevicePluginManager, DevicesUnavailable
 from minik8s.node.kubelet.devices.dra_drivers import DraDriverError
 from minik8s.node.kubelet.images.pull_records import PullRecords
 from minik8s.node.kubelet.images.puller import ImagePuller
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.pods import cri_configs, termination_message
-from minik8s.node.kubelet.pods.cgroups import PodCgroups
-from minik8s.node.kubelet.pods.hosts_files import HostsFiles
+from minik8s.node.kubelet.pods.cgroups import PodCgroupManager
+from minik8s.node.kubelet.pods.hosts_files import EtcHostsWriter
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
-from minik8s.node.kubelet.runtime.runtime_view import HandlerView, PodView, RuntimeView
+from minik8s.node.kubelet.runtime.runtime_view import PodView, RuntimeHandlerView, RuntimeView
 from minik8s.node.kubelet.spec import dns, env, hosts, security
-from minik8s.node.kubelet.spec.fields import Addresses, ConfigError
-from minik8s.node.kubelet.spec.pod_containers import ephemeral_containers, field_path, reference
-from minik8s.node.kubelet.spec.references import ObjectReference
+from minik8s.node.kubelet.spec.configmap_secret_refs import ObjectReference
+from minik8s.node.kubelet.spec.downward_api import ConfigError, NodeFieldValues
+from minik8s.node.kubelet.spec.pod_containers import container_field_path, ephemeral_containers, event_reference
 from minik8s.node.kubelet.spec.resources import HostResources
 from minik8s.node.kubelet.volumes import claim_volumes, sub_paths, volumes
-from minik8s.node.kubelet.volumes.csi.errors import DriverFault
-from minik8s.node.kubelet.volumes.csi.volumes import ClaimWithVolume, DriverVolumes
+from minik8s.node.kubelet.volumes.csi.errors import CsiDriverError
+from minik8s.node.kubelet.volumes.csi.volumes import ClaimWithVolume, CsiVolumeMounter
 from minik8s.node.kubelet.volumes.tokens import TokenManager
 from minik8s.node.kubelet.volumes.used_volumes import with_used_volumes
 from minik8s.wire.cri.api_pb2 import LinuxContainerResources, PodSandboxConfig
@@ -61,7 +61,7 @@ IMAGE_VOLUME_ERROR = "ImageVolumeMountFailed"
 """The prefix of a runtime's error about an image that cannot be mounted as a volume."""
 
 
-class Launcher(msgspec.Struct, frozen=True):
+class PodLauncher(msgspec.Struct, frozen=True):
     """Creates the volumes, sandboxes and containers of a node's pods, and releases the volumes afterwards."""
 
     cri: CriClient
@@ -69,24 +69,24 @@ class Launcher(msgspec.Struct, frozen=True):
     events: EventRecorder
     tokens: TokenManager
     services: Callable[[], Iterable[Service]]
-    hosts: HostsFiles
+    hosts: EtcHostsWriter
     resolv_conf: Path | None  # the node's own, for pods with dnsPolicy Default
     root: Path  # of pods' volumes and logs
     node_ips: tuple[str, ...]  # one or two, of different IP families
     allocatable: Mapping[str, str]
     host: HostResources
     runtime: Callable[[], RuntimeView]
-    cgroups: PodCgroups | None = None  # None: the runtime chooses the cgroups of containers
+    cgroups: PodCgroupManager | None = None  # None: the runtime chooses the cgroups of containers
     refresh_s: float = 60.0  # maximum age of files from ConfigMaps and Secrets, and of cached claims
     has_memory_volumes: bool = False  # keep Secrets and emptyDirs of medium Memory in tmpfs instead of on disk
     local_volumes: Path | None = None  # directory of volumes from the cluster's own provisioner
     storage_network: Path | None = None  # the namespace from which storage servers are reached; None: this one
-    drivers: DriverVolumes | None = None  # None: the node has no CSI drivers
-    devices: ClaimPreparation | None = None  # None: claims need no preparation
-    plugins: DevicePlugins | None = None  # None: the node has no device plugins
+    drivers: CsiVolumeMounter | None = None  # None: the node has no CSI drivers
+    devices: ResourceClaimPreparer | None = None  # None: claims need no preparation
+    plugins: DevicePluginManager | None = None  # None: the node has no device plugins
     runs_as_root: bool = False  # root in containers is root of this machine, not that of a user namespace
 
-    def home(self, uid: str) -> Path:
+    def pod_directory(self, uid: str) -> Path:
         """Returns the directory of a pod's volumes."""
         return self.root / "pods" / uid
 
@@ -96,7 +96,7 @@ class Launcher(msgspec.Struct, frozen=True):
         return self.node_ips[0]
 
     @property
-    def logs(self) -> Path:
+    def logs_directory(self) -> Path:
         """The directory that contains the log directories of pods."""
         return self.root / "logs"
 
@@ -105,9 +105,9 @@ class Launcher(msgspec.Struct, frozen=True):
         assert pod.metadata is not None and pod.spec is not None
         uid, statuses = pod.metadata.uid or "", {}
         for container in pod.spec.containers:
-            own = self.plugins.statuses(uid, container.name) if self.plugins else []
+            own = self.plugins.device_statuses(uid, container.name) if self.plugins else []
             if self.devices and pod.spec.resourceClaims:
-                own += self.devices.statuses(pod, container)
+                own += self.devices.device_statuses(pod, container)
             if own:
                 statuses[container.name] = own
         return statuses
@@ -116,12 +116,12 @@ class Launcher(msgspec.Struct, frozen=True):
         """Sets up the pod's volumes, or updates those that are made of API objects. Raises LaunchError."""
         pod = with_used_volumes(pod)
         assert pod.metadata is not None and pod.spec is not None
-        objects = await self.read(pod, volumes.referenced_objects(pod))
-        tokens = await self._tokens(pod)
-        behind = await self._claimed(pod)
+        objects = await self.read_referenced_objects(pod, volumes.referenced_objects(pod))
+        tokens = await self._request_volume_tokens(pod)
+        behind = await self._read_claimed_volumes(pod)
         await self._have_drivers_bring(pod, behind, is_refresh=is_refresh)
         persistent = {name: claim.volume for name, claim in behind.items()}
-        home, addresses = self.home(pod.metadata.uid or ""), self._addresses(pod_ips)
+        home, addresses = self.pod_directory(pod.metadata.uid or ""), self._field_ref_addresses(pod_ips)
         try:
             # A refresh mounts nothing over files in use: another kubelet may have kept them on disk.
             memory = self.host if self.has_memory_volumes and not is_refresh else None
@@ -129,7 +129,7 @@ class Launcher(msgspec.Struct, frozen=True):
                 volumes.set_up, home, pod, objects, tokens, addresses, persistent, memory, self.storage_network
             )
         except volumes.VolumeError as error:
-            raise self._not_mounted(pod, error) from error
+            raise self._report_mount_failure(pod, error) from error
 
     async def set_up_cgroup(self, pod: Pod, limits: LinuxContainerResources | None = None) -> None:
         """Creates the pod's cgroup, or changes its limits; by default to those of the pod. Raises LaunchError."""
@@ -140,35 +140,35 @@ class Launcher(msgspec.Struct, frozen=True):
         except OSError as error:
             message = f"failed to ensure that the pod: {pod.metadata and pod.metadata.uid} cgroups exist and are "
             message += f"correctly applied: {error}"
-            self.events.event(reference(pod), WARNING, "FailedCreatePodContainer", message)
+            self.events.event(event_reference(pod), WARNING, "FailedCreatePodContainer", message)
             raise LaunchError("ContainerCreating", message) from error
 
     async def run_sandbox(self, pod: Pod, attempt: int) -> None:
         """Sets up the pod's cgroup and volumes, and creates its sandbox. Raises LaunchError."""
-        self._check_users(pod)
+        self._check_host_users(pod)
         await self.set_up_cgroup(pod)
         await self.set_up_volumes(pod)
         try:
             await self._prepare_devices(pod)
         except (DraDriverError, StatusError, OSError) as error:
             message = f"Failed to prepare dynamic resources: prepare dynamic resources: {error}"
-            self.events.event(reference(pod), WARNING, "FailedPrepareDynamicResources", message)
+            self.events.event(event_reference(pod), WARNING, "FailedPrepareDynamicResources", message)
             raise LaunchError("ContainerCreating", message) from error
-        handler = await self._handler(pod)
+        handler = await self._runtime_handler(pod)
         config, warned = await self._sandbox_config(pod, attempt)
         for warning in warned:
-            self.events.event(reference(pod), WARNING, warning.reason, warning.message)
+            self.events.event(event_reference(pod), WARNING, warning.reason, warning.message)
         try:
             await self.cri.run_sandbox(config, handler)
         except CriError as error:
-            raise self._failed(pod, "FailedCreatePodSandBox", "ContainerCreating", error) from error
+            raise self._report_cri_failure(pod, "FailedCreatePodSandBox", "ContainerCreating", error) from error
 
-    def _check_users(self, pod: Pod) -> None:
+    def _check_host_users(self, pod: Pod) -> None:
         """Raises LaunchError if a pod must not have the users of this machine, but would."""
         assert pod.spec is not None
         if pod.spec.hostUsers is False and self.runs_as_root:
             message = "can't set `spec.hostUsers: false`, runtime does not support user namespaces"
-            self.events.event(reference(pod), WARNING, "FailedCreatePodSandBox", f"Error: {message}")
+            self.events.event(event_reference(pod), WARNING, "FailedCreatePodSandBox", f"Error: {message}")
             raise LaunchError("ContainerCreating", message)
 
     async def _prepare_devices(self, pod: Pod) -> None:
@@ -192,23 +192,23 @@ class Launcher(msgspec.Struct, frozen=True):
         """
         assert pod.metadata is not None
         sandbox, _ = await self._sandbox_config(pod, 0)
-        path = field_path(pod, container.name)
-        image, policy, command = container.image or "", container.imagePullPolicy or "", _command(container)
-        await self._puller.ensure(pod, image, policy, sandbox, container.name, command)
-        images = await self._image_volumes(pod, container, sandbox)
+        path = container_field_path(pod, container.name)
+        image, policy, command = container.image or "", container.imagePullPolicy or "", _command_first_word(container)
+        await self._image_puller.ensure_image(pod, image, policy, sandbox, container.name, command)
+        images = await self._pull_image_volumes(pod, container, sandbox)
         if container.volumeMounts and any(container.name == each.name for each in ephemeral_containers(pod)):
             await self.set_up_volumes(pod, pod_ips)  # It may be the first that uses a volume.
         try:
             if security.must_not_be_root(pod, container):
-                security.check_user(pod, container, *await self.cri.image_user(image, command))
-            variables = await self._variables(pod, container, pod_ips)
-            mounts, devices = await self._mounts(pod, container, variables, images)
-            mounts += await self._own_mounts(pod, container, attempt, pod_ips)
+                security.check_run_as_non_root(pod, container, *await self.cri.image_user(image, command))
+            variables = await self._container_environment(pod, container, pod_ips)
+            mounts, devices = await self._volume_mounts_and_devices(pod, container, variables, images)
+            mounts += await self._kubelet_file_mounts(pod, container, attempt, pod_ips)
         except (ConfigError, volumes.VolumeError, OSError) as error:
-            self.events.event(reference(pod), WARNING, "Failed", f"Error: {error}", field_path=path)
+            self.events.event(event_reference(pod), WARNING, "Failed", f"Error: {error}", field_path=path)
             raise LaunchError("CreateContainerConfigError", str(error)) from error
         except CriError as error:
-            raise self._failed(pod, "Failed", "CreateContainerError", error, path) from error
+            raise self._report_cri_failure(pod, "Failed", "CreateContainerError", error, path) from error
         assigned = await self._assign_devices(pod, container, path)
         config = cri_configs.container_config(
             pod,
@@ -231,13 +231,13 @@ class Launcher(msgspec.Struct, frozen=True):
         except CriError as error:
             is_volume = error.message.startswith(IMAGE_VOLUME_ERROR)
             reason = IMAGE_VOLUME_ERROR if is_volume else "CreateContainerError"
-            raise self._failed(pod, "Failed", reason, error, path) from error
-        self.events.event(reference(pod), NORMAL, "Created", "Container created", field_path=path)
+            raise self._report_cri_failure(pod, "Failed", reason, error, path) from error
+        self.events.event(event_reference(pod), NORMAL, "Created", "Container created", field_path=path)
         try:
             await self.cri.start_container(container_id)
         except CriError as error:
-            raise self._failed(pod, "Failed", "RunContainerError", error, path) from error
-        self.events.event(reference(pod), NORMAL, "Started", "Container started", field_path=path)
+            raise self._report_cri_failure(pod, "Failed", "RunContainerError", error, path) from error
+        self.events.event(event_reference(pod), NORMAL, "Started", "Container started", field_path=path)
         return container_id
 
     async def _assign_devices(self, pod: Pod, container: Container, path: str) -> ContainerDevices:
@@ -248,32 +248,32 @@ class Launcher(msgspec.Struct, frozen=True):
             return await self.plugins.allocate(pod, container)
         except (DevicesUnavailable, OSError) as error:
             message = f"Allocate failed due to {error}, which is unexpected"
-            self.events.event(reference(pod), WARNING, "Failed", f"Error: {message}", field_path=path)
+            self.events.event(event_reference(pod), WARNING, "Failed", f"Error: {message}", field_path=path)
             raise LaunchError("CreateContainerConfigError", message) from error
 
-    async def _variables(self, pod: Pod, container: Container, pod_ips: Sequence[str]) -> dict[str, str]:
+    async def _container_environment(self, pod: Pod, container: Container, pod_ips: Sequence[str]) -> dict[str, str]:
         """Returns a container's environment. Raises LaunchError, ConfigError and VolumeError."""
         assert pod.metadata is not None
-        home = self.home(pod.metadata.uid or "")
+        home = self.pod_directory(pod.metadata.uid or "")
         has_files = any(each.valueFrom and each.valueFrom.fileKeyRef for each in container.env or ())
-        return env.environment(
+        return env.container_environment(
             pod,
             container,
-            objects=await self.read(pod, env.references(container)),
+            objects=await self.read_referenced_objects(pod, env.referenced_objects(container)),
             services=self.services(),
-            addresses=self._addresses(pod_ips),
-            files=await asyncio.to_thread(volumes.env_files, home, pod, container) if has_files else {},
+            addresses=self._field_ref_addresses(pod_ips),
+            files=await asyncio.to_thread(volumes.read_env_files, home, pod, container) if has_files else {},
         )
 
-    async def _mounts(
+    async def _volume_mounts_and_devices(
         self, pod: Pod, container: Container, variables: Mapping[str, str], images: Mapping[str, str]
     ) -> tuple[list[volumes.DirectoryMount], list[volumes.BlockDevice]]:
         """Returns a container's mounts and devices in its volumes. Raises LaunchError, VolumeError and OSError."""
         assert pod.metadata is not None
-        home = self.home(pod.metadata.uid or "")
+        home = self.pod_directory(pod.metadata.uid or "")
         recursive = await self._has_recursive_readonly(pod, container)
         mounts = await asyncio.to_thread(
-            volumes.mounts,
+            volumes.container_mounts,
             home,
             pod,
             container,
@@ -282,29 +282,38 @@ class Launcher(msgspec.Struct, frozen=True):
             has_recursive_readonly=recursive,
             may_mount=self.has_memory_volumes,
         )
-        devices = await asyncio.to_thread(volumes.devices, home, pod, container) if container.volumeDevices else []
+        devices = (
+            await asyncio.to_thread(volumes.container_block_devices, home, pod, container)
+            if container.volumeDevices
+            else []
+        )
         return mounts, devices
 
-    async def _own_mounts(
+    async def _kubelet_file_mounts(
         self, pod: Pod, container: Container, attempt: int, pod_ips: Sequence[str]
     ) -> list[volumes.DirectoryMount]:
         """Returns the mounts of a container's hosts file and termination message. Raises OSError."""
         assert pod.metadata is not None
-        home, mounts = self.home(pod.metadata.uid or ""), await self.hosts.mounts(pod, container, pod_ips)
-        return [*mounts, *await asyncio.to_thread(termination_message.mounts, home, container, attempt)]
+        home, mounts = (
+            self.pod_directory(pod.metadata.uid or ""),
+            await self.hosts.write_and_mount(pod, container, pod_ips),
+        )
+        return [*mounts, *await asyncio.to_thread(termination_message.create_message_mounts, home, container, attempt)]
 
-    async def with_messages(self, pod: Pod, view: PodView) -> PodView:
+    async def with_termination_messages(self, pod: Pod, view: PodView) -> PodView:
         """Returns the runtime's view of a pod, with the termination messages of its containers."""
-        return await asyncio.to_thread(termination_message.with_messages, self.home(view.uid), pod, view)
+        return await asyncio.to_thread(
+            termination_message.with_termination_messages, self.pod_directory(view.uid), pod, view
+        )
 
     async def release_volumes(self, uid: str) -> None:
         """Unmounts a pod's volumes and releases its devices, after its containers were removed. Raises LaunchError."""
         try:
             if self.has_memory_volumes:
-                await asyncio.to_thread(sub_paths.unbind, self.home(uid))
+                await asyncio.to_thread(sub_paths.unbind_sub_paths, self.pod_directory(uid))
             if self.drivers:
                 await self.drivers.release(uid)
-        except (DriverFault, StatusError, OSError) as error:
+        except (CsiDriverError, StatusError, OSError) as error:
             raise LaunchError("FailedUnMount", str(error), is_passing=True) from error
         try:
             if self.devices:
@@ -318,14 +327,14 @@ class Launcher(msgspec.Struct, frozen=True):
     async def clean_up(self, pod: Pod) -> None:
         """Deletes the pod's volumes, logs and cgroup."""
         assert pod.metadata is not None
-        self.tokens.forget(pod.metadata.uid or "")
+        self.tokens.forget_pod(pod.metadata.uid or "")
         if self.cgroups:
             await asyncio.to_thread(self.cgroups.remove, pod)
-        home, logs = self.home(pod.metadata.uid or ""), cri_configs.log_directory(self.logs, pod)
+        home, logs = self.pod_directory(pod.metadata.uid or ""), cri_configs.log_directory(self.logs_directory, pod)
         await asyncio.to_thread(shutil.rmtree, logs, ignore_errors=True)
         try:
             # Unmounts tmpfs volumes, and what containers have mounted in theirs with mount propagation.
-            await asyncio.to_thread(kernel.release, home)
+            await asyncio.to_thread(kernel.unmount_below, home)
         except OSError as error:
             log.warning("volumes not deleted", directory=str(home), error=str(error))
             return
@@ -337,17 +346,19 @@ class Launcher(msgspec.Struct, frozen=True):
         try:
             if self.resolv_conf and self.resolv_conf.exists():
                 host = resolv.parse(await asyncio.to_thread(self.resolv_conf.read_text, errors="replace"))
-            hostname = hosts.kernel_name(pod, cluster.domain)
+            hostname = hosts.kernel_hostname(pod, cluster.domain)
         except (ConfigError, OSError) as error:
-            self.events.event(reference(pod), WARNING, "FailedCreatePodSandBox", f"Error: {error}")
+            self.events.event(event_reference(pod), WARNING, "FailedCreatePodSandBox", f"Error: {error}")
             raise LaunchError("ContainerCreating", str(error)) from error
         dns_config, warned = dns.dns_config(pod, cluster, host)
-        config = cri_configs.sandbox_config(pod, attempt, self._new_logs, hostname=hostname, dns_config=dns_config)
+        config = cri_configs.sandbox_config(
+            pod, attempt, self._runtime_logs_directory, hostname=hostname, dns_config=dns_config
+        )
         if self.cgroups:
-            config.linux.cgroup_parent = self.cgroups.parent(pod)
+            config.linux.cgroup_parent = self.cgroups.cgroup_parent(pod)
         return config, warned
 
-    async def _handler(self, pod: Pod) -> str:
+    async def _runtime_handler(self, pod: Pod) -> str:
         """Returns the runtime handler of the pod's RuntimeClass. Raises LaunchError."""
         assert pod.spec is not None
         if not (name := pod.spec.runtimeClassName):
@@ -357,24 +368,24 @@ class Launcher(msgspec.Struct, frozen=True):
         except StatusError as error:
             message = f'RuntimeClass "{name}" not found' if error.reason == "NotFound" else error.message
             message = f"Failed to create pod sandbox: {message}"
-            self.events.event(reference(pod), WARNING, "FailedCreatePodSandBox", message)
+            self.events.event(event_reference(pod), WARNING, "FailedCreatePodSandBox", message)
             raise LaunchError("ContainerCreating", message, is_passing=error.code >= 500) from error
 
     @property
-    def _puller(self) -> ImagePuller:
-        return ImagePuller(self.cri, self.events, PullRecords(self.root / "images"), self.read)
+    def _image_puller(self) -> ImagePuller:
+        return ImagePuller(self.cri, self.events, PullRecords(self.root / "images"), self.read_referenced_objects)
 
     @property
-    def _new_logs(self) -> Path | None:
+    def _runtime_logs_directory(self) -> Path | None:
         """The directory in which the runtime writes logs; None: it writes none."""
-        return self.logs
+        return self.logs_directory
 
-    async def _image_volumes(self, pod: Pod, container: Container, sandbox: PodSandboxConfig) -> dict[str, str]:
+    async def _pull_image_volumes(self, pod: Pod, container: Container, sandbox: PodSandboxConfig) -> dict[str, str]:
         """Returns the images that the container mounts as volumes, by the volume's name. Raises LaunchError."""
         assert pod.spec is not None
         mounted = {mount.name for mount in container.volumeMounts or ()}
         return {
-            volume.name: await self._puller.ensure(
+            volume.name: await self._image_puller.ensure_image(
                 pod, volume.image.reference or "", volume.image.pullPolicy or "", sandbox
             )
             or (volume.image.reference or "")
@@ -386,9 +397,13 @@ class Launcher(msgspec.Struct, frozen=True):
         """Returns whether the runtime supports recursive read-only mounts, if the container has any."""
         if not any(mount.recursiveReadOnly for mount in container.volumeMounts or ()):
             return False
-        return self.runtime().handlers.get(await self._handler(pod), HandlerView()).has_recursive_readonly
+        return (
+            self.runtime().handlers.get(await self._runtime_handler(pod), RuntimeHandlerView()).has_recursive_readonly
+        )
 
-    async def read(self, pod: Pod, references: Iterable[ObjectReference]) -> dict[ObjectReference, ConfigMap | Secret]:
+    async def read_referenced_objects(
+        self, pod: Pod, references: Iterable[ObjectReference]
+    ) -> dict[ObjectReference, ConfigMap | Secret]:
         """Returns the objects that exist. Raises LaunchError.
 
         They are read each time, so that a restarted container gets the newest.
@@ -405,7 +420,7 @@ class Launcher(msgspec.Struct, frozen=True):
                     raise LaunchError("CreateContainerConfigError", message, is_passing=True) from error
         return objects
 
-    async def _tokens(self, pod: Pod) -> dict[tuple[str, str], str]:
+    async def _request_volume_tokens(self, pod: Pod) -> dict[tuple[str, str], str]:
         """Returns the tokens for the pod's volumes, by volume and path. Raises LaunchError."""
         tokens = {}
         for (volume, path), source in volumes.token_sources(pod).items():
@@ -414,7 +429,7 @@ class Launcher(msgspec.Struct, frozen=True):
             except StatusError as error:
                 message = f'MountVolume.SetUp failed for volume "{volume}": failed to fetch token: {error.message}'
                 if error.code < 500:
-                    self.events.event(reference(pod), WARNING, "FailedMount", message)
+                    self.events.event(event_reference(pod), WARNING, "FailedMount", message)
                 raise LaunchError("ContainerCreating", message, is_passing=error.code >= 500) from error
         return tokens
 
@@ -427,20 +442,20 @@ class Launcher(msgspec.Struct, frozen=True):
         except StatusError as error:
             message = f"Unable to attach or mount volumes: {error.message}"
             if error.code < 500:
-                self.events.event(reference(pod), WARNING, "FailedMount", message)
+                self.events.event(event_reference(pod), WARNING, "FailedMount", message)
             raise LaunchError("ContainerCreating", message, is_passing=error.code >= 500) from error
-        except DriverFault as error:
+        except CsiDriverError as error:
             if not error.is_expected:
-                self.events.event(reference(pod), WARNING, error.reason, str(error))
+                self.events.event(event_reference(pod), WARNING, error.reason, str(error))
             raise LaunchError(
                 "ContainerCreating", str(error), is_passing=error.is_passing, verdict=error.verdict
             ) from error
 
-    async def _claimed(self, pod: Pod) -> dict[str, ClaimWithVolume]:
+    async def _read_claimed_volumes(self, pod: Pod) -> dict[str, ClaimWithVolume]:
         """Returns the claims of the pod with their volumes, by the name of the pod's volume. Raises LaunchError."""
         assert pod.metadata is not None
         claimed = {}
-        for name, claim_name, is_own in volume_matching.of_pod(pod):
+        for name, claim_name, is_own in volume_matching.pod_volume_claims(pod):
             try:
                 claim = await self.client.get(
                     PERSISTENTVOLUMECLAIMS, claim_name, namespace=pod.metadata.namespace or ""
@@ -449,21 +464,21 @@ class Launcher(msgspec.Struct, frozen=True):
                     raise ConfigError(why)
                 # The controller that deletes claims checks only pods on nodes, so a later pod must not start to use
                 # one.
-                if claim.metadata and claim.metadata.deletionTimestamp and not self._has_volume(pod, name):
+                if claim.metadata and claim.metadata.deletionTimestamp and not self._was_volume_mounted(pod, name):
                     raise ConfigError("PVC is being deleted")
                 if not volume_matching.is_bound(claim):
                     raise ConfigError("PVC is not bound")
                 assert claim.spec is not None
                 volume = await self.client.get(PERSISTENTVOLUMES, claim.spec.volumeName or "")
-                claim_volumes.check(claim, volume)
-                claim_volumes.check_mode(pod, name, volume)
+                claim_volumes.check_binding(claim, volume)
+                claim_volumes.check_volume_mode(pod, name, volume)
                 claimed[name] = ClaimWithVolume(claim, self._on_this_node(pod, volume))
             except (ConfigError, StatusError) as error:
                 is_passing = isinstance(error, StatusError) and error.code >= 500
                 message = f'MountVolume.SetUp failed for volume "{name}": error processing PVC '
                 message += f"{pod.metadata.namespace}/{claim_name}: {error}"
                 if not is_passing:
-                    self.events.event(reference(pod), WARNING, "FailedMount", message)
+                    self.events.event(event_reference(pod), WARNING, "FailedMount", message)
                 raise LaunchError("ContainerCreating", message, is_passing=is_passing) from error
         return claimed
 
@@ -471,24 +486,24 @@ class Launcher(msgspec.Struct, frozen=True):
         """Returns a volume with the source that this node mounts."""
         return claim_volumes.in_current_directory(volume, self.local_volumes)
 
-    def _has_volume(self, pod: Pod, name: str) -> bool:
+    def _was_volume_mounted(self, pod: Pod, name: str) -> bool:
         """Returns whether the volume of a claim was mounted before."""
         assert pod.metadata is not None and pod.spec is not None
         volume = next(each for each in pod.spec.volumes or () if each.name == name)
-        return volumes.host_path(self.home(pod.metadata.uid or ""), volume).is_symlink()
+        return volumes.host_path(self.pod_directory(pod.metadata.uid or ""), volume).is_symlink()
 
-    def _not_mounted(self, pod: Pod, error: volumes.VolumeError) -> LaunchError:
-        self.events.event(reference(pod), WARNING, "FailedMount", str(error))
+    def _report_mount_failure(self, pod: Pod, error: volumes.VolumeError) -> LaunchError:
+        self.events.event(event_reference(pod), WARNING, "FailedMount", str(error))
         return LaunchError("ContainerCreating", str(error))
 
-    def _failed(self, pod: Pod, event: str, reason: str, error: CriError, path: str = "") -> LaunchError:
+    def _report_cri_failure(self, pod: Pod, event: str, reason: str, error: CriError, path: str = "") -> LaunchError:
         is_passing = error.code == "UNAVAILABLE"
         if not is_passing:
-            self.events.event(reference(pod), WARNING, event, f"Error: {error.message}", field_path=path)
+            self.events.event(event_reference(pod), WARNING, event, f"Error: {error.message}", field_path=path)
         return LaunchError(reason, error.message, is_passing=is_passing)
 
-    def _addresses(self, pod_ips: Sequence[str]) -> Addresses:
-        return Addresses(
+    def _field_ref_addresses(self, pod_ips: Sequence[str]) -> NodeFieldValues:
+        return NodeFieldValues(
             pod_ip=next(iter(pod_ips), ""),
             host_ip=self.node_ip,
             allocatable=self.allocatable,
@@ -497,7 +512,7 @@ class Launcher(msgspec.Struct, frozen=True):
         )
 
 
-def _command(container: Container) -> str | None:
+def _command_first_word(container: Container) -> str | None:
     """Returns the first word of a container's command, "" if its image defines that.
 
     None if the command is in one of the container's volumes, or has variables: it cannot be looked up outside of the

@@ -17,8 +17,8 @@ from minik8s.api.meta_v1 import key_of
 from minik8s.client.client import Client
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process.log import get_logger
-from minik8s.node.kubelet.pods.manifest import mirror, mirrored
-from minik8s.node.kubelet.pods.status import shows
+from minik8s.node.kubelet.pods.static_pod_manifest import build_mirror_pod, mirrored_pod_uid
+from minik8s.node.kubelet.pods.status import has_reported_status
 from minik8s.node.kubelet.pods.status_manager import send_status
 
 log = get_logger(__name__)
@@ -27,7 +27,7 @@ _RESTORE_S = 1.0
 """How long a mirror pod that a user deletes stays away. If it returned at once, `kubectl delete` would never end."""
 
 
-class Mirrors:
+class MirrorPodManager:
     """Keeps the mirror pods of a node up to date in the API.
 
     `statics` are the static pods by uid, `listed` the API's pods on this node by key, and `node` returns the Node.
@@ -53,18 +53,18 @@ class Mirrors:
         self._changed = asyncio.Event()
         self._has_deleted = False  # a mirror pod, on request of a user
 
-    def show(self, uid: str, status: dict[str, Any]) -> None:
+    def set_status(self, uid: str, status: dict[str, Any]) -> None:
         """Sets the current status of a static pod."""
         self._statuses[uid] = status
         self._changed.set()
 
-    def forget(self, uid: str) -> None:
+    def forget_pod(self, uid: str) -> None:
         """Forgets a static pod that has ended."""
         self._statuses.pop(uid, None)
         self._sent.pop(uid, None)
         self._changed.set()
 
-    def poke(self) -> None:
+    def wake(self) -> None:
         """Wakes the task after a change in the API."""
         self._changed.set()
 
@@ -74,19 +74,22 @@ class Mirrors:
         while True:
             await self._changed.wait()
             self._changed.clear()
-            mirror_pods = [pod for pod in self._listed.values() if mirrored(pod) is not None]
-            results = [await self._try(self._delete_if_stale(pod), pod) for pod in mirror_pods]
+            mirror_pods = [pod for pod in self._listed.values() if mirrored_pod_uid(pod) is not None]
+            results = [await self._try_request(self._delete_if_stale(pod), pod) for pod in mirror_pods]
             if self._has_deleted:
                 self._has_deleted = False
                 await asyncio.sleep(_RESTORE_S)
-            results += [await self._try(self._keep(uid, pod), pod) for uid, pod in list(self._statics.items())]
+            results += [
+                await self._try_request(self._sync_mirror_pod(uid, pod), pod)
+                for uid, pod in list(self._statics.items())
+            ]
             if all(results):
                 self._backoff.reset()
             else:
                 self._changed.set()
-                await asyncio.sleep(self._backoff.next_s())
+                await asyncio.sleep(self._backoff.next_delay_s())
 
-    async def _try(self, work: Awaitable[None], pod: Pod) -> bool:
+    async def _try_request(self, work: Awaitable[None], pod: Pod) -> bool:
         """Runs one request. If it fails, the requests for other pods are still made."""
         try:
             await work
@@ -100,7 +103,7 @@ class Mirrors:
 
     async def _delete_if_stale(self, pod: Pod) -> None:
         assert pod.metadata is not None
-        meta, uid = pod.metadata, mirrored(pod)
+        meta, uid = pod.metadata, mirrored_pod_uid(pod)
         if uid is None or (uid in self._statics and meta.deletionTimestamp is None):
             return
         try:
@@ -113,45 +116,49 @@ class Mirrors:
         else:
             self._has_deleted |= uid in self._statics
 
-    async def _keep(self, uid: str, static: Pod) -> None:
+    async def _sync_mirror_pod(self, uid: str, static: Pod) -> None:
         mirror_pod, node = self._listed.get(key_of(static)), self._node()
         if mirror_pod is None and node is not None:
             assert static.metadata is not None
             try:
                 mirror_pod = await self._client.create(
-                    PODS, mirror(static, node), namespace=static.metadata.namespace or ""
+                    PODS, build_mirror_pod(static, node), namespace=static.metadata.namespace or ""
                 )
             except StatusError as error:
                 if error.reason != "AlreadyExists":  # The informer will list it soon.
                     raise
-        if mirror_pod is None or mirrored(mirror_pod) != uid or (status := self._statuses.get(uid)) is None:
+        if mirror_pod is None or mirrored_pod_uid(mirror_pod) != uid or (status := self._statuses.get(uid)) is None:
             return
         assert mirror_pod.metadata is not None
         mirror_uid, revision = mirror_pod.metadata.uid or "", int(mirror_pod.metadata.resourceVersion or 0)
         sent = self._sent.get(uid)
         # While the node was lost, a controller may have marked the mirror pod as not ready.
-        is_sent = sent and sent[:2] == (mirror_uid, status) and (revision < sent[2] or shows(mirror_pod, status))
+        is_sent = (
+            sent
+            and sent[:2] == (mirror_uid, status)
+            and (revision < sent[2] or has_reported_status(mirror_pod, status))
+        )
         if not is_sent:
             shown = await send_status(self._client, mirror_pod.metadata, status)
             self._sent[uid] = mirror_uid, status, int((shown.metadata and shown.metadata.resourceVersion) or 0)
 
 
-class MirrorReporter(msgspec.Struct, frozen=True):
+class MirrorPodStatusReporter(msgspec.Struct, frozen=True):
     """Reports the status of a static pod to its mirror pod, without waiting for the API server."""
 
-    mirrors: Mirrors
+    mirrors: MirrorPodManager
     uid: str
     _ended: asyncio.Event = msgspec.field(default_factory=asyncio.Event)
 
-    def show(self, status: dict[str, Any]) -> None:
+    def set_status(self, status: dict[str, Any]) -> None:
         """As `Reports`."""
-        self.mirrors.show(self.uid, status)
+        self.mirrors.set_status(self.uid, status)
 
-    def is_shown(self, pod: Pod) -> bool:
+    def is_status_in_api(self, pod: Pod) -> bool:
         """As `Reports`. Static pods have the status of their mirror pod."""
         return True
 
-    def delete(self) -> None:
+    def request_deletion(self) -> None:
         """As `Reports`."""
         self._ended.set()
 

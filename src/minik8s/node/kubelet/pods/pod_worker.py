@@ -1,6 +1,6 @@
 """The worker of one pod: observes it, decides (pod_actions.py), acts and reports, each time something changes.
 
-The kubelet notifies it of changes in the API (`update`) and in the runtime (`poke`); both only wake it. There is one
+The kubelet notifies it of changes in the API (`update`) and in the runtime (`wake`); both only wake it. There is one
 worker for each pod uid, and it carries out actions one after another, so a pod is never changed by two tasks at a time.
 """
 
@@ -12,42 +12,47 @@ from pathlib import Path
 
 from minik8s.api.core_v1 import Pod
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.kit.data.compact_event import CompactEvent
+from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.lifecycle import pod_actions, restarts
-from minik8s.node.kubelet.lifecycle.container_attempts import ContainerAttempts
+from minik8s.node.kubelet.lifecycle.container_attempts import ContainerStartHistory
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.lifecycle.plan import (
     FAILED_HOOK,
     KillContainer,
-    Plan,
-    PodFacts,
+    PodActionPlan,
+    PodStage,
+    PodSyncInputs,
     RemoveContainer,
     ResizeContainer,
     RunSandbox,
-    Stage,
     StartContainer,
     StopSandbox,
 )
 from minik8s.node.kubelet.lifecycle.rejections import DEADLINE_EXCEEDED, PodRejection
 from minik8s.node.kubelet.lifecycle.resizing import DeferredResize
 from minik8s.node.kubelet.logs import log_rotation
-from minik8s.node.kubelet.pods.launcher import Launcher
-from minik8s.node.kubelet.pods.report_policy import ReportPolicy
+from minik8s.node.kubelet.pods.launcher import PodLauncher
+from minik8s.node.kubelet.pods.report_policy import StatusReportPolicy
 from minik8s.node.kubelet.pods.resizer import PodResizer
-from minik8s.node.kubelet.pods.status import is_unchanged
+from minik8s.node.kubelet.pods.status import is_unchanged_for_kubelet
 from minik8s.node.kubelet.pods.status_manager import StatusReporter
 from minik8s.node.kubelet.pods.status_updater import StatusUpdater
-from minik8s.node.kubelet.pods.termination import PodTermination
-from minik8s.node.kubelet.probes.handlers import Handlers, HandlerTarget, HookError, hook_failure
+from minik8s.node.kubelet.pods.termination import PodTerminator
+from minik8s.node.kubelet.probes.handlers import HandlerRunner, HandlerTargetContainer, HookError, hook_failure_message
 from minik8s.node.kubelet.probes.prober import Prober
 from minik8s.node.kubelet.probes.probes import ContainerHealth
 from minik8s.node.kubelet.runtime.cri import CriError
-from minik8s.node.kubelet.runtime.runtime_view import HandlerView, PodView
-from minik8s.node.kubelet.spec.pod_containers import field_path, find_container, reference, target_of
+from minik8s.node.kubelet.runtime.runtime_view import PodView, RuntimeHandlerView
+from minik8s.node.kubelet.spec.pod_containers import (
+    container_field_path,
+    event_reference,
+    find_container,
+    target_container_name,
+)
 
 log = get_logger(__name__)
 
@@ -62,10 +67,10 @@ class PodWorker:
         self,
         uid: str,
         *,
-        launcher: Launcher,
-        handlers: Handlers,
+        launcher: PodLauncher,
+        handlers: HandlerRunner,
         policy: CrashLoopPolicy,
-        reports: ReportPolicy,
+        reports: StatusReportPolicy,
         clock: Clock,
         runtime_name: Callable[[], str],
         network_is_ready: Callable[[], bool],
@@ -85,29 +90,29 @@ class PodWorker:
         self._network_is_ready = network_is_ready
         self._admit = admit
         self._is_admitted = False
-        self.stopped = CompactEvent()
+        self.stopped = LightweightAsyncEvent()
         """Set when all containers of a pod that was ended for good have stopped."""
-        self._wake = CompactEvent()
+        self._wake = LightweightAsyncEvent()
         self._health = ContainerHealth()
         self._prober = Prober(
             handlers,
             self._health,
             clock,
-            on_change=self._health_changed,
-            event=lambda *details: self._event(WARNING, *details),
-            is_ending=lambda: self._is_ending,
+            on_change=self._on_health_changed,
+            event=lambda *details: self._emit_event(WARNING, *details),
+            is_ending=lambda: self._is_deleted_or_ending,
         )
-        self._attempts = ContainerAttempts(policy, clock)
+        self._attempts = ContainerStartHistory(policy, clock)
         self._refresh_at_s = 0.0
         self._met_at_s = clock.now_s()
         self._verdict: PodRejection | None = None
-        self._ending = PodTermination(self._cri, handlers, self._health, clock, self._event)
+        self._ending = PodTerminator(self._cri, handlers, self._health, clock, self._emit_event)
         self._resizer = PodResizer(
             self._cri,
             launcher.host,
             clock=clock,
             room=room,
-            event=self._event,
+            event=self._emit_event,
             set_cgroup=launcher.set_up_cgroup if launcher.cgroups else None,
         )
         self._status = StatusUpdater(
@@ -116,7 +121,7 @@ class PodWorker:
             clock,
             runtime_name=runtime_name,
             make_reporter=make_reporter,
-            event=self._event,
+            event=self._emit_event,
         )
         self._seen_at_s = 0.0  # the time of the newest view of the runtime, by its clock; 0: not known
         self._last_ips: tuple[str, ...] = ()  # of the last sandbox that was ready
@@ -126,15 +131,15 @@ class PodWorker:
     def update(self, pod: Pod | None) -> None:
         """Takes the API's newest state of the pod; None when it was deleted."""
         before, self._last_pod = self._last_pod, pod or self._last_pod
-        self.pod = self._resizer.take(pod) if pod else None
-        self._ending.follow(pod)
-        if not (before and pod and is_unchanged(before, pod) and self._status.is_shown_by(pod)):
+        self.pod = self._resizer.update_pod(pod) if pod else None
+        self._ending.update_pod(pod)
+        if not (before and pod and is_unchanged_for_kubelet(before, pod) and self._status.is_shown_by(pod)):
             self._wake.set()
-        if self._is_done and self.returned:
+        if self._is_done and self.reappeared_pod:
             self._status.cancel()  # It would delete the pod that was created again.
 
     @property
-    def takes_room(self) -> bool:
+    def uses_node_resources(self) -> bool:
         """Whether the pod uses resources of the node."""
         pod = self.pod  # Read once, as threads call this.
         phase = pod.status.phase if pod and pod.status else None
@@ -143,7 +148,7 @@ class PodWorker:
     @property
     def deferred_resize(self) -> DeferredResize | None:
         """The pod's resize that waits for resources of the node."""
-        return self._resizer.deferred if self.takes_room else None
+        return self._resizer.deferred_resize if self.uses_node_resources else None
 
     @property
     def is_ending(self) -> bool:
@@ -157,24 +162,24 @@ class PodWorker:
         return self._status.running_containers
 
     @property
-    def probe_checks(self) -> Mapping[tuple[str, str, str], int]:
+    def probe_counts(self) -> Mapping[tuple[str, str, str], int]:
         """The number of checks by container name, kind of probe and result."""
         return self._health.checks
 
     @property
-    def returned(self) -> Pod | None:
+    def reappeared_pod(self) -> Pod | None:
         """The pod of a finished worker, if it is in the API again, as after a cluster was restored from a backup."""
         is_deleted = self.pod is None or self.pod.metadata is None or self.pod.metadata.deletionTimestamp is not None
         return None if is_deleted else self._last_pod
 
     def evict(self, verdict: PodRejection, grace_s_max: int) -> None:
         """Ends the pod for good, within a limited grace period."""
-        self._event(WARNING, verdict.reason, verdict.message)
+        self._emit_event(WARNING, verdict.reason, verdict.message)
         self._verdict = verdict
-        self._ending.limit(grace_s_max)
+        self._ending.limit_grace_period(grace_s_max)
         self._wake.set()
 
-    def poke(self, at_s: float = math.inf) -> None:
+    def wake(self, at_s: float = math.inf) -> None:
         """Wakes the worker after a change in the runtime or on the node.
 
         `at_s` is its time by the clock of the runtime: changes that the worker has just seen do not wake it.
@@ -185,99 +190,105 @@ class PodWorker:
     async def run(self) -> None:
         """Works until nothing of the pod is left. If it is cancelled, the containers keep running."""
         async with asyncio.TaskGroup() as group:
-            await self._work(group)
-            self._prober.end()
+            await self._run_sync_loop(group)
+            self._prober.stop()
             self._is_done = True
-            if self.pod is not None and not self.returned:
+            if self.pod is not None and not self.reappeared_pod:
                 self._status.delete_pod()
             else:
                 self._status.cancel()
-        await self._forget()
+        await self._clean_up_pod()
 
-    async def _work(self, group: asyncio.TaskGroup) -> None:
+    async def _run_sync_loop(self, group: asyncio.TaskGroup) -> None:
         while True:
             self._wake.clear()
             try:
-                view = await self._look()
-                self._prober.follow(self.pod, view, self._pod_ip(view), group)
+                view = await self._read_pod_view()
+                self._prober.sync_probe_tasks(self.pod, view, self._pod_ip(view), group)
                 if not self._is_admitted and self.pod:
-                    await self._ask_admission(self.pod, view)
-                facts = self._facts()
-                if self.pod and not self._is_ending and not pod_actions.has_ended(self.pod, view, facts):
+                    await self._check_admission(self.pod, view)
+                facts = self._pod_facts()
+                if self.pod and not self._is_deleted_or_ending and not pod_actions.has_ended(self.pod, view, facts):
                     if (
-                        granted := await self._resizer.grant_pending()
+                        granted := await self._resizer.grant_pending_resize()
                     ) and self.pod:  # Otherwise it was deleted meanwhile.
                         self.pod = granted
                     if self.pod:
-                        await self._resizer.follow(self.pod, view)
-                    facts = self._facts()
-                plan = pod_actions.decide(self.pod, view, facts)
+                        await self._resizer.update_progress(self.pod, view)
+                    facts = self._pod_facts()
+                plan = pod_actions.compute_pod_actions(self.pod, view, facts)
                 if plan.is_overdue:
-                    self._event(NORMAL, DEADLINE_EXCEEDED.reason, DEADLINE_EXCEEDED.message)
+                    self._emit_event(NORMAL, DEADLINE_EXCEEDED.reason, DEADLINE_EXCEEDED.message)
                     self._verdict = DEADLINE_EXCEEDED
                     continue
-                settled_at_s = self._report(self.pod, view, plan, facts, group) if self.pod else None
-                if plan.stage in (Stage.STOPPING, Stage.ENDED) and not plan.actions:
+                settled_at_s = self._report_status(self.pod, view, plan, facts, group) if self.pod else None
+                if plan.stage in (PodStage.STOPPING, PodStage.ENDED) and not plan.actions:
                     # As upstream, a pod exists until its volumes are unmounted.
                     await self._launcher.release_volumes(self.uid)
                     self.stopped.set()
                 if plan.is_finished:
                     return
-                if plan.actions and await self._act(plan, view):
+                if plan.actions and await self._execute_plan(plan, view):
                     continue
             except CriError as error:
                 # A restart of the runtime is not worth a warning; the node's status reports a longer outage.
                 tell = log.debug if error.code == "UNAVAILABLE" else log.warning
-                tell("runtime call failed", pod=self._name, code=error.code, error=error.message)
+                tell("runtime call failed", pod=self._pod_key, code=error.code, error=error.message)
                 await sleep(RUNTIME_RETRY_S)
                 continue
             except LaunchError as error:
-                self._event(WARNING, error.reason, error.message)
+                self._emit_event(WARNING, error.reason, error.message)
                 await sleep(RUNTIME_RETRY_S)
                 continue
             await self._refresh_volumes(plan, view)
-            is_over = plan.stage in (Stage.STOPPING, Stage.ENDED)
-            await self._wait(plan.wake_at_s, settled_at_s, None if is_over else self._resizer.retry_at_s)
+            is_over = plan.stage in (PodStage.STOPPING, PodStage.ENDED)
+            await self._wait_for_change(plan.wake_at_s, settled_at_s, None if is_over else self._resizer.retry_at_s)
 
-    def _report(self, pod: Pod, view: PodView, plan: Plan, facts: PodFacts, group: asyncio.TaskGroup) -> float | None:
+    def _report_status(
+        self, pod: Pod, view: PodView, plan: PodActionPlan, facts: PodSyncInputs, group: asyncio.TaskGroup
+    ) -> float | None:
         """Reports the state before this plan, if clients should see it. Returns when to ask again if it is too new."""
-        self._status.begin(pod, group)
+        self._status.start_reporter(pod, group)
         is_replacing, has_killed, self._has_killed = self._attempts.is_replacing(plan), self._has_killed, False
-        if plan.stage is Stage.RUNNING and (
+        if plan.stage is PodStage.RUNNING and (
             settled_at_s := restarts.settled_at_s(pod, view, facts.now_s, self._reports.settling_s)
         ):
             return settled_at_s
-        is_blocked = plan.stage is Stage.STARTING and not self._can_have_network()
-        if is_blocked or not (is_replacing or self._reports.omits(pod, view, plan, facts, has_killed=has_killed)):
+        is_blocked = plan.stage is PodStage.STARTING and not self._can_have_network()
+        if is_blocked or not (
+            is_replacing or self._reports.skips_report(pod, view, plan, facts, has_killed=has_killed)
+        ):
             failures = self._attempts.failures
-            self._status.report(pod, view, facts, failures=failures, pod_text=self._pod_text, is_final=plan.is_finished)
+            self._status.report(
+                pod, view, facts, failures=failures, pod_text=self._pod_name_for_messages, is_final=plan.is_finished
+            )
         return None
 
-    async def _look(self) -> PodView:
+    async def _read_pod_view(self) -> PodView:
         """Returns the runtime's view of the pod. Raises CriError."""
-        view = await self._cri.pod(self.uid)
+        view = await self._cri.pod_view(self.uid)
         self._seen_at_s = view.at_s
         if view.ready_sandbox:
             self._last_ips = self._pod_ips(view)
         if self.pod is None or all(container.state != "exited" for container in view.containers):
             return view
-        return await self._launcher.with_messages(self.pod, view)
+        return await self._launcher.with_termination_messages(self.pod, view)
 
-    async def _ask_admission(self, pod: Pod, view: PodView) -> None:
+    async def _check_admission(self, pod: Pod, view: PodView) -> None:
         """Checks once whether the node admits the pod. One that has a sandbox already stays."""
-        facts = self._facts()
+        facts = self._pod_facts()
         is_new = not view.sandboxes and not pod_actions.is_stopping(pod, view, facts)
         if is_new and not pod_actions.has_ended(pod, view, facts) and (verdict := await self._admit(pod)):
-            self._reject(verdict)
+            self._reject_pod(verdict)
         if view.sandboxes:  # The sandbox is from an earlier kubelet, so the age of the pod's tokens is unknown.
             self._refresh_volumes_in(pod, 0.0)
         self._is_admitted = True
 
-    def _reject(self, verdict: PodRejection) -> None:
-        self._event(WARNING, verdict.reason, verdict.message)
+    def _reject_pod(self, verdict: PodRejection) -> None:
+        self._emit_event(WARNING, verdict.reason, verdict.message)
         self._verdict = PodRejection(verdict.reason, f"Pod was rejected: {verdict.message}")
 
-    async def _wait(self, *until_s: float | None) -> None:
+    async def _wait_for_change(self, *until_s: float | None) -> None:
         """Waits for a change, or until the first of these times."""
         times = [at_s for at_s in (*until_s, self._refresh_at_s) if at_s]
         delay_s = max(0.0, min(times) - self._clock.now_s()) if times else None
@@ -288,12 +299,12 @@ class PodWorker:
             if alarm:
                 alarm.cancel()
 
-    async def _act(self, plan: Plan, view: PodView) -> bool:
+    async def _execute_plan(self, plan: PodActionPlan, view: PodView) -> bool:
         """Carries out the plan. Returns False if there is nothing to do but wait. Raises CriError."""
         if kills := [action for action in plan.actions if isinstance(action, KillContainer)]:
-            is_last = plan.stage in (Stage.STOPPING, Stage.ENDED)
-            self._attempts.kill(kills)
-            await self._ending.kill(kills, self._pod_ip(view), is_last=is_last)
+            is_last = plan.stage in (PodStage.STOPPING, PodStage.ENDED)
+            self._attempts.record_kills(kills)
+            await self._ending.kill_containers(kills, self._pod_ip(view), is_last=is_last)
             self._has_killed = is_last
         for action in plan.actions:
             pod = self.pod
@@ -304,74 +315,78 @@ class PodWorker:
                     case StopSandbox():
                         await self._cri.stop_sandbox(action.id)
                     case RemoveContainer():
-                        await self._remove(action, view)
-                    case _ if pod is None or self._is_ending:  # Changed since the plan was made: a new plan follows.
+                        await self._remove_container(action, view)
+                    case _ if (
+                        pod is None or self._is_deleted_or_ending
+                    ):  # Changed since the plan was made: a new plan follows.
                         return True
                     case RunSandbox():
                         if not self._can_have_network():
                             return False
                         await self._run_sandbox(pod, action, view)
                     case StartContainer():
-                        await self._start(pod, action, view)
+                        await self._start_container(pod, action, view)
                     case ResizeContainer():
                         if container := find_container(pod, action.name):
                             await self._resizer.resize(pod, container, action.id)
             except LaunchError as error:
                 if error.verdict:
-                    self._reject(error.verdict)
+                    self._reject_pod(error.verdict)
                     return True
                 if error.is_passing:
                     await sleep(RUNTIME_RETRY_S)
                     return True
-                self._attempts.fail(action, error)
+                self._attempts.record_failure(action, error)
         return True
 
-    async def _remove(self, action: RemoveContainer, view: PodView) -> None:
+    async def _remove_container(self, action: RemoveContainer, view: PodView) -> None:
         await self._cri.remove_container(action.id)
-        self._attempts.remove(action.id, view)
+        self._attempts.record_removal(action.id, view)
         for container in view.containers:
             if container.id == action.id and container.log_path:
-                await asyncio.to_thread(log_rotation.remove, Path(container.log_path))
+                await asyncio.to_thread(log_rotation.remove_log_files, Path(container.log_path))
 
     async def _run_sandbox(self, pod: Pod, action: RunSandbox, view: PodView) -> None:
         if view.containers:
-            self._event(NORMAL, "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")
+            self._emit_event(NORMAL, "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")
         await self._launcher.run_sandbox(pod, action.attempt)
-        self._attempts.succeed()
+        self._attempts.record_success()
         self._refresh_volumes_in(pod, self._launcher.refresh_s)
 
-    async def _start(self, pod: Pod, action: StartContainer, view: PodView) -> None:
+    async def _start_container(self, pod: Pod, action: StartContainer, view: PodView) -> None:
         assert view.sandbox is not None
         container = find_container(pod, action.name)
         assert container is not None, f"decide named a container the pod does not have: {action.name}"
-        self._attempts.start(action)
+        self._attempts.record_start(action)
         target_id = ""
-        if target_name := target_of(pod, action.name):
-            looked_into = view.latest(target_name)
+        if target_name := target_container_name(pod, action.name):
+            looked_into = view.latest_attempt(target_name)
             if looked_into is None:
                 raise LaunchError("CreateContainerConfigError", f"unable to find target container {target_name}")
             target_id = looked_into.id
         container_id = await self._launcher.start_container(
             pod, container, action.attempt, view.sandbox.id, self._pod_ips(view), target_id=target_id
         )
-        self._attempts.succeed(action.name)
+        self._attempts.record_success(action.name)
         if container.lifecycle and (hook := container.lifecycle.postStart):
             try:
-                await self._while_wanted(
-                    self._handlers.run_hook(hook, HandlerTarget(container, container_id, self._pod_ip(view)))
+                await self._wait_unless_ending(
+                    self._handlers.run_hook(hook, HandlerTargetContainer(container, container_id, self._pod_ip(view)))
                 )
             except HookError as error:
                 # The reason is left out: responses of servers may contain secrets.
-                self._event(WARNING, "FailedPostStartHook", "PostStartHook failed", container.name)
+                self._emit_event(WARNING, "FailedPostStartHook", "PostStartHook failed", container.name)
                 self._health.unhealthy[container_id] = FAILED_HOOK
-                self._attempts.failed_hooks[container_id] = hook_failure(hook, container.name, self._pod_text, error)
-                log.info("hook failed", pod=self._name, container=container.name, error=str(error))
+                self._attempts.failed_hooks[container_id] = hook_failure_message(
+                    hook, container.name, self._pod_name_for_messages, error
+                )
+                log.info("hook failed", pod=self._pod_key, container=container.name, error=str(error))
 
-    async def _while_wanted(self, work: Coroutine[None, None, None]) -> None:
+    async def _wait_unless_ending(self, work: Coroutine[None, None, None]) -> None:
         """Waits until the work is done, or until the pod is ending."""
         working = asyncio.ensure_future(work)
         try:
-            while not working.done() and not self._is_ending:
+            while not working.done() and not self._is_deleted_or_ending:
                 self._wake.clear()
                 waking = asyncio.ensure_future(self._wake.wait())
                 await asyncio.wait({working, waking}, return_when=asyncio.FIRST_COMPLETED)
@@ -382,21 +397,21 @@ class PodWorker:
             working.cancel()
 
     @property
-    def _is_ending(self) -> bool:
+    def _is_deleted_or_ending(self) -> bool:
         """Whether the pod is deleted, or ended by the kubelet."""
         is_deleted = self.pod is None or self.pod.metadata is None or self.pod.metadata.deletionTimestamp is not None
         return is_deleted or self._verdict is not None
 
-    async def _forget(self) -> None:
+    async def _clean_up_pod(self) -> None:
         """Removes what is left in the runtime and on disk. The kubelet finds leftovers again after an error."""
         try:
-            view = await self._cri.pod(self.uid)
+            view = await self._cri.pod_view(self.uid)
             for container in view.containers:
                 await self._cri.remove_container(container.id)
             for sandbox in view.sandboxes:
                 await self._cri.remove_sandbox(sandbox.id)
         except CriError as error:
-            log.warning("pod not removed from the runtime", pod=self._name, error=error.message)
+            log.warning("pod not removed from the runtime", pod=self._pod_key, error=error.message)
         if self._last_pod:
             await self._launcher.clean_up(self._last_pod)
 
@@ -406,19 +421,19 @@ class PodWorker:
         if any(not (volume.emptyDir or volume.hostPath or volume.image) for volume in volumes):
             self._refresh_at_s = self._clock.now_s() + delay_s
 
-    async def _refresh_volumes(self, plan: Plan, view: PodView) -> None:
+    async def _refresh_volumes(self, plan: PodActionPlan, view: PodView) -> None:
         if not self._refresh_at_s or self._refresh_at_s > self._clock.now_s():
             return
         self._refresh_at_s = self._clock.now_s() + self._launcher.refresh_s
-        if self.pod and plan.stage in (Stage.INITIALIZING, Stage.RUNNING) and view.sandbox:
+        if self.pod and plan.stage in (PodStage.INITIALIZING, PodStage.RUNNING) and view.sandbox:
             try:
                 await self._launcher.set_up_volumes(self.pod, view.sandbox.ips, is_refresh=True)
             except LaunchError as error:
-                log.warning("volumes not refreshed", pod=self._name, error=error.message)
+                log.warning("volumes not refreshed", pod=self._pod_key, error=error.message)
 
-    def _facts(self) -> PodFacts:
+    def _pod_facts(self) -> PodSyncInputs:
         started_at = self.pod.status.startTime if self.pod and self.pod.status else None
-        return PodFacts(
+        return PodSyncInputs(
             now_s=self._clock.now_s(),
             began_at_s=started_at.timestamp() if started_at else self._met_at_s,
             verdict=self._verdict,
@@ -433,18 +448,20 @@ class PodWorker:
             replaced=frozenset(self._attempts.replaced),
             removed=dict(self._attempts.removed),
             having=self._resizer.having,
-            resizes=self._resizer.progress,
+            resizes=self._resizer.resize_conditions,
             whole=self._resizer.whole,
             devices=self._launcher.device_statuses(self.pod) if self.pod else {},
             resize_at_s=self._resizer.retry_at_s,
-            has_recursive_readonly=self._launcher.runtime().handlers.get("", HandlerView()).has_recursive_readonly,
+            has_recursive_readonly=self._launcher.runtime()
+            .handlers.get("", RuntimeHandlerView())
+            .has_recursive_readonly,
         )
 
-    def _health_changed(self) -> None:
+    def _on_health_changed(self) -> None:
         """Reports the result of a probe at once: the worker may be busy for long, for example while containers stop."""
         self._wake.set()
         if self.pod:
-            self._status.health_changed(self.pod)
+            self._status.report_health_change(self.pod)
 
     def _pod_ip(self, view: PodView) -> str:
         return self._pod_ips(view)[0]
@@ -456,19 +473,19 @@ class PodWorker:
         uses_node = bool(self.pod and self.pod.spec and self.pod.spec.hostNetwork)
         return uses_node or self._network_is_ready()
 
-    def _event(self, type_: str, reason: str, message: str, container: str = "") -> None:
+    def _emit_event(self, type_: str, reason: str, message: str, container: str = "") -> None:
         """Emits an event about the pod, or one of its containers."""
         if pod := self._last_pod:
-            path = field_path(pod, container) if container else ""
-            self._launcher.events.event(reference(pod), type_, reason, message, field_path=path)
+            path = container_field_path(pod, container) if container else ""
+            self._launcher.events.event(event_reference(pod), type_, reason, message, field_path=path)
 
     @property
-    def _pod_text(self) -> str:
+    def _pod_name_for_messages(self) -> str:
         """The pod's name as upstream's messages show it."""
         meta = self._last_pod.metadata if self._last_pod else None
         return f"{meta.name}_{meta.namespace}({meta.uid})" if meta else self.uid
 
     @property
-    def _name(self) -> str:
+    def _pod_key(self) -> str:
         meta = self._last_pod.metadata if self._last_pod else None
         return f"{meta.namespace}/{meta.name}" if meta else self.uid

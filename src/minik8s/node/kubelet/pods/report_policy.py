@@ -7,20 +7,22 @@ which a pod stays.
 import msgspec
 
 from minik8s.api.core_v1 import Pod
-from minik8s.node.kubelet.lifecycle.plan import Plan, PodFacts, StopSandbox
+from minik8s.node.kubelet.lifecycle.plan import PodActionPlan, PodSyncInputs, StopSandbox
 from minik8s.node.kubelet.lifecycle.restarts import SETTLED_S
 from minik8s.node.kubelet.runtime.runtime_view import PodView
 
 
-class ReportPolicy(msgspec.Struct, frozen=True):
+class StatusReportPolicy(msgspec.Struct, frozen=True):
     """The states of pods that a node reports."""
 
     settling_s: float = SETTLED_S  # how long a container that may complete has to run before it is shown as running
     is_short: bool = False
 
-    def omits(self, pod: Pod, view: PodView, plan: Plan, facts: PodFacts, *, has_killed: bool) -> bool:
+    def skips_report(
+        self, pod: Pod, view: PodView, plan: PodActionPlan, facts: PodSyncInputs, *, has_killed: bool
+    ) -> bool:
         """Returns whether the state before this plan is not reported. `has_killed`: containers were just ended."""
-        if any(each.id in facts.failed_hooks for each in view.running()):
+        if any(each.id in facts.failed_hooks for each in view.running_containers()):
             return True  # As upstream, a container whose postStart hook has failed is never shown as running.
         if has_killed and any(isinstance(each, StopSandbox) for each in plan.actions):
             return True  # As upstream, stopped containers are reported together with their sandbox.

@@ -82,29 +82,29 @@ class PodResizer:
         self._going: ResizeProgress | None = None
 
     @property
-    def progress(self) -> tuple[ResizeProgress, ...]:
+    def resize_conditions(self) -> tuple[ResizeProgress, ...]:
         """The pod's resize conditions that are true."""
         return tuple(filter(None, (self._pending, self._going)))
 
     @property
-    def deferred(self) -> DeferredResize | None:
+    def deferred_resize(self) -> DeferredResize | None:
         """The resize that waits for resources of the node."""
         return DeferredResize(self._pod, self._deferred_at_s) if self._pod and self._pending else None
 
-    def take(self, pod: Pod) -> Pod:
+    def update_pod(self, pod: Pod) -> Pod:
         """Takes the API's newest state of the pod, and returns the pod with the resources that it was granted."""
         self._pod = pod
         if self._grant is None:
-            self._grant = resizing.remembered(pod)
-            granted = resizing.with_grant(pod, self._grant)
+            self._grant = resizing.grant_from_status(pod)
+            granted = resizing.with_granted_resources(pod, self._grant)
             self.whole = resources.shown_of_pod(granted)
             if self._set_cgroup:
-                self._cgroup = resources.of_pod(granted)
-        return resizing.with_grant(pod, self._grant)
+                self._cgroup = resources.pod_cgroup_resources(granted)
+        return resizing.with_granted_resources(pod, self._grant)
 
-    async def grant_pending(self) -> Pod | None:
+    async def grant_pending_resize(self) -> Pod | None:
         """Grants a pending resize if the node has the resources. Returns the pod if that changed it."""
-        if (pod := self._pod) is None or resizing.grant_of(pod) == self._grant:
+        if (pod := self._pod) is None or resizing.requested_resources(pod) == self._grant:
             if self._pending:
                 self._pending, self.retry_at_s = None, 0.0
             return None
@@ -117,92 +117,94 @@ class PodResizer:
             self._pending = ResizeProgress(PENDING, generation, DEFERRED, why)
             self.retry_at_s = self._clock.now_s() + RETRY_S
             if is_news:
-                self._emit(WARNING, "ResizeDeferred", f"Pod resize {DEFERRED}", generation, why)
+                self._emit_resize_event(WARNING, "ResizeDeferred", f"Pod resize {DEFERRED}", generation, why)
             return None
-        self._grant, self._pending, self.retry_at_s = resizing.grant_of(pod), None, 0.0
+        self._grant, self._pending, self.retry_at_s = resizing.requested_resources(pod), None, 0.0
         self._going = ResizeProgress(IN_PROGRESS, generation)
         self.whole = self.whole | {"allocatedResources": resources.shown_of_pod(pod)["allocatedResources"]}
-        self._emit(NORMAL, "ResizeStarted", "Pod resize started", generation)
+        self._emit_resize_event(NORMAL, "ResizeStarted", "Pod resize started", generation)
         return pod
 
-    async def follow(self, pod: Pod, view: PodView) -> None:
+    async def update_progress(self, pod: Pod, view: PodView) -> None:
         """Checks which containers run, and whether all of them have the granted resources.
 
         Raises the limits of the pod's cgroup if not, and lowers them if so. Raises CriError.
         """
         running = {attempt.id: attempt for attempt in view.containers if attempt.state == "running"}
         self.having = {
-            name: self.having.get(name) or _former(pod, attempt)
+            name: self.having.get(name) or _resources_from_status(pod, attempt)
             for name, attempt in running.items()
             if find_container(pod, attempt.name)
         }
         if not self._going:
             return
-        granted = resources.of_pod(pod)
+        granted = resources.pod_cgroup_resources(pod)
         with suppress(LaunchError):  # An event reports it, and the containers have limits of their own.
-            await self._limit(pod, resources.larger(self._cgroup, granted))
+            await self._set_pod_cgroup_limits(pod, resources.max_resources(self._cgroup, granted))
         for name, attempt in running.items():
             container = find_container(pod, attempt.name)
-            if container and resizing.due(container, self.having[name], resizing.having(pod, container)):
+            if container and resizing.required_resize_action(
+                container, self.having[name], resizing.fully_actuated_resources(pod, container)
+            ):
                 return
-        if why := await self._pod_excess(running, granted.memory_limit_in_bytes):
-            self._fail(why)
+        if why := await self._pod_memory_limit_error(running, granted.memory_limit_in_bytes):
+            self._record_resize_error(why)
             return
         try:
-            await self._limit(pod, granted)
+            await self._set_pod_cgroup_limits(pod, granted)
         except LaunchError as error:
-            self._fail(error.message)
+            self._record_resize_error(error.message)
             return
-        self._emit(NORMAL, "ResizeCompleted", "Pod resize completed", self._going.generation)
+        self._emit_resize_event(NORMAL, "ResizeCompleted", "Pod resize completed", self._going.generation)
         self._going, self.retry_at_s, self.whole = None, 0.0, resources.shown_of_pod(pod)
 
     async def resize(self, pod: Pod, container: Container, container_id: str) -> None:
         """Updates a running container to the granted resources."""
-        granted, has = resizing.having(pod, container), self.having.get(container_id)
+        granted, has = resizing.fully_actuated_resources(pod, container), self.having.get(container_id)
         try:
-            if has and (why := await self._excess(container_id, has.amounts, granted.amounts)):
-                self._fail(why)
+            if has and (why := await self._memory_limit_error(container_id, has.amounts, granted.amounts)):
+                self._record_resize_error(why)
                 return
-            await self._cri.update_container(container_id, resources.of_container(pod, container, self._host))
+            await self._cri.update_container(container_id, resources.container_resources(pod, container, self._host))
         except CriError as error:
             if error.code == "UNAVAILABLE":
                 raise
             if error.code != "UNIMPLEMENTED":  # A runtime without limits has nothing to update.
-                self._fail(error.message)
+                self._record_resize_error(error.message)
                 return
         self.having[container_id] = granted
 
-    async def _limit(self, pod: Pod, limits: LinuxContainerResources) -> None:
+    async def _set_pod_cgroup_limits(self, pod: Pod, limits: LinuxContainerResources) -> None:
         """Changes the limits of the pod's cgroup. Raises LaunchError."""
         if self._set_cgroup and limits != self._cgroup:
             await self._set_cgroup(pod, limits)
             self._cgroup = limits
 
-    async def _pod_excess(self, container_ids: Iterable[str], limit: int) -> str:
+    async def _pod_memory_limit_error(self, container_ids: Iterable[str], limit: int) -> str:
         """Returns why the memory limit of the pod's cgroup cannot be lowered."""
         former = self._cgroup.memory_limit_in_bytes
         if not (self._set_cgroup and limit) or 0 < former <= limit:
             return ""
-        used = sum([await self._cri.memory_bytes(container_id) for container_id in container_ids])
-        return _excess_message("pod ", limit, used) if used >= limit else ""
+        used = sum([await self._cri.memory_usage_bytes(container_id) for container_id in container_ids])
+        return _memory_limit_message("pod ", limit, used) if used >= limit else ""
 
-    async def _excess(self, container_id: str, has: Mapping[str, Any], granted: Mapping[str, Any]) -> str:
+    async def _memory_limit_error(self, container_id: str, has: Mapping[str, Any], granted: Mapping[str, Any]) -> str:
         """Returns why the memory limit cannot be lowered; the kernel would kill a container that uses more."""
         limit, former = granted["memory"][1], has["memory"][1]
         if not limit or (former and limit >= former):
             return ""
-        used = await self._cri.memory_bytes(container_id)
-        return _excess_message("", limit, used) if used >= limit else ""
+        used = await self._cri.memory_usage_bytes(container_id)
+        return _memory_limit_message("", limit, used) if used >= limit else ""
 
-    def _fail(self, why: str) -> None:
+    def _record_resize_error(self, why: str) -> None:
         assert self._pod is not None and self._pod.metadata is not None
         going = self._going or ResizeProgress(IN_PROGRESS, self._pod.metadata.generation or 0)
         self.retry_at_s = self._clock.now_s() + RETRY_S
         if going.message != why:
-            self._emit(WARNING, "ResizeError", "Pod resize error", going.generation, why)
+            self._emit_resize_event(WARNING, "ResizeError", "Pod resize error", going.generation, why)
         self._going = changed(going, reason=ERROR, message=why)
 
-    def _emit(self, type_: str, reason: str, what: str, generation: int, error: str = "") -> None:
+    def _emit_resize_event(self, type_: str, reason: str, what: str, generation: int, error: str = "") -> None:
         """Emits an event as upstream, with all requested resources."""
         assert self._pod is not None and self._pod.spec is not None
         spec = self._pod.spec
@@ -217,13 +219,13 @@ class PodResizer:
         self._event(type_, reason, f"{what}: {msgspec.json.encode(summary).decode()}")
 
 
-def _excess_message(owner: str, limit: int, used: int) -> str:
+def _memory_limit_message(owner: str, limit: int, used: int) -> str:
     return (
         f"cannot decrease memory limits: attempting to set {owner}memory limit ({limit}) below current usage ({used})"
     )
 
 
-def _former(pod: Pod, running: ContainerView) -> ActuatedResources:
+def _resources_from_status(pod: Pod, running: ContainerView) -> ActuatedResources:
     """Returns the resources of a container from its last status in the API, else those that were granted."""
     container = find_container(pod, running.name)
     assert container is not None
@@ -233,5 +235,5 @@ def _former(pod: Pod, running: ContainerView) -> ActuatedResources:
         *((pod_status and pod_status.containerStatuses) or ()),
     ):
         if (status.containerID or "").endswith(f"//{running.id}") and status.resources:
-            return resizing.having(pod, replace(container, resources=status.resources))
-    return resizing.having(pod, container)
+            return resizing.fully_actuated_resources(pod, replace(container, resources=status.resources))
+    return resizing.fully_actuated_resources(pod, container)

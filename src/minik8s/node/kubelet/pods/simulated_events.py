@@ -7,7 +7,7 @@ from minik8s.client.events import NORMAL, EventRecorder
 _STEPS = frozenset({"Pulling", "Pulled", "Created", "Started", "Killing"})
 
 
-class SimulatedEvents(EventRecorder):
+class RoutineEventFilter(EventRecorder):
     """Omits the events that a kubelet records for every container. They would double the writes for a pod."""
 
     def event(

@@ -13,26 +13,26 @@ from minik8s.client.events import WARNING
 from minik8s.node.kubelet.devices.claim_preparation import reserved_claims
 from minik8s.node.kubelet.images.puller import ImagePuller
 from minik8s.node.kubelet.pods import cri_configs
-from minik8s.node.kubelet.pods.launcher import Launcher
+from minik8s.node.kubelet.pods.launcher import PodLauncher
 from minik8s.node.kubelet.pods.simulated_pods import (
-    is_automatic,
+    is_automatic_volume,
     starts_without_missing,
     what_ignores_missing,
     without_automatic_volumes,
 )
 from minik8s.node.kubelet.runtime.runtime_view import PodView
 from minik8s.node.kubelet.spec import env
-from minik8s.node.kubelet.spec.fields import ConfigError
-from minik8s.node.kubelet.spec.pod_containers import all_containers, reference
+from minik8s.node.kubelet.spec.downward_api import ConfigError
+from minik8s.node.kubelet.spec.pod_containers import all_containers, event_reference
 from minik8s.node.kubelet.volumes import claim_volumes, volumes
 from minik8s.node.kubelet.volumes.used_volumes import with_used_volumes
 
 
-class SimulatedLauncher(Launcher, frozen=True):
+class SimulatedLauncher(PodLauncher, frozen=True):
     """A Launcher for containers that run no programs."""
 
     async def set_up_volumes(self, pod: Pod, pod_ips: Sequence[str] = (), *, is_refresh: bool = False) -> None:
-        """As `Launcher`. Volumes with a ServiceAccount's token are only checked, and only before the start."""
+        """As `PodLauncher`. Volumes with a ServiceAccount's token are only checked, and only before the start."""
         if not is_refresh:
             await self._check_automatic_volumes(with_used_volumes(pod), pod_ips)
         pod = without_automatic_volumes(pod)
@@ -41,69 +41,79 @@ class SimulatedLauncher(Launcher, frozen=True):
             await super().set_up_volumes(pod, pod_ips, is_refresh=is_refresh)
 
     async def run_sandbox(self, pod: Pod, attempt: int) -> None:
-        """As `Launcher`. An event names the missing objects that the pod starts without."""
+        """As `PodLauncher`. An event names the missing objects that the pod starts without."""
         if starts_without_missing(pod):
-            await self._report_missing(without_automatic_volumes(pod))
+            await self._report_missing_objects(without_automatic_volumes(pod))
         await super().run_sandbox(pod, attempt)
 
-    async def with_messages(self, pod: Pod, view: PodView) -> PodView:
-        """As `Launcher`. Only the log can provide a message."""
+    async def with_termination_messages(self, pod: Pod, view: PodView) -> PodView:
+        """As `PodLauncher`. Only the log can provide a message."""
         if any(each.terminationMessagePolicy == "FallbackToLogsOnError" for each in all_containers(pod)):
-            return await super().with_messages(pod, view)
+            return await super().with_termination_messages(pod, view)
         return view
 
     async def clean_up(self, pod: Pod) -> None:
-        """As `Launcher`. Most pods have no files."""
+        """As `PodLauncher`. Most pods have no files."""
         assert pod.metadata is not None
-        self.tokens.forget(pod.metadata.uid or "")
-        if self.home(pod.metadata.uid or "").exists() or cri_configs.log_directory(self.logs, pod).exists():
+        self.tokens.forget_pod(pod.metadata.uid or "")
+        if (
+            self.pod_directory(pod.metadata.uid or "").exists()
+            or cri_configs.log_directory(self.logs_directory, pod).exists()
+        ):
             await super().clean_up(pod)
 
     async def _check_automatic_volumes(self, pod: Pod, pod_ips: Sequence[str]) -> None:
         """Requests the tokens of the pod's automatic volumes, and reads the cluster's CA. Raises LaunchError."""
         assert pod.spec is not None
-        for volume in filter(is_automatic, pod.spec.volumes or ()):
+        for volume in filter(is_automatic_volume, pod.spec.volumes or ()):
             alone = replace(pod, spec=replace(pod.spec, volumes=[volume]))
-            objects, tokens = await self.read(pod, volumes.referenced_objects(alone)), await self._tokens(alone)
+            objects, tokens = (
+                await self.read_referenced_objects(pod, volumes.referenced_objects(alone)),
+                await self._request_volume_tokens(alone),
+            )
             try:
-                volumes.files_of(pod, volume, objects, tokens, self._addresses(pod_ips))
+                volumes.volume_files(pod, volume, objects, tokens, self._field_ref_addresses(pod_ips))
             except ConfigError as error:
                 message = f'MountVolume.SetUp failed for volume "{volume.name}": {error}'
-                raise self._not_mounted(pod, volumes.VolumeError(message)) from error
+                raise self._report_mount_failure(pod, volumes.VolumeError(message)) from error
 
-    async def _report_missing(self, pod: Pod) -> None:
+    async def _report_missing_objects(self, pod: Pod) -> None:
         """Emits an event that lists the missing objects that a pod starts without. Raises LaunchError."""
-        references = volumes.referenced_objects(with_used_volumes(pod)).union(*map(env.references, all_containers(pod)))
-        if missing := sorted(map(str, references - (await self.read(pod, references)).keys())):
+        references = volumes.referenced_objects(with_used_volumes(pod)).union(
+            *map(env.referenced_objects, all_containers(pod))
+        )
+        if missing := sorted(map(str, references - (await self.read_referenced_objects(pod, references)).keys())):
             message = f"starting without {', '.join(missing)}, because of {what_ignores_missing(pod)}"
-            self.events.event(reference(pod), WARNING, "MissingIgnored", message)
+            self.events.event(event_reference(pod), WARNING, "MissingIgnored", message)
 
     async def _prepare_devices(self, pod: Pod) -> None:
         await reserved_claims(self.client, pod)
 
-    async def _variables(self, pod: Pod, container: Container, pod_ips: Sequence[str]) -> dict[str, str]:
-        return await super()._variables(pod, container, pod_ips) if container.env or container.envFrom else {}
+    async def _container_environment(self, pod: Pod, container: Container, pod_ips: Sequence[str]) -> dict[str, str]:
+        return (
+            await super()._container_environment(pod, container, pod_ips) if container.env or container.envFrom else {}
+        )
 
-    async def _mounts(
+    async def _volume_mounts_and_devices(
         self, pod: Pod, container: Container, variables: Mapping[str, str], images: Mapping[str, str]
     ) -> tuple[list[volumes.DirectoryMount], list[volumes.BlockDevice]]:
-        if not volumes.can_fail(container):
+        if not volumes.can_mounts_fail(container):
             return [], []
-        return await super()._mounts(without_automatic_volumes(pod), container, variables, images)
+        return await super()._volume_mounts_and_devices(without_automatic_volumes(pod), container, variables, images)
 
-    async def _own_mounts(
+    async def _kubelet_file_mounts(
         self, pod: Pod, container: Container, attempt: int, pod_ips: Sequence[str]
     ) -> list[volumes.DirectoryMount]:
         return []
 
     def _on_this_node(self, pod: Pod, volume: PersistentVolume) -> PersistentVolume:
         assert pod.metadata is not None
-        return claim_volumes.simulated_volume(volume, self.home(pod.metadata.uid or ""))
+        return claim_volumes.simulated_volume(volume, self.pod_directory(pod.metadata.uid or ""))
 
     @property
-    def _puller(self) -> ImagePuller:
-        return ImagePuller(self.cri, self.events, None, self.read)
+    def _image_puller(self) -> ImagePuller:
+        return ImagePuller(self.cri, self.events, None, self.read_referenced_objects)
 
     @property
-    def _new_logs(self) -> Path | None:
+    def _runtime_logs_directory(self) -> Path | None:
         return None

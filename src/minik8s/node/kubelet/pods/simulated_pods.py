@@ -53,12 +53,12 @@ def simulated_pod(pod: Pod, *, missing: str = "", completion: str = "", is_short
     simulate = partial(_simulated_container, annotations=annotations, is_short=is_short)
     spec = replace(
         pod.spec,
-        volumes=[_without_driver(each) for each in pod.spec.volumes or ()],
+        volumes=[_without_volume_driver(each) for each in pod.spec.volumes or ()],
         dnsPolicy="Default",  # No program resolves names.
         containers=[simulate(each) for each in pod.spec.containers],
         initContainers=[simulate(each) for each in pod.spec.initContainers or ()],
     )
-    pod = replace(pod, spec=_lenient(spec) if starts_without_missing(pod) else spec)
+    pod = replace(pod, spec=_with_optional_references(spec) if starts_without_missing(pod) else spec)
     return without_automatic_volumes(pod) if is_short else pod
 
 
@@ -83,24 +83,24 @@ def _simulated_container(container: Container, annotations: Mapping[str, str], *
     )
 
 
-def _without_driver(volume: Volume) -> Volume:
+def _without_volume_driver(volume: Volume) -> Volume:
     """Returns an emptyDir in place of a volume that a driver or another machine provides."""
     kinds = (name for name in volume.__struct_fields__ if name != "name" and getattr(volume, name) is not None)
-    return volume if _OWN_KINDS.issuperset(kinds) else _empty(volume)
+    return volume if _OWN_KINDS.issuperset(kinds) else _as_empty_dir(volume)
 
 
 def without_automatic_volumes(pod: Pod) -> Pod:
-    """Returns the pod with an emptyDir in place of each volume that `is_automatic`."""
+    """Returns the pod with an emptyDir in place of each volume that `is_automatic_volume`."""
     assert pod.spec is not None
-    volumes = [_empty(volume) if is_automatic(volume) else volume for volume in pod.spec.volumes or ()]
+    volumes = [_as_empty_dir(volume) if is_automatic_volume(volume) else volume for volume in pod.spec.volumes or ()]
     return replace(pod, spec=replace(pod.spec, volumes=volumes))
 
 
-def _empty(volume: Volume) -> Volume:
+def _as_empty_dir(volume: Volume) -> Volume:
     return Volume(name=volume.name, emptyDir=EmptyDirVolumeSource())
 
 
-def is_automatic(volume: Volume) -> bool:
+def is_automatic_volume(volume: Volume) -> bool:
     """Returns whether a volume has only what the API server adds to pods: a token, the cluster's CA, the namespace."""
     sources = (volume.projected and volume.projected.sources) or ()
     return any(source.serviceAccountToken for source in sources) and all(
@@ -122,7 +122,7 @@ def what_ignores_missing(pod: Pod) -> str:
     return "the setting nodes.missing=ignore" if is_set else f"the annotation {MISSING}"
 
 
-def _lenient(spec: PodSpec) -> PodSpec:
+def _with_optional_references(spec: PodSpec) -> PodSpec:
     """Returns the spec with all its ConfigMaps and Secrets optional."""
 
     def optional(value: Any) -> Any:

@@ -19,7 +19,7 @@ from minik8s.api.core_v1 import Pod
 from minik8s.api.meta_v1 import key_of
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
-from minik8s.node.kubelet.pods.manifest import ManifestError, ManifestSource, mirrored, static_pod
+from minik8s.node.kubelet.pods.static_pod_manifest import ManifestError, ManifestSource, mirrored_pod_uid, static_pod
 
 log = get_logger(__name__)
 
@@ -28,20 +28,20 @@ MANIFEST_BYTES_MAX = 1 << 20
 GRACE_S = 30  # if the manifest has no terminationGracePeriodSeconds
 
 
-class _Reading(msgspec.Struct, frozen=True):
+class _ParsedManifest(msgspec.Struct, frozen=True):
     """The pod in a manifest file, as of the file's state `stamp`."""
 
     stamp: tuple[int, int, int]  # inode, time and size
     pod: Pod | None
 
 
-class StaticPods:
+class StaticPodSource:
     """Reads the static pods of a node from their manifest files, and follows changes of the files.
 
-    `on_change` is called for pods that start, change or have to end. The caller confirms with `ended` that nothing of a
-    pod is left.
+    `on_change` is called for pods that start, change or have to end. The caller confirms with `forget_pod` that nothing
+    of a pod is left.
 
-    The caller confirms with `ended` that nothing of a pod is left.
+    The caller confirms with `forget_pod` that nothing of a pod is left.
     """
 
     def __init__(self, directory: Path | None, node: str, *, on_change: Callable[[Pod], None], clock: Clock) -> None:
@@ -52,15 +52,17 @@ class StaticPods:
         self._node = node
         self._on_change = on_change
         self._clock = clock
-        self._readings: dict[str, _Reading] = {}
+        self._readings: dict[str, _ParsedManifest] = {}
 
     async def run(self) -> None:
         """Follows the manifests until cancelled."""
         while self._directory:
             # Starting a thread costs more than this check, and most directories are empty.
-            if self._readings or not _is_empty(self._directory):
-                self._readings = await asyncio.to_thread(self._read, self._directory)
-            self._follow({reading.pod.metadata.uid: reading.pod for reading in self._readings.values() if reading.pod})
+            if self._readings or not _is_empty_directory(self._directory):
+                self._readings = await asyncio.to_thread(self._read_manifests, self._directory)
+            self._sync_pods(
+                {reading.pod.metadata.uid: reading.pod for reading in self._readings.values() if reading.pod}
+            )
             self.loaded.set()
             await asyncio.sleep(READ_S)
         self.loaded.set()
@@ -69,33 +71,33 @@ class StaticPods:
         """Returns the static pod with that namespace and name."""
         return next((pod for pod in self.pods.values() if key_of(pod) == key), None)
 
-    def ended(self, uid: str) -> None:
+    def forget_pod(self, uid: str) -> None:
         """Forgets a pod of which nothing is left."""
         self.pods.pop(uid, None)
 
-    def seen(self, mirror: Pod) -> None:
+    def adopt_mirror_status(self, mirror: Pod) -> None:
         """Takes the status from a mirror pod, which outlives the kubelet."""
-        if pod := self.pods.get(mirrored(mirror) or ""):
-            self._take(msgspec.structs.replace(pod, status=mirror.status))
+        if pod := self.pods.get(mirrored_pod_uid(mirror) or ""):
+            self._update_pod(msgspec.structs.replace(pod, status=mirror.status))
 
-    def _take(self, pod: Pod) -> None:
+    def _update_pod(self, pod: Pod) -> None:
         assert pod.metadata is not None and pod.metadata.uid
         self.pods[pod.metadata.uid] = pod
         self._on_change(pod)
 
-    def _follow(self, desired: dict[str, Pod]) -> None:
+    def _sync_pods(self, desired: dict[str, Pod]) -> None:
         for uid, pod in list(self.pods.items()):
             if uid not in desired and pod.metadata.deletionTimestamp is None:
                 log.info("manifest deleted or changed; stopping static pod", pod=key_of(pod))
-                self._take(self._deleted(pod))
+                self._update_pod(self._mark_deleted(pod))
         names = {key_of(pod) for pod in self.pods.values()}
         for pod in desired.values():
             if (name := key_of(pod)) not in names:
                 log.info("starting static pod", pod=name)
                 names.add(name)
-                self._take(pod)
+                self._update_pod(pod)
 
-    def _deleted(self, pod: Pod) -> Pod:
+    def _mark_deleted(self, pod: Pod) -> Pod:
         """Marks the pod as deleted, as the API server would."""
         assert pod.metadata is not None and pod.spec is not None
         grace_s = pod.spec.terminationGracePeriodSeconds
@@ -107,7 +109,7 @@ class StaticPods:
         )
         return msgspec.structs.replace(pod, metadata=meta)
 
-    def _read(self, directory: Path) -> dict[str, _Reading]:
+    def _read_manifests(self, directory: Path) -> dict[str, _ParsedManifest]:
         """Reads all manifests. Files that did not change are not parsed again, so an error is logged once. Blocking."""
         readings = {}
         try:
@@ -125,22 +127,22 @@ class StaticPods:
             stamp = (state.st_ino, state.st_mtime_ns, state.st_size)
             reading = self._readings.get(path.name)
             if reading is None or reading.stamp != stamp:
-                reading = _Reading(stamp, self._pod(path, state.st_size))
+                reading = _ParsedManifest(stamp, self._read_pod_manifest(path, state.st_size))
             readings[path.name] = reading
         return readings
 
-    def _pod(self, path: Path, size_bytes: int) -> Pod | None:
+    def _read_pod_manifest(self, path: Path, size_bytes: int) -> Pod | None:
         try:
             if size_bytes > MANIFEST_BYTES_MAX:
                 raise ManifestError(f"it has more than {MANIFEST_BYTES_MAX} bytes")
-            return static_pod(_document(path.read_bytes()), ManifestSource(self._node, str(path)))
+            return static_pod(_parse_first_document(path.read_bytes()), ManifestSource(self._node, str(path)))
         except (ManifestError, OSError) as error:
             log.error("manifest skipped", path=str(path), error=str(error))
             return None
 
 
-def _is_empty(directory: Path) -> bool:
-    """Returns False if the directory cannot be read: `_read` then logs the reason."""
+def _is_empty_directory(directory: Path) -> bool:
+    """Returns False if the directory cannot be read: `_read_manifests` then logs the reason."""
     try:
         with os.scandir(directory) as entries:
             return next(entries, None) is None
@@ -148,7 +150,7 @@ def _is_empty(directory: Path) -> bool:
         return isinstance(error, FileNotFoundError)
 
 
-def _document(text: bytes) -> Any:
+def _parse_first_document(text: bytes) -> Any:
     """Parses the first document, as upstream. Raises ManifestError."""
     from minik8s.api.encoding import yaml_body  # Imported here because most nodes have no manifests.
 
@@ -156,6 +158,6 @@ def _document(text: bytes) -> Any:
         if text.lstrip().startswith(b"{"):
             with suppress(ValueError):  # It may still be YAML.
                 return json.loads(text)
-        return yaml_body.load(text, is_first=True)
+        return yaml_body.decode_yaml(text, is_first=True)
     except (ValueError, RecursionError) as error:
         raise ManifestError(" ".join(str(error).split())) from None

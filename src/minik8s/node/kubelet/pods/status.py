@@ -12,8 +12,8 @@ from typing import Any
 
 from minik8s.api.core_v1 import Pod
 from minik8s.node.kubelet.lifecycle import pod_actions, resizing, restarts
-from minik8s.node.kubelet.lifecycle.plan import PodFacts
-from minik8s.node.kubelet.pods.container_status import container_status, time_text
+from minik8s.node.kubelet.lifecycle.plan import PodSyncInputs
+from minik8s.node.kubelet.pods.container_status import container_status, format_timestamp
 from minik8s.node.kubelet.runtime.runtime_view import PodView
 from minik8s.node.kubelet.spec.pod_containers import ephemeral_containers
 
@@ -29,7 +29,7 @@ _UNHEEDED: Document = {"ready": False, "started": None}
 
 
 def pod_status(
-    pod: Pod, view: PodView, facts: PodFacts, *, node_ips: Sequence[str], runtime_name: str, is_final: bool = False
+    pod: Pod, view: PodView, facts: PodSyncInputs, *, node_ips: Sequence[str], runtime_name: str, is_final: bool = False
 ) -> Document:
     """Returns the part of the pod's status that the kubelet owns. `is_final`: everything has stopped for good."""
     assert pod.spec is not None and pod.metadata is not None
@@ -50,25 +50,25 @@ def pod_status(
     if facts.verdict and not view.containers:
         # As upstream: kubectl then shows the reason instead of waiting containers.
         inits, containers, ephemeral = [], [], []
-    due_phase = _phase(pod, view, facts, inits, containers, initialized=initialized, is_final=is_final)
-    phase = _shown_phase(pod, view, facts, due_phase, is_final=is_final)
+    due_phase = _compute_phase(pod, view, facts, inits, containers, initialized=initialized, is_final=is_final)
+    phase = _reported_phase(pod, view, facts, due_phase, is_final=is_final)
     if phase in pod_actions.FINAL_PHASES:
-        inits = _without_waiting(inits, _begun(inits))
-        containers = _without_waiting(containers, len(containers) if initialized else 0)
+        inits = _mark_waiting_terminated(inits, _started_init_count(inits))
+        containers = _mark_waiting_terminated(containers, len(containers) if initialized else 0)
     pod_ips = _pod_ips(pod, view, facts, node_ips)
-    conditions = _conditions(pod, view, facts, due_phase, inits, containers, initialized=initialized)
-    reason, message = _reason(pod, facts, phase)
+    conditions = _pod_conditions(pod, view, facts, due_phase, inits, containers, initialized=initialized)
+    reason, message = _failure_reason(pod, facts, phase)
     return {
         "observedGeneration": pod.metadata.generation or 0,
         "phase": phase,
         "reason": reason,
         "message": message,
-        "startTime": time_text(facts.began_at_s),
+        "startTime": format_timestamp(facts.began_at_s),
         "hostIP": node_ips[0],
         "hostIPs": [{"ip": ip} for ip in node_ips],
         "podIP": pod_ips[0] if pod_ips else None,
         "podIPs": [{"ip": ip} for ip in pod_ips] or None,
-        "conditions": conditions + _end_conditions(pod, facts, phase),
+        "conditions": conditions + _disruption_conditions(pod, facts, phase),
         "initContainerStatuses": inits or None,
         "containerStatuses": containers,
         "ephemeralContainerStatuses": ephemeral or None,
@@ -88,7 +88,7 @@ def with_former_times(status: Document, former: Document) -> Document:
     return status | {"conditions": conditions}
 
 
-def is_unchanged(before: Pod, after: Pod) -> bool:
+def is_unchanged_for_kubelet(before: Pod, after: Pod) -> bool:
     """Returns whether two states of a pod in the API differ only in its status, or in what the kubelet ignores."""
     old, new = before.metadata, after.metadata
     assert old is not None and new is not None and after.spec is not None
@@ -100,7 +100,7 @@ def is_unchanged(before: Pod, after: Pod) -> bool:
     )
 
 
-def shows(pod: Pod, status: Document) -> bool:
+def has_reported_status(pod: Pod, status: Document) -> bool:
     """Returns whether the pod in the API has the phase and conditions of a status that the kubelet has sent."""
     if pod.status is None or pod.status.phase != status.get("phase"):
         return False
@@ -108,14 +108,14 @@ def shows(pod: Pod, status: Document) -> bool:
     return all(shown.get(each["type"]) == each.get("status") for each in status["conditions"])
 
 
-def _reason(pod: Pod, facts: PodFacts, phase: str) -> tuple[str | None, str | None]:
+def _failure_reason(pod: Pod, facts: PodSyncInputs, phase: str) -> tuple[str | None, str | None]:
     """Returns the reason and message of a failed pod, if its containers are not the cause."""
     if pod.status and pod.status.phase == phase == "Failed":
         return pod.status.reason, pod.status.message
     return (facts.verdict.reason, facts.verdict.message) if facts.verdict and phase == "Failed" else (None, None)
 
 
-def _pod_ips(pod: Pod, view: PodView, facts: PodFacts, node_ips: Sequence[str]) -> Sequence[str]:
+def _pod_ips(pod: Pod, view: PodView, facts: PodSyncInputs, node_ips: Sequence[str]) -> Sequence[str]:
     """Returns the pod's addresses. As upstream, they appear with its first container, and stay when it ends."""
     assert pod.spec is not None
     status = pod.status
@@ -128,7 +128,7 @@ def _pod_ips(pod: Pod, view: PodView, facts: PodFacts, node_ips: Sequence[str]) 
     return (facts.pod_ips or shown) if is_over else ()
 
 
-def _shown_phase(pod: Pod, view: PodView, facts: PodFacts, due_phase: str, *, is_final: bool) -> str:
+def _reported_phase(pod: Pod, view: PodView, facts: PodSyncInputs, due_phase: str, *, is_final: bool) -> str:
     """Returns the phase to report. As upstream, it is final only when the containers and the sandbox have stopped.
 
     The conditions do not wait for that.
@@ -136,15 +136,15 @@ def _shown_phase(pod: Pod, view: PodView, facts: PodFacts, due_phase: str, *, is
     former = (pod.status and pod.status.phase) or "Pending"
     if due_phase not in pod_actions.FINAL_PHASES:
         return "Failed" if is_final else due_phase
-    if former not in pod_actions.FINAL_PHASES and (view.running() or view.ready_sandbox):
+    if former not in pod_actions.FINAL_PHASES and (view.running_containers() or view.ready_sandbox):
         return facts.reported_phase or former
     return due_phase
 
 
-def _phase(
+def _compute_phase(
     pod: Pod,
     view: PodView,
-    facts: PodFacts,
+    facts: PodSyncInputs,
     inits: list[Document],
     containers: list[Document],
     *,
@@ -159,27 +159,27 @@ def _phase(
         return "Failed"
     if not is_final and pod_actions.restarts_all_containers(pod, view, facts):
         return "Running" if initialized else "Pending"
-    if pod_actions.init_failure(pod, view):
+    if pod_actions.failed_init_container(pod, view):
         return "Failed"
-    ended = [_ended(status) for status in containers]
+    ended = [_terminated_state(status) for status in containers]
     never_ran = ["waiting" in status["state"] and not end for status, end in zip(containers, ended, strict=True)]
     if any(never_ran) or not (initialized or is_final):
         return "Pending"
     if any("running" in status["state"] for status in (*inits, *containers)):
         return "Running"
-    latest = [view.latest(container.name) for container in pod.spec.containers]
+    latest = [view.latest_attempt(container.name) for container in pod.spec.containers]
     if not is_final and any(each is None or restarts.will_restart(pod, each, facts.replaced) for each in latest):
         return "Running"
     return "Succeeded" if all(end and end["exitCode"] == 0 for end in ended) else "Failed"
 
 
-def _begun(inits: list[Document]) -> int:
+def _started_init_count(inits: list[Document]) -> int:
     """Returns how many init containers have been started, at least one."""
     ran = [index for index, status in enumerate(inits) if "waiting" not in status["state"] or status["lastState"]]
     return max(ran, default=0) + 1
 
 
-def _without_waiting(statuses: list[Document], count: int) -> list[Document]:
+def _mark_waiting_terminated(statuses: list[Document], count: int) -> list[Document]:
     """Marks the first `count` containers as terminated, as nothing is started in a pod that has ended.
 
     Their exit code is unknown, so they do not count as successful.
@@ -190,17 +190,17 @@ def _without_waiting(statuses: list[Document], count: int) -> list[Document]:
     ]
 
 
-def _ended(status: Document) -> Document | None:
+def _terminated_state(status: Document) -> Document | None:
     """Returns how a container ended, if it is not running now."""
     if "running" in status["state"]:
         return None
     return status["state"].get("terminated") or status["lastState"].get("terminated")
 
 
-def _conditions(
+def _pod_conditions(
     pod: Pod,
     view: PodView,
-    facts: PodFacts,
+    facts: PodSyncInputs,
     phase: str,
     inits: list[Document],
     containers: list[Document],
@@ -223,7 +223,7 @@ def _conditions(
         ready = (True, "", "") if is_ready else (False, reason, "" if phase == "Failed" else text)
         text = f"containers with incomplete status: [{' '.join(incomplete)}]"
         init = (True, "", "") if initialized else (False, "ContainersNotInitialized", text)
-    gates = _unmet_gates(pod)
+    gates = _unmet_readiness_gates(pod)
     pod_ready = ready
     if ready[0] and gates:
         pod_ready = (False, "ReadinessGatesNotReady", gates)
@@ -235,20 +235,20 @@ def _conditions(
         "PodScheduled": (True, "", ""),
     }
     if restarts.can_restart_all_containers(pod):
-        values["AllContainersRestarting"] = _begins_again(pod, view, phase)
-    conditions = [_condition(pod, type_, *value, now_s=facts.now_s) for type_, value in values.items()]
-    return conditions + _resizes(pod, facts, phase)
+        values["AllContainersRestarting"] = _restart_all_condition(pod, view, phase)
+    conditions = [_build_condition(pod, type_, *value, now_s=facts.now_s) for type_, value in values.items()]
+    return conditions + _resize_conditions(pod, facts, phase)
 
 
-def _end_conditions(pod: Pod, facts: PodFacts, phase: str) -> list[Document]:
+def _disruption_conditions(pod: Pod, facts: PodSyncInputs, phase: str) -> list[Document]:
     """Returns the condition of a pod that the kubelet has ended for a reason outside of the pod."""
     if not (facts.verdict and facts.verdict.is_disruption and phase in pod_actions.FINAL_PHASES):
         return []
     message = facts.verdict.disruption or facts.verdict.message
-    return [_condition(pod, "DisruptionTarget", True, "TerminationByKubelet", message, now_s=facts.now_s)]
+    return [_build_condition(pod, "DisruptionTarget", True, "TerminationByKubelet", message, now_s=facts.now_s)]
 
 
-def _begins_again(pod: Pod, view: PodView, phase: str) -> tuple[bool, str, str]:
+def _restart_all_condition(pod: Pod, view: PodView, phase: str) -> tuple[bool, str, str]:
     if phase in pod_actions.FINAL_PHASES:
         return False, "PodCompleted" if phase == "Succeeded" else "PodFailed", ""
     if restarts.exits_that_restart_all(pod, view):
@@ -256,11 +256,11 @@ def _begins_again(pod: Pod, view: PodView, phase: str) -> tuple[bool, str, str]:
     return False, "", ""
 
 
-def _resizes(pod: Pod, facts: PodFacts, phase: str) -> list[Document]:
+def _resize_conditions(pod: Pod, facts: PodSyncInputs, phase: str) -> list[Document]:
     """Returns the resize conditions, which exist only while they are true."""
     holding = {} if phase in pod_actions.FINAL_PHASES else {each.type: each for each in facts.resizes}
     conditions = [
-        _condition(pod, each.type, True, each.reason, each.message, now_s=facts.now_s)
+        _build_condition(pod, each.type, True, each.reason, each.message, now_s=facts.now_s)
         | {"observedGeneration": each.generation}
         for each in holding.values()
     ]
@@ -269,7 +269,7 @@ def _resizes(pod: Pod, facts: PodFacts, phase: str) -> list[Document]:
     return conditions + [{"type": each, "$patch": "delete"} for each in gone]
 
 
-def _unmet_gates(pod: Pod) -> str:
+def _unmet_readiness_gates(pod: Pod) -> str:
     assert pod.spec is not None
     statuses = {condition.type: condition.status for condition in (pod.status and pod.status.conditions) or ()}
     unmet = []
@@ -281,15 +281,15 @@ def _unmet_gates(pod: Pod) -> str:
     return ", ".join(unmet)
 
 
-def _condition(pod: Pod, type_: str, is_true: bool, reason: str, message: str, *, now_s: float) -> Document:
+def _build_condition(pod: Pod, type_: str, is_true: bool, reason: str, message: str, *, now_s: float) -> Document:
     status = "True" if is_true else "False"
     old = next(
         (condition for condition in (pod.status and pod.status.conditions) or () if condition.type == type_), None
     )
     if old and old.status == status and old.lastTransitionTime:
-        changed = _time_of(old.lastTransitionTime)
+        changed = _format_time(old.lastTransitionTime)
     else:
-        changed = time_text(now_s)
+        changed = format_timestamp(now_s)
     return _condition_document(type_, status, changed, (pod.metadata and pod.metadata.generation) or 0, reason, message)
 
 
@@ -308,5 +308,5 @@ def _condition_document(type_: str, status: str, changed: str, generation: int, 
     }
 
 
-def _time_of(at: datetime | str) -> str:
-    return at if isinstance(at, str) else time_text(at.timestamp())
+def _format_time(at: datetime | str) -> str:
+    return at if isinstance(at, str) else format_timestamp(at.timestamp())

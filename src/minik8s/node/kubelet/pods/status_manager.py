@@ -17,7 +17,7 @@ from minik8s.api.meta_v1 import ObjectMeta, document_of
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
 from minik8s.kit.data.backoff import Backoff
-from minik8s.kit.data.compact_event import CompactEvent
+from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.process.log import get_logger
 
 log = get_logger(__name__)
@@ -44,21 +44,21 @@ _POD_REVISIONS = PODS.read_as(_PodRevision)
 class StatusReporter(Protocol):
     """The interface that takes status reports of a pod."""
 
-    def show(self, status: dict[str, Any]) -> None:
+    def set_status(self, status: dict[str, Any]) -> None:
         """Takes the pod's current status."""
 
-    def delete(self) -> None:
+    def request_deletion(self) -> None:
         """Notes that nothing of the pod is left."""
 
-    def is_shown(self, pod: Pod) -> bool:
+    def is_status_in_api(self, pod: Pod) -> bool:
         """Returns whether this state of the pod in the API is newer than the last status, which was sent."""
 
     async def run(self) -> None:
-        """Sends reports until cancelled, or until everything is sent after `delete`."""
+        """Sends reports until cancelled, or until everything is sent after `request_deletion`."""
 
 
 class StatusManager:
-    """Sends the status of one pod to the API server: `run` sends what `show` and `delete` have requested."""
+    """Sends the status of one pod to the API server: `run` sends what `set_status` and `request_deletion` ask for."""
 
     def __init__(self, client: Client, pod: Pod, *, rng: random.Random) -> None:
         assert pod.metadata is not None
@@ -72,21 +72,21 @@ class StatusManager:
         self._former = pod.status if pod.status and pod.status.startTime else None
         self._revision = 0  # of the pod with the status that was sent last
         self._must_delete = False
-        self._changed = CompactEvent()
+        self._changed = LightweightAsyncEvent()
 
-    def show(self, status: dict[str, Any]) -> None:
+    def set_status(self, status: dict[str, Any]) -> None:
         """Requests to send this status, if it is new."""
         if status != self._desired:
             self._desired = status
             self._waiting = [*self._waiting, status][-WAITING_MAX:]
             self._changed.set()
 
-    def is_shown(self, pod: Pod) -> bool:
+    def is_status_in_api(self, pod: Pod) -> bool:
         """As `StatusReporter`. Then another client has made any difference from the last status."""
         assert pod.metadata is not None
         return self._sent is self._desired and int(pod.metadata.resourceVersion or 0) >= self._revision
 
-    def delete(self) -> None:
+    def request_deletion(self) -> None:
         """Requests to delete the pod from the API, after its last status was sent."""
         self._must_delete = True
         self._changed.set()
@@ -97,54 +97,54 @@ class StatusManager:
             await self._changed.wait()
             self._changed.clear()
             try:
-                await self._send()
+                await self._send_pending_statuses()
                 if self._must_delete:
-                    await self._delete()
+                    await self._delete_pod()
                     return
             except StatusError as error:
-                if _is_gone(error):
+                if _is_pod_gone(error):
                     return
                 if self._backoff.attempts > 3:
                     log.warning(
                         "cannot send the pod's status; retrying",
-                        pod=self._name,
+                        pod=self._pod_key,
                         reason=error.reason,
                         error=error.message,
                     )
                 self._changed.set()
-                await asyncio.sleep(self._backoff.next_s())
+                await asyncio.sleep(self._backoff.next_delay_s())
                 del self._waiting[:-1]
             else:
                 self._backoff.reset()
 
-    async def _send(self) -> None:
+    async def _send_pending_statuses(self) -> None:
         while self._waiting:
             status = self._waiting[0]
             former, self._former = self._former, None
-            if not (former and _is_applied(status, document_of(former))):
+            if not (former and _is_patch_applied(status, document_of(former))):
                 sent = await send_status(self._client, self._meta, status, _POD_REVISIONS)
                 self._revision = int(sent.metadata.resourceVersion or 0)
             self._sent = status
             self._waiting = [each for each in self._waiting if each is not status]
 
-    async def _delete(self) -> None:
+    async def _delete_pod(self) -> None:
         name, namespace, uid = self._meta.name or "", self._meta.namespace or "", self._meta.uid or ""
         await self._client.delete(PODS, name, namespace=namespace, uid=uid, grace_period_s=0)
 
     @property
-    def _name(self) -> str:
+    def _pod_key(self) -> str:
         return f"{self._meta.namespace}/{self._meta.name}"
 
 
-def _is_applied(patch: dict[str, Any], document: dict[str, Any]) -> bool:
+def _is_patch_applied(patch: dict[str, Any], document: dict[str, Any]) -> bool:
     """Whether a strategic merge patch of a status would certainly change nothing."""
     for name, value in patch.items():
         current = document.get(name)
         if name == "conditions":
             by_type = {condition["type"]: condition for condition in current or ()}
-            is_same = all(_is_applied(condition, by_type.get(condition["type"], {})) for condition in value)
+            is_same = all(_is_patch_applied(condition, by_type.get(condition["type"], {})) for condition in value)
         elif isinstance(value, dict) and isinstance(current, dict):
-            is_same = _is_applied(value, current)
+            is_same = _is_patch_applied(value, current)
         else:
             is_same = document_of(value) == current
         if not is_same:
@@ -152,7 +152,7 @@ def _is_applied(patch: dict[str, Any], document: dict[str, Any]) -> bool:
     return True
 
 
-def _is_gone(error: StatusError) -> bool:
+def _is_pod_gone(error: StatusError) -> bool:
     """Whether the pod was deleted, or replaced by another of the same name. The uid is a precondition.
 
     A deletion with another uid is a conflict, but a patch is invalid.
@@ -168,14 +168,14 @@ async def send_status(client: Client, meta: ObjectMeta, status: dict[str, Any], 
     return await client.patch(
         kind,
         meta.name or "",
-        {"metadata": {"uid": meta.uid}, "status": _as_patch(status)},
+        {"metadata": {"uid": meta.uid}, "status": _status_patch(status)},
         namespace=meta.namespace or "",
         patch_type=STRATEGIC_MERGE_PATCH,
         subresource="status",
     )
 
 
-def _as_patch(status: dict[str, Any]) -> dict[str, Any]:
+def _status_patch(status: dict[str, Any]) -> dict[str, Any]:
     """Returns a patch that merges conditions by type, so that those of other writers stay, and replaces addresses."""
     if not status["podIPs"]:
         return status

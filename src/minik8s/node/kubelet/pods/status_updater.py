@@ -11,10 +11,10 @@ from msgspec.structs import replace
 from minik8s.api.core_v1 import Pod
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.kit.time.clock import Clock
-from minik8s.node.kubelet.lifecycle.plan import PodFacts, StartFailure
+from minik8s.node.kubelet.lifecycle.plan import PodSyncInputs, StartFailure
 from minik8s.node.kubelet.lifecycle.pod_actions import FINAL_PHASES
-from minik8s.node.kubelet.pods.launcher import Launcher
-from minik8s.node.kubelet.pods.status import Document, pod_status, shows, with_former_times
+from minik8s.node.kubelet.pods.launcher import PodLauncher
+from minik8s.node.kubelet.pods.status import Document, has_reported_status, pod_status, with_former_times
 from minik8s.node.kubelet.pods.status_manager import StatusReporter
 from minik8s.node.kubelet.probes.probes import ContainerHealth
 from minik8s.node.kubelet.runtime.runtime_view import PodView
@@ -25,7 +25,7 @@ class StatusUpdater:
 
     def __init__(
         self,
-        launcher: Launcher,
+        launcher: PodLauncher,
         health: ContainerHealth,
         clock: Clock,
         *,
@@ -38,10 +38,10 @@ class StatusUpdater:
         self._clock = clock
         self._runtime_name = runtime_name
         self._make_reporter = make_reporter
-        self._back_offs = BackOffEvents(event)
+        self._back_offs = BackOffEventEmitter(event)
         self._reporter: StatusReporter | None = None
         self._reporting: asyncio.Task[None] | None = None
-        self._basis: tuple[PodView, PodFacts] | None = None  # of the newest status
+        self._basis: tuple[PodView, PodSyncInputs] | None = None  # of the newest status
         self._newest: Document = {}
 
     @property
@@ -51,9 +51,9 @@ class StatusUpdater:
 
     def is_shown_by(self, pod: Pod) -> bool:
         """Returns whether a pod from the API has the phase and conditions of the last status."""
-        return shows(pod, self._newest)
+        return has_reported_status(pod, self._newest)
 
-    def begin(self, pod: Pod, group: asyncio.TaskGroup) -> None:
+    def start_reporter(self, pod: Pod, group: asyncio.TaskGroup) -> None:
         """Starts the pod's StatusReporter, unless it runs."""
         if self._reporter is None:
             self._reporter = self._make_reporter(pod)
@@ -63,7 +63,7 @@ class StatusUpdater:
         self,
         pod: Pod,
         view: PodView,
-        facts: PodFacts,
+        facts: PodSyncInputs,
         *,
         failures: Mapping[str, StartFailure],
         pod_text: str,
@@ -76,13 +76,15 @@ class StatusUpdater:
         if names := self._unreported_exits(view, facts):
             # As upstream, the exit of a container is shown before the back-off that follows it.
             loops = {name: loop for name, loop in facts.crash_loops.items() if name not in names}
-            self._reporter.show(self._status(pod, view, replace(facts, crash_loops=loops), is_final=is_final))
+            self._reporter.set_status(
+                self._compute_status(pod, view, replace(facts, crash_loops=loops), is_final=is_final)
+            )
         self._basis = view, facts
-        status = self._status(pod, view, facts, is_final=is_final)
-        self._reporter.show(status)
-        self._back_offs.follow(status, failures, pod_text)
+        status = self._compute_status(pod, view, facts, is_final=is_final)
+        self._reporter.set_status(status)
+        self._back_offs.emit_for_status(status, failures, pod_text)
 
-    def health_changed(self, pod: Pod) -> None:
+    def report_health_change(self, pod: Pod) -> None:
         """Reports the result of a probe, without what else has changed since the last status."""
         if self._reporter and self._basis:
             view, facts = self._basis
@@ -92,38 +94,38 @@ class StatusUpdater:
             ready = {**starting, **facts.ready, **self._health.ready}
             facts = replace(facts, now_s=self._clock.now_s(), started=started, ready=ready)
             self._basis = view, facts
-            self._reporter.show(self._status(pod, view, facts))
+            self._reporter.set_status(self._compute_status(pod, view, facts))
 
     def delete_pod(self) -> None:
         """Deletes the pod from the API after the last status was sent, and ends."""
         if self._reporter:
-            self._reporter.delete()
+            self._reporter.request_deletion()
 
     def cancel(self) -> None:
         """Ends without sending anything more."""
         if self._reporting:
             self._reporting.cancel()
 
-    def _unreported_exits(self, view: PodView, facts: PodFacts) -> set[str]:
+    def _unreported_exits(self, view: PodView, facts: PodSyncInputs) -> set[str]:
         """Returns the names of containers in a crash loop that have exited since the last status."""
         if self._basis is None:
             return set()
         known = {each.id for each in self._basis[0].containers if each.state == "exited"}.union(facts.replaced)
-        latest = filter(None, map(view.latest, facts.crash_loops))
+        latest = filter(None, map(view.latest_attempt, facts.crash_loops))
         return {each.name for each in latest if each.state == "exited" and each.id not in known}
 
-    def _status(self, pod: Pod, view: PodView, facts: PodFacts, *, is_final: bool = False) -> Document:
+    def _compute_status(self, pod: Pod, view: PodView, facts: PodSyncInputs, *, is_final: bool = False) -> Document:
         node_ips, runtime_name = self._launcher.node_ips, self._runtime_name()
         facts = replace(facts, reported_phase=self._newest.get("phase", ""))
         status = pod_status(pod, view, facts, node_ips=node_ips, runtime_name=runtime_name, is_final=is_final)
-        if not (self._reporter and self._reporter.is_shown(pod)):
+        if not (self._reporter and self._reporter.is_status_in_api(pod)):
             # The pod does not have the last status yet, from which `pod_status` takes the times of conditions.
             status = with_former_times(status, self._newest)
         self._newest = status
         return status
 
 
-class BackOffEvents:
+class BackOffEventEmitter:
     """Emits the back-off events of one pod by calling `event` with (type, reason, message, container)."""
 
     def __init__(self, event: Callable[[str, str, str, str], None]) -> None:
@@ -131,7 +133,7 @@ class BackOffEvents:
         self._last_events: dict[str, float] = {}
         """Container name → restart count, or time of the failure, at the last event."""
 
-    def follow(self, status: Document, failures: Mapping[str, StartFailure], pod: str) -> None:
+    def emit_for_status(self, status: Document, failures: Mapping[str, StartFailure], pod: str) -> None:
         """Emits events for containers that now wait for a restart or an image. `pod` is the pod's name in messages."""
         for container in [*(status["initContainerStatuses"] or ()), *(status["containerStatuses"] or ())]:
             name, restarts = container["name"], container["restartCount"]

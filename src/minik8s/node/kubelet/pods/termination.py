@@ -9,11 +9,11 @@ from collections.abc import Callable, Iterable
 
 from minik8s.api.core_v1 import Pod
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.kit.data.compact_event import CompactEvent
+from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.lifecycle.plan import KillContainer
-from minik8s.node.kubelet.probes.handlers import Handlers, HandlerTarget, HookError
+from minik8s.node.kubelet.probes.handlers import HandlerRunner, HandlerTargetContainer, HookError
 from minik8s.node.kubelet.probes.probes import ContainerHealth
 from minik8s.node.kubelet.runtime.cri import CriClient
 from minik8s.node.kubelet.spec.pod_containers import find_container
@@ -24,13 +24,13 @@ GRACE_S = 30  # if the pod has no terminationGracePeriodSeconds
 REST_S = 2  # minimum for a container when hooks or other containers have used up the grace period, as upstream
 
 
-class PodTermination:
+class PodTerminator:
     """Stops the containers of one pod. `event` emits an event with (type, reason, message, container)."""
 
     def __init__(
         self,
         cri: CriClient,
-        handlers: Handlers,
+        handlers: HandlerRunner,
         health: ContainerHealth,
         clock: Clock,
         event: Callable[[str, str, str, str], None],
@@ -44,7 +44,7 @@ class PodTermination:
         self._is_forced = False
         self._grace_s_max: int | None = None
         self._since_s: float | None = None  # when the first container was stopped, once all have to stop
-        self._hurry = CompactEvent()  # set when the grace period becomes shorter
+        self._hurry = LightweightAsyncEvent()  # set when the grace period becomes shorter
         self._hooked: set[str] = set()  # containers whose preStop hook has run
 
     @property
@@ -60,25 +60,25 @@ class PodTermination:
         grace_s = GRACE_S if grace_s is None else grace_s
         return max(1, grace_s if self._grace_s_max is None else min(grace_s, self._grace_s_max))
 
-    def follow(self, pod: Pod | None) -> None:
+    def update_pod(self, pod: Pod | None) -> None:
         """Takes the API's newest state of the pod; None when it was force-deleted."""
         before_s = self.grace_s
         self._pod, self._is_forced = pod or self._pod, pod is None
-        self._hurry_since(before_s)
+        self._hurry_if_grace_shortened(before_s)
 
-    def limit(self, grace_s_max: int) -> None:
+    def limit_grace_period(self, grace_s_max: int) -> None:
         """Limits the grace period, whatever the pod specifies."""
         before_s = self.grace_s
         self._grace_s_max = grace_s_max
-        self._hurry_since(before_s)
+        self._hurry_if_grace_shortened(before_s)
 
-    async def kill(self, kills: Iterable[KillContainer], pod_ip: str, *, is_last: bool) -> None:
+    async def kill_containers(self, kills: Iterable[KillContainer], pod_ip: str, *, is_last: bool) -> None:
         """Stops containers in parallel. `is_last`: none of them is started again. Raises CriError."""
         if is_last and self._since_s is None:
             self._since_s = self._clock.monotonic_s()
         while True:
             self._hurry.clear()
-            killing = asyncio.ensure_future(self._kill_all(kills, pod_ip, self._rest_s()))
+            killing = asyncio.ensure_future(self._kill_in_parallel(kills, pod_ip, self._remaining_grace_s()))
             hurrying = asyncio.ensure_future(self._hurry.wait())
             try:
                 await asyncio.wait({killing, hurrying}, return_when=asyncio.FIRST_COMPLETED)
@@ -90,24 +90,26 @@ class PodTermination:
                     task.cancel()
                 await asyncio.wait({killing, hurrying})
 
-    def _hurry_since(self, before_s: int) -> None:
+    def _hurry_if_grace_shortened(self, before_s: int) -> None:
         if self.grace_s < before_s:
             self._since_s = None  # The new period starts now.
             self._hurry.set()
 
-    def _rest_s(self) -> int:
+    def _remaining_grace_s(self) -> int:
         if self._since_s is None:
             return self.grace_s
         rest_s = self.grace_s - int(self._clock.monotonic_s() - self._since_s)
         return min(self.grace_s, max(REST_S, rest_s))
 
-    async def _kill_all(self, kills: Iterable[KillContainer], pod_ip: str, grace_s: int) -> None:
-        results = await asyncio.gather(*(self._kill(kill, pod_ip, grace_s) for kill in kills), return_exceptions=True)
+    async def _kill_in_parallel(self, kills: Iterable[KillContainer], pod_ip: str, grace_s: int) -> None:
+        results = await asyncio.gather(
+            *(self._kill_container(kill, pod_ip, grace_s) for kill in kills), return_exceptions=True
+        )
         for result in results:
             if isinstance(result, BaseException):
                 raise result
 
-    async def _kill(self, kill: KillContainer, pod_ip: str, grace_s: int) -> None:
+    async def _kill_container(self, kill: KillContainer, pod_ip: str, grace_s: int) -> None:
         self._event(NORMAL, "Killing", kill.message, kill.name)
         begun_s = self._clock.monotonic_s()
         if self._since_s is None:
@@ -120,7 +122,7 @@ class PodTermination:
             self._hooked.add(kill.id)
             try:
                 async with asyncio.timeout(grace_s):
-                    await self._handlers.run_hook(hook, HandlerTarget(container, kill.id, pod_ip))
+                    await self._handlers.run_hook(hook, HandlerTargetContainer(container, kill.id, pod_ip))
             except HookError as error:
                 # The reason is left out: responses of servers may contain secrets.
                 self._event(WARNING, "FailedPreStopHook", "PreStopHook failed", kill.name)

@@ -22,12 +22,12 @@ POD_BYTES_MAX = 12 * 1024
 _LOG_TAIL_BYTES = 32 * 1024  # holds LOG_BYTES_MAX of text, however short the lines
 
 
-def mounts(home: Path, container: Container, attempt: int) -> list[DirectoryMount]:
+def create_message_mounts(home: Path, container: Container, attempt: int) -> list[DirectoryMount]:
     """Creates an empty file for this attempt's message, and returns its mount. Blocking. Raises OSError."""
     path = container.terminationMessagePath
     if not path or any(mount.mountPath == path for mount in container.volumeMounts or ()):
         return []
-    file = _file(home, container.name, attempt)
+    file = _message_file_path(home, container.name, attempt)
     file.parent.mkdir(parents=True, exist_ok=True)
     for old in file.parent.iterdir():
         if old.name != str(attempt - 1):  # That one may still be shown, as lastState.
@@ -37,7 +37,7 @@ def mounts(home: Path, container: Container, attempt: int) -> list[DirectoryMoun
     return [DirectoryMount(path, str(file), readonly=False)]
 
 
-def with_messages(home: Path, pod: Pod, view: PodView) -> PodView:
+def with_termination_messages(home: Path, pod: Pod, view: PodView) -> PodView:
     """Returns the view, with the messages of containers that have exited. Blocking."""
     containers = {container.name: container for container in all_containers(pod)}
     bytes_max = POD_BYTES_MAX // len(containers)
@@ -46,40 +46,40 @@ def with_messages(home: Path, pod: Pod, view: PodView) -> PodView:
         container = containers.get(ended.name)
         if ended.state != "exited" or container is None:
             return ended
-        message = ": ".join(filter(None, (ended.message, _message(home, container, ended))))
+        message = ": ".join(filter(None, (ended.message, _read_message(home, container, ended))))
         return replace(ended, message=message.encode()[:bytes_max].decode(errors="ignore"))
 
     return replace(view, containers=tuple(map(with_message, view.containers)))
 
 
-def _message(home: Path, container: Container, ended: ContainerView) -> str:
-    file = _file(home, container.name, ended.attempt)
+def _read_message(home: Path, container: Container, ended: ContainerView) -> str:
+    file = _message_file_path(home, container.name, ended.attempt)
     try:
-        text = _tail(file, FILE_BYTES_MAX)
+        text = _read_tail(file, FILE_BYTES_MAX)
     except FileNotFoundError:
         text = b""
     except OSError as error:
         return f"Error on reading termination log {file}: {error.strerror}"
     if not text and container.terminationMessagePolicy == "FallbackToLogsOnError" and ended.exit_code != 0:
-        text = _last_lines(ended)
+        text = _read_last_log_lines(ended)
     return text.decode(errors="replace")
 
 
-def _last_lines(ended: ContainerView) -> bytes:
+def _read_last_log_lines(ended: ContainerView) -> bytes:
     if not ended.log_path:
         return f"{SIMULATED}\n".encode() if ended.started_at_s else b""
     try:
-        entries = _tail(Path(ended.log_path), _LOG_TAIL_BYTES).splitlines()
+        entries = _read_tail(Path(ended.log_path), _LOG_TAIL_BYTES).splitlines()
     except OSError as error:
         return f"Error on reading termination message from logs: {error.strerror}".encode()
-    return b"".join(map(LogOptions().render, entries[-LOG_LINES_MAX:]))[-LOG_BYTES_MAX:]
+    return b"".join(map(LogOptions().render_entry, entries[-LOG_LINES_MAX:]))[-LOG_BYTES_MAX:]
 
 
-def _tail(path: Path, bytes_max: int) -> bytes:
+def _read_tail(path: Path, bytes_max: int) -> bytes:
     with path.open("rb") as file:
         file.seek(max(0, path.stat().st_size - bytes_max))
         return file.read(bytes_max)
 
 
-def _file(home: Path, name: str, attempt: int) -> Path:
+def _message_file_path(home: Path, name: str, attempt: int) -> Path:
     return home / "containers" / name / str(attempt)

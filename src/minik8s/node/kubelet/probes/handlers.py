@@ -8,20 +8,20 @@ import msgspec
 from google.protobuf.message import DecodeError
 
 from minik8s.api.core_v1 import Container, GRPCAction, LifecycleHandler, Probe, TCPSocketAction
-from minik8s.kit.rootless.ports import reached_at
+from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.kit.rpc.channel import Channel
 from minik8s.kit.rpc.status import CallNotProcessed, RpcError, StatusCode
-from minik8s.node.kubelet.probes.http_get import TIMED_OUT, HttpError, HttpGetter, NoTlsError, url_of
-from minik8s.node.kubelet.probes.probe_connections import port_number, reason, with_port
+from minik8s.node.kubelet.probes.http_get import TIMED_OUT, HttpError, HttpGetter, NoTlsError, request_url
+from minik8s.node.kubelet.probes.probe_connections import connection_error_text, join_host_port, port_number
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
-from minik8s.node.kubelet.spec.expansion import expand
+from minik8s.node.kubelet.spec.variable_expansion import expand
 from minik8s.wire.grpc.health_pb2 import HealthCheckRequest, HealthCheckResponse
 
 OUTPUT_CHARS_MAX = 1024
 TRIES = 3  # of a probe whose result is unknown
 
 
-class HandlerTarget(msgspec.Struct, frozen=True):
+class HandlerTargetContainer(msgspec.Struct, frozen=True):
     """The running container that a handler is run for."""
 
     container: Container
@@ -40,7 +40,7 @@ class HookError(Exception):
     """Raised when a lifecycle hook has failed."""
 
 
-def hook_failure(hook: LifecycleHandler, container: str, pod: str, error: HookError) -> str:
+def hook_failure_message(hook: LifecycleHandler, container: str, pod: str, error: HookError) -> str:
     """Returns upstream's message about a hook that has failed. `pod` is the pod's name in messages."""
     if hook.exec:
         what = f"Exec lifecycle hook ([{' '.join(hook.exec.command or ())}])"
@@ -51,7 +51,7 @@ def hook_failure(hook: LifecycleHandler, container: str, pod: str, error: HookEr
     return f'{what} for Container "{container}" in Pod "{pod}" failed - error: {error}'
 
 
-class Handlers:
+class HandlerRunner:
     """Runs the handlers of probes and hooks. `close` closes their connections."""
 
     def __init__(self, cri: CriClient) -> None:
@@ -62,11 +62,11 @@ class Handlers:
         """Closes open connections, if there are any."""
         await self._http.close()
 
-    async def run_hook(self, hook: LifecycleHandler, target: HandlerTarget) -> None:
+    async def run_hook(self, hook: LifecycleHandler, target: HandlerTargetContainer) -> None:
         """Runs a hook until it is done, without a timeout. Raises HookError."""
         try:
             if hook.exec:
-                await self._run_command(hook.exec.command or [], target)
+                await self._run_exec_hook(hook.exec.command or [], target)
             elif get := hook.httpGet:
                 # Any response will do: the server has received the request.
                 try:
@@ -81,36 +81,38 @@ class Handlers:
         except (HttpError, CriError, ValueError) as error:
             raise HookError(str(error)) from error
 
-    async def probe(self, probe: Probe, target: HandlerTarget) -> HandlerResult:
+    async def run_probe(self, probe: Probe, target: HandlerTargetContainer) -> HandlerResult:
         """Runs a probe once, and tries again if it cannot be run."""
         result = HandlerResult("success")
         for _ in range(TRIES):
-            result = await self._probe(probe, target, probe.timeoutSeconds or 1)
+            result = await self._run_probe_once(probe, target, probe.timeoutSeconds or 1)
             if result.result != "unknown":
                 break
         return result
 
-    async def _probe(self, probe: Probe, target: HandlerTarget, timeout_s: float) -> HandlerResult:
+    async def _run_probe_once(self, probe: Probe, target: HandlerTargetContainer, timeout_s: float) -> HandlerResult:
         try:
             if probe.exec:
-                return await self._check_command(probe.exec.command or [], target, timeout_s)
+                return await self._probe_exec(probe.exec.command or [], target, timeout_s)
             if probe.httpGet:
-                return await self._check_http(probe, target, timeout_s)
+                return await self._probe_http(probe, target, timeout_s)
             if probe.tcpSocket:
-                return await _check_port(probe.tcpSocket, target, timeout_s)
+                return await _probe_tcp(probe.tcpSocket, target, timeout_s)
             if probe.grpc:
-                return await _check_health(probe.grpc, target, timeout_s)
+                return await _probe_grpc(probe.grpc, target, timeout_s)
             return HandlerResult("success")
         except ValueError as error:
             return HandlerResult("unknown", str(error))
 
-    async def _run_command(self, command: Sequence[str], target: HandlerTarget) -> None:
+    async def _run_exec_hook(self, command: Sequence[str], target: HandlerTargetContainer) -> None:
         exit_code, output = await self._cri.exec_sync(target.container_id, command, None)
         if exit_code:
             text = output.decode(errors="replace")[:OUTPUT_CHARS_MAX]
             raise HookError(f"command '{' '.join(command)}' exited with {exit_code}: {text}")
 
-    async def _check_command(self, command: Sequence[str], target: HandlerTarget, timeout_s: float) -> HandlerResult:
+    async def _probe_exec(
+        self, command: Sequence[str], target: HandlerTargetContainer, timeout_s: float
+    ) -> HandlerResult:
         # As upstream, only variables with a literal value in the container's spec: no ConfigMaps, no fields of the pod.
         variables = {variable.name: variable.value or "" for variable in target.container.env or ()}
         command = [expand(part, variables) for part in command]
@@ -125,9 +127,9 @@ class Handlers:
         text = output.decode(errors="replace")[:OUTPUT_CHARS_MAX]
         return HandlerResult("failure" if exit_code else "success", text)
 
-    async def _check_http(self, probe: Probe, target: HandlerTarget, timeout_s: float) -> HandlerResult:
+    async def _probe_http(self, probe: Probe, target: HandlerTargetContainer, timeout_s: float) -> HandlerResult:
         assert probe.httpGet is not None
-        url = url_of(probe.httpGet, target.container, target.pod_ip)
+        url = request_url(probe.httpGet, target.container, target.pod_ip)
         try:
             async with asyncio.timeout(timeout_s):
                 response = await self._http.get(probe.httpGet, target.container, target.pod_ip, "probe")
@@ -142,25 +144,25 @@ class Handlers:
         return HandlerResult("failure", f"HTTP probe failed with statuscode: {response.status}")
 
 
-async def _check_port(action: TCPSocketAction, target: HandlerTarget, timeout_s: float) -> HandlerResult:
+async def _probe_tcp(action: TCPSocketAction, target: HandlerTargetContainer, timeout_s: float) -> HandlerResult:
     host, port = action.host or target.pod_ip, port_number(action.port, target.container)
-    place = with_port(host, port)
+    place = join_host_port(host, port)
     try:
         async with asyncio.timeout(timeout_s):
-            _, writer = await asyncio.open_connection(host, reached_at(host, port))
+            _, writer = await asyncio.open_connection(host, reachable_port(host, port))
     except TimeoutError:
         return HandlerResult("failure", f"dial tcp {place}: i/o timeout")
     except OSError as error:
-        return HandlerResult("failure", f"dial tcp {place}: connect: {reason(error)}")
+        return HandlerResult("failure", f"dial tcp {place}: connect: {connection_error_text(error)}")
     writer.close()
     return HandlerResult("success")
 
 
-async def _check_health(action: GRPCAction, target: HandlerTarget, timeout_s: float) -> HandlerResult:
+async def _probe_grpc(action: GRPCAction, target: HandlerTargetContainer, timeout_s: float) -> HandlerResult:
     """Checks a server by the gRPC health checking protocol, without TLS."""
-    address = with_port(target.pod_ip, action.port)
+    address = join_host_port(target.pod_ip, action.port)
     request = HealthCheckRequest(service=action.service or "")
-    channel = Channel(with_port(target.pod_ip, reached_at(target.pod_ip, action.port)))
+    channel = Channel(join_host_port(target.pod_ip, reachable_port(target.pod_ip, action.port)))
     try:
         async with asyncio.timeout(timeout_s):
             response = await channel.call(
@@ -172,7 +174,7 @@ async def _check_health(action: GRPCAction, target: HandlerTarget, timeout_s: fl
     except CallNotProcessed as error:
         return HandlerResult("failure", f'error: failed to connect service at "{address}": {error.text}')
     except RpcError as error:
-        return HandlerResult("failure", _failed_rpc(error, timeout_s))
+        return HandlerResult("failure", _rpc_failure_message(error, timeout_s))
     except DecodeError as error:
         return HandlerResult("failure", f"error: health rpc probe failed: {error}")
     finally:
@@ -183,7 +185,7 @@ async def _check_health(action: GRPCAction, target: HandlerTarget, timeout_s: fl
     return HandlerResult("failure", f'service unhealthy (responded with "{named}")')
 
 
-def _failed_rpc(error: RpcError, timeout_s: float) -> str:
+def _rpc_failure_message(error: RpcError, timeout_s: float) -> str:
     if error.code is StatusCode.UNIMPLEMENTED:
         protocol = "the grpc health protocol (grpc.health.v1.Health)"
         return f"error: this server does not implement {protocol}: {error.text}"

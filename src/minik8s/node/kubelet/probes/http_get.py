@@ -10,10 +10,10 @@ from multidict import CIMultiDict
 from yarl import URL
 
 from minik8s.api.core_v1 import Container, HTTPGetAction
-from minik8s.kit.crypto.tls import unchecked_context
-from minik8s.kit.net.http_client import open_session, read_start
-from minik8s.kit.rootless.ports import reached_at
-from minik8s.node.kubelet.probes.probe_connections import port_number, reason, with_port
+from minik8s.kit.crypto.tls import unverified_context
+from minik8s.kit.net.http_client import open_session, read_body_prefix
+from minik8s.kit.rootless.privileged_port_mapping import reachable_port
+from minik8s.node.kubelet.probes.probe_connections import connection_error_text, join_host_port, port_number
 
 BODY_BYTES_MAX = 10 * 1024
 REDIRECTS_MAX = 10
@@ -56,10 +56,10 @@ class HttpGetter:
 
         Raises HttpError, and ValueError if the container has no such port.
         """
-        first = url = url_of(action, container, pod_ip, scheme)
-        headers = headers_of(action, purpose)
+        first = url = request_url(action, container, pod_ip, scheme)
+        headers = request_headers(action, purpose)
         for _ in range(REDIRECTS_MAX):
-            status, place, body = await self._send(url, headers)
+            status, place, body = await self._send_request(url, headers)
             # As Go: a redirect without a location is a response like any other.
             if status not in _REDIRECTS or not place:
                 return HttpGetResponse(status, body)
@@ -69,43 +69,47 @@ class HttpGetter:
             url = following
         raise HttpError(f'Get "{url}": stopped after {REDIRECTS_MAX} redirects')
 
-    async def _send(self, url: URL, headers: CIMultiDict[str]) -> tuple[int, str, str]:
+    async def _send_request(self, url: URL, headers: CIMultiDict[str]) -> tuple[int, str, str]:
         """Sends one request. Returns (status, redirect location, body)."""
         host, port = url.host or "", url.port or 0
-        if (at := reached_at(host, port)) != port:
+        if (at := reachable_port(host, port)) != port:
             headers = headers.copy()
-            headers.setdefault("Host", with_port(host, port))
+            headers.setdefault("Host", join_host_port(host, port))
         try:
-            async with self._opened().get(url.with_port(at), headers=headers, allow_redirects=False) as response:
-                body = await read_start(response, BODY_BYTES_MAX)
+            async with self._ensure_session().get(
+                url.with_port(at), headers=headers, allow_redirects=False
+            ) as response:
+                body = await read_body_prefix(response, BODY_BYTES_MAX)
                 return response.status, response.headers.get("Location", ""), body.decode(errors="replace")
         except aiohttp.ClientSSLError as error:
             if "WRONG_VERSION" in str(error) or "RECORD_LAYER" in str(error):
                 raise NoTlsError(f'Get "{url}": http: server gave HTTP response to HTTPS client') from error
             raise HttpError(f'Get "{url}": {error}') from error
         except aiohttp.ClientConnectorError as error:
-            where = with_port(host, port)
-            raise HttpError(f'Get "{url}": dial tcp {where}: connect: {reason(error.os_error)}') from error
+            where = join_host_port(host, port)
+            raise HttpError(
+                f'Get "{url}": dial tcp {where}: connect: {connection_error_text(error.os_error)}'
+            ) from error
         except aiohttp.ServerDisconnectedError as error:
             raise HttpError(f'Get "{url}": EOF') from error
         except (aiohttp.ClientError, OSError, ValueError) as error:
             raise HttpError(f'Get "{url}": {error}') from error
 
-    def _opened(self) -> aiohttp.ClientSession:
+    def _ensure_session(self) -> aiohttp.ClientSession:
         if self._session is None:
-            connector = aiohttp.TCPConnector(ssl=unchecked_context(), force_close=True)
+            connector = aiohttp.TCPConnector(ssl=unverified_context(), force_close=True)
             self._session = open_session(connector, auto_decompress=False, skip_auto_headers=_OWN_HEADERS)
         return self._session
 
 
-def url_of(action: HTTPGetAction, container: Container, pod_ip: str, scheme: str = "") -> URL:
+def request_url(action: HTTPGetAction, container: Container, pod_ip: str, scheme: str = "") -> URL:
     """Returns the URL of the request. Raises ValueError if the container has no such port."""
-    place = with_port(action.host or pod_ip, port_number(action.port, container))
+    place = join_host_port(action.host or pod_ip, port_number(action.port, container))
     path = action.path or "/"
     return URL(f"{scheme or (action.scheme or 'http').lower()}://{place}{'' if path.startswith('/') else '/'}{path}")
 
 
-def headers_of(action: HTTPGetAction, purpose: str) -> CIMultiDict[str]:
+def request_headers(action: HTTPGetAction, purpose: str) -> CIMultiDict[str]:
     """Returns the headers of the request, repeated ones included, with User-Agent. An empty Accept is left out."""
     headers = CIMultiDict([(header.name, header.value) for header in action.httpHeaders or ()])
     headers.setdefault("User-Agent", f"kube-{purpose}/1.36")

@@ -15,11 +15,11 @@ def port_number(port: int | str, container: Container) -> int:
     raise ValueError(f"couldn't find port: {port} in container {container.name}")
 
 
-def with_port(host: str, port: int) -> str:
+def join_host_port(host: str, port: int) -> str:
     """Returns host and port as in a URL."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
-def reason(error: OSError) -> str:
+def connection_error_text(error: OSError) -> str:
     """Returns the plain reason, such as `connection refused`, without the call and address that Python adds."""
     return os.strerror(error.errno).lower() if error.errno else str(error)

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from minik8s.api.core_v1 import Pod
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.probes import probes
-from minik8s.node.kubelet.probes.handlers import Handlers, HandlerTarget
+from minik8s.node.kubelet.probes.handlers import HandlerRunner, HandlerTargetContainer
 from minik8s.node.kubelet.probes.probes import ContainerHealth
 from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView
 from minik8s.node.kubelet.spec.pod_containers import find_container
@@ -20,7 +20,7 @@ class Prober:
 
     def __init__(
         self,
-        handlers: Handlers,
+        handlers: HandlerRunner,
         health: ContainerHealth,
         clock: Clock,
         *,
@@ -36,30 +36,32 @@ class Prober:
         self._is_ending = is_ending
         self._tasks: dict[str, asyncio.Task[None]] = {}
 
-    def follow(self, pod: Pod | None, view: PodView, pod_ip: str, group: asyncio.TaskGroup) -> None:
+    def sync_probe_tasks(self, pod: Pod | None, view: PodView, pod_ip: str, group: asyncio.TaskGroup) -> None:
         """Starts probing new containers, and stops probing those that no longer run."""
         running = {attempt.id: attempt for attempt in view.containers if attempt.state == "running"}
         for container_id in set(self._tasks) - set(running):
             self._tasks.pop(container_id).cancel()
-            self._health.forget(container_id)
+            self._health.forget_container(container_id)
         for container_id, attempt in running.items():
             container = find_container(pod, attempt.name)
             if container is None or container_id in self._tasks or not probes.has_probes(container):
                 continue
-            was_started, was_ready = _former(pod, attempt)
-            probes.expect(container, container_id, self._health, was_started=was_started, was_ready=was_ready)
+            was_started, was_ready = _last_started_and_ready(pod, attempt)
+            probes.set_initial_results(
+                container, container_id, self._health, was_started=was_started, was_ready=was_ready
+            )
             running_s = self._clock.now_s() - attempt.started_at_s
             self._tasks[container_id] = group.create_task(
-                self._probe(HandlerTarget(container, container_id, pod_ip), running_s)
+                self._probe_container(HandlerTargetContainer(container, container_id, pod_ip), running_s)
             )
 
-    def end(self) -> None:
+    def stop(self) -> None:
         """Stops all tasks, after the pod has ended."""
         for task in self._tasks.values():
             task.cancel()
 
-    async def _probe(self, target: HandlerTarget, running_s: float) -> None:
-        await probes.watch(
+    async def _probe_container(self, target: HandlerTargetContainer, running_s: float) -> None:
+        await probes.run_container_probes(
             target,
             self._health,
             self._handlers,
@@ -70,7 +72,7 @@ class Prober:
         )
 
 
-def _former(pod: Pod | None, running: ContainerView) -> tuple[bool, bool]:
+def _last_started_and_ready(pod: Pod | None, running: ContainerView) -> tuple[bool, bool]:
     """Returns whether this very container was started and ready in its last status in the API."""
     pod_status = pod.status if pod else None
     for status in [

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 
 from minik8s.api.core_v1 import Container, Probe
 from minik8s.kit.time import cluster_timers
-from minik8s.node.kubelet.probes.handlers import HandlerResult, Handlers, HandlerTarget
+from minik8s.node.kubelet.probes.handlers import HandlerResult, HandlerRunner, HandlerTargetContainer
 
 Report = Callable[[str, str], None]
 """Called with an event's reason and message for each check that did not succeed."""
@@ -27,24 +27,24 @@ class ContainerHealth:
     checks: dict[tuple[str, str, str], int] = field(default_factory=dict)
     """The number of checks by container name, kind of probe and result, in the words of upstream's metric."""
 
-    def count(self, container: str, kind: str, result: HandlerResult) -> None:
+    def count_probe_result(self, container: str, kind: str, result: HandlerResult) -> None:
         """Counts a check."""
         key = container, kind, {"failure": "failed", "unknown": "unknown"}.get(result.result, "successful")
         self.checks[key] = self.checks.get(key, 0) + 1
 
-    def condemn(self, container_id: str, probe: Probe, why: str) -> None:
+    def mark_unhealthy(self, container_id: str, probe: Probe, why: str) -> None:
         """Records that the liveness or startup probe has failed, so that the container is killed."""
         self.unhealthy[container_id] = why
         if probe.terminationGracePeriodSeconds is not None:
             self.grace_s[container_id] = probe.terminationGracePeriodSeconds
 
-    def forget(self, container_id: str) -> None:
+    def forget_container(self, container_id: str) -> None:
         """Removes the results of a container that has exited."""
         for findings in (self.started, self.ready, self.unhealthy, self.grace_s):
             findings.pop(container_id, None)
 
 
-class ProbeCounter:
+class ProbeThresholdCounter:
     """Counts equal results of a probe until they reach its threshold. Pure."""
 
     def __init__(self, probe: Probe, *, verdict: bool | None = None) -> None:
@@ -69,7 +69,7 @@ def has_probes(container: Container) -> bool:
     return bool(container.startupProbe or container.livenessProbe or container.readinessProbe)
 
 
-def expect(
+def set_initial_results(
     container: Container, container_id: str, health: ContainerHealth, *, was_started: bool, was_ready: bool
 ) -> None:
     """Sets the results before the first check: after a restart of the kubelet, those from before."""
@@ -79,10 +79,10 @@ def expect(
         health.ready.setdefault(container_id, was_ready)
 
 
-async def watch(
-    target: HandlerTarget,
+async def run_container_probes(
+    target: HandlerTargetContainer,
     health: ContainerHealth,
-    handlers: Handlers,
+    handlers: HandlerRunner,
     *,
     running_s: float,
     on_change: Callable[[], None],
@@ -96,8 +96,8 @@ async def watch(
     container, container_id = target.container, target.container_id
 
     def on_check(kind: str, result: HandlerResult) -> None:
-        health.count(container.name, kind, result)
-        if event := _event(kind, result):
+        health.count_probe_result(container.name, kind, result)
+        if event := _event_for_result(kind, result):
             report(*event)
 
     async def startup(probe: Probe) -> bool:
@@ -105,7 +105,7 @@ async def watch(
             if answer:
                 health.started[container_id] = True
             else:
-                health.condemn(container_id, probe, f"Container {container.name} failed startup probe")
+                health.mark_unhealthy(container_id, probe, f"Container {container.name} failed startup probe")
             on_change()
             return False
 
@@ -116,7 +116,7 @@ async def watch(
         def on_result(answer: bool, message: str) -> bool:
             if answer:
                 return True
-            health.condemn(container_id, probe, f"Container {container.name} failed liveness probe")
+            health.mark_unhealthy(container_id, probe, f"Container {container.name} failed liveness probe")
             on_change()
             return False
 
@@ -143,8 +143,8 @@ async def watch(
 async def _run_probe(
     probe: Probe,
     kind: str,
-    target: HandlerTarget,
-    handlers: Handlers,
+    target: HandlerTargetContainer,
+    handlers: HandlerRunner,
     running_s: float,
     on_result: Callable[[bool, str], bool],
     on_check: Callable[[str, HandlerResult], None],
@@ -153,7 +153,7 @@ async def _run_probe(
     is_over: Callable[[], bool] = lambda: False,
 ) -> None:
     """Checks every periodSeconds. `on_result` is called when the verdict changes, and returns whether to continue."""
-    tally = ProbeCounter(probe, verdict=verdict)
+    tally = ProbeThresholdCounter(probe, verdict=verdict)
     asks_program = probe.exec or probe.httpGet or probe.tcpSocket or probe.grpc
     # Probes of programs use the machine's clock; without a program only the cluster's time counts.
     sleep = asyncio.sleep if asks_program else cluster_timers.sleep
@@ -161,7 +161,7 @@ async def _run_probe(
     now_s = asyncio.get_running_loop().time
     next_s = now_s()
     while not is_over():
-        result = await handlers.probe(probe, target)
+        result = await handlers.run_probe(probe, target)
         on_check(kind, result)
         is_well = result.result in ("success", "warning")
         # As upstream, an unknown result counts neither as success nor as failure.
@@ -171,7 +171,7 @@ async def _run_probe(
         await asyncio.sleep(next_s - now_s())
 
 
-def _event(kind: str, answer: HandlerResult) -> tuple[str, str] | None:
+def _event_for_result(kind: str, answer: HandlerResult) -> tuple[str, str] | None:
     """Returns the reason and message of the event for a result, if it needs one."""
     match answer.result:
         case "success":

@@ -15,14 +15,14 @@ from google.protobuf.message import Message
 from msgspec.structs import asdict
 
 from minik8s.kit.rpc.limits import RpcLimits
-from minik8s.kit.rpc.protobuf import Connection, GrpcConnection, ProtobufMethods
+from minik8s.kit.rpc.protobuf_calls import GrpcConnection, ProtobufRpcConnection, ProtobufServiceClient
 from minik8s.kit.rpc.status import RpcError
 from minik8s.node.kubelet.runtime.runtime_view import (
     ContainerState,
     ContainerView,
-    HandlerView,
     ImageView,
     PodView,
+    RuntimeHandlerView,
     RuntimeView,
     SandboxView,
 )
@@ -44,7 +44,7 @@ PULL_TIMEOUT_S = 3600.0
 Observe = Callable[[str, float, bool], None]
 """Called after each call with the type of its request, its duration, and whether it failed."""
 
-_CALLS = ProtobufMethods(cri.DESCRIPTOR.services_by_name.values())
+_CALLS = ProtobufServiceClient(cri.DESCRIPTOR.services_by_name.values())
 _LIMITS = RpcLimits(message_bytes_max=64 * 1024 * 1024)
 
 _STATES: dict[int, ContainerState] = {
@@ -85,7 +85,9 @@ def image_spec(image: str, command: str | None) -> cri.ImageSpec:
 class CriClient:
     """Calls the container runtime of a node through CRI: the one at `endpoint`, unless a connection is given."""
 
-    def __init__(self, endpoint: str, observe: Observe = lambda *_: None, connection: Connection | None = None) -> None:
+    def __init__(
+        self, endpoint: str, observe: Observe = lambda *_: None, connection: ProtobufRpcConnection | None = None
+    ) -> None:
         self._observe = observe
         self._has_whole_statuses: bool | None = None  # whether PodSandboxStatus includes the containers
         self._connection = connection or GrpcConnection(_CALLS, endpoint, _LIMITS)
@@ -99,12 +101,14 @@ class CriClient:
         response = await self._call(cri.VersionRequest(version="0.1.0"))
         return f"{response.runtime_name}://{response.runtime_version}"
 
-    async def state(self) -> RuntimeView:
+    async def runtime_status(self) -> RuntimeView:
         """Returns the runtime's conditions and features."""
         response = await self._call(cri.StatusRequest())
         unmet = [condition for condition in response.status.conditions if not condition.status]
         handlers = {
-            handler.name: HandlerView(handler.features.recursive_read_only_mounts, handler.features.user_namespaces)
+            handler.name: RuntimeHandlerView(
+                handler.features.recursive_read_only_mounts, handler.features.user_namespaces
+            )
             for handler in response.runtime_handlers
         }
         return RuntimeView(
@@ -120,7 +124,7 @@ class CriClient:
         request = cri.UpdateRuntimeConfigRequest(runtime_config=cri.RuntimeConfig(network_config=network))
         await self._call(request)
 
-    async def pods(self, uid: str = "") -> dict[str, PodView]:
+    async def pod_views(self, uid: str = "") -> dict[str, PodView]:
         """Returns the runtime's view of all pods, or of the one with this `uid`, by uid."""
         selector = {POD_UID: uid} if uid else {}
         sandboxes = await self._call(cri.ListPodSandboxRequest(filter=cri.PodSandboxFilter(label_selector=selector)))
@@ -131,22 +135,22 @@ class CriClient:
         for item in sandboxes.items:
             owner = item.labels.get(POD_UID, item.metadata.uid)
             names[owner] = (item.metadata.namespace, item.metadata.name)
-            if view := await self._sandbox(item):
+            if view := await self._fetch_sandbox_view(item):
                 sandboxes_of[owner].append(view)
         for item in containers.containers:
             if owner := item.labels.get(POD_UID, ""):
                 names.setdefault(owner, (item.labels.get(POD_NAMESPACE, ""), item.labels.get(POD_NAME, "")))
-                if container := await self._container(item):
+                if container := await self._fetch_container_view(item):
                     containers_of[owner].append(container)
         return {
             owner: _pod_view(owner, namespace, name, sandboxes_of[owner], containers_of[owner])
             for owner, (namespace, name) in names.items()
         }
 
-    async def pod(self, uid: str) -> PodView:
+    async def pod_view(self, uid: str) -> PodView:
         """Returns the runtime's view of one pod; an empty view if it has none."""
         if self._has_whole_statuses is False:
-            return (await self.pods(uid)).get(uid) or PodView(uid=uid)
+            return (await self.pod_views(uid)).get(uid) or PodView(uid=uid)
         by_uid = cri.PodSandboxFilter(label_selector={POD_UID: uid})
         items = (await self._call(cri.ListPodSandboxRequest(filter=by_uid))).items
         sandboxes: list[SandboxView] = []
@@ -161,7 +165,7 @@ class CriClient:
                 raise
             if not response.timestamp:  # Only runtimes that set it include the containers.
                 self._has_whole_statuses = False
-                return await self.pod(uid)
+                return await self.pod_view(uid)
             at_s = response.timestamp / 1e9
             sandboxes.append(_sandbox_view(item, response.status))
             containers += [_container_view(status, item.id) for status in response.containers_statuses]
@@ -182,7 +186,7 @@ class CriClient:
     async def remove_sandbox(self, sandbox_id: str) -> None:
         await self._call(cri.RemovePodSandboxRequest(pod_sandbox_id=sandbox_id), WORK_TIMEOUT_S)
 
-    async def image(self, image: str, command: str | None = None) -> ImageView:
+    async def image_status(self, image: str, command: str | None = None) -> ImageView:
         """Returns the image with that name or id. `command` is as in `image_spec`."""
         status = (await self._call(cri.ImageStatusRequest(image=image_spec(image, command)))).image
         return ImageView(status.id, status.size, status.spec.annotations.get("minik8s.io/program", ""))
@@ -224,7 +228,7 @@ class CriClient:
         request = cri.PullImageRequest(image=image_spec(image, command), sandbox_config=sandbox, auth=login)
         return str((await self._call(request, PULL_TIMEOUT_S)).image_ref)
 
-    async def images(self) -> tuple[dict[str, int], set[str]]:
+    async def image_sizes_and_used_ids(self) -> tuple[dict[str, int], set[str]]:
         """Returns the sizes of all images by id, and the ids of those that containers or the runtime itself need."""
         containers = await self._call(cri.ListContainersRequest())
         listed = (await self._call(cri.ListImagesRequest())).images
@@ -270,7 +274,7 @@ class CriClient:
         request = cri.UpdateContainerResourcesRequest(container_id=container_id, linux=resources)
         await self._call(request)
 
-    async def memory_bytes(self, container_id: str) -> int:
+    async def memory_usage_bytes(self, container_id: str) -> int:
         """Returns the memory usage of a running container."""
         response = await self._call(cri.ContainerStatsRequest(container_id=container_id))
         return int(response.stats.memory.usage_bytes.value or response.stats.memory.working_set_bytes.value)
@@ -305,25 +309,25 @@ class CriClient:
         request = cri.PortForwardRequest(pod_sandbox_id=sandbox_id, port=ports)
         return str((await self._call(request)).url)
 
-    async def usage(self) -> list[ContainerUsage]:
+    async def container_usages(self) -> list[ContainerUsage]:
         """Returns the resource usage of the pods' running containers."""
         running = cri.ContainerFilter(state=cri.ContainerStateValue(state=cri.ContainerState.CONTAINER_RUNNING))
         listed = await self._call(cri.ListContainersRequest(filter=running))
         containers = {item.id: item for item in listed.containers}
         response = await self._call(cri.ListContainerStatsRequest())
         return [
-            _usage(stats, containers[stats.attributes.id])
+            _container_usage(stats, containers[stats.attributes.id])
             for stats in response.stats
             if stats.attributes.id in containers and stats.HasField("cpu") and POD_UID in stats.attributes.labels
         ]
 
-    async def changes(self) -> AsyncIterator[tuple[str, float]]:
+    async def watch_container_events(self) -> AsyncIterator[tuple[str, float]]:
         """Yields ("", 0) once the event stream is open, then uid and time of each change of a pod's containers.
 
         Raises CriError: UNIMPLEMENTED if the runtime has no events, UNAVAILABLE when it closes the connection.
         """
         try:
-            async with aclosing(self._connection.listen(cri.GetEventsRequest())) as events:
+            async with aclosing(self._connection.call_streaming(cri.GetEventsRequest())) as events:
                 async for event in events:
                     if event is None:
                         yield "", 0.0
@@ -332,7 +336,7 @@ class CriClient:
         except RpcError as error:
             raise CriError(error.code.name, error.text) from error
 
-    async def _sandbox(self, item: cri.PodSandbox) -> SandboxView | None:
+    async def _fetch_sandbox_view(self, item: cri.PodSandbox) -> SandboxView | None:
         try:
             response = await self._call(cri.PodSandboxStatusRequest(pod_sandbox_id=item.id))
         except CriError as error:
@@ -341,7 +345,7 @@ class CriClient:
             raise
         return _sandbox_view(item, response.status)
 
-    async def _container(self, item: cri.Container) -> ContainerView | None:
+    async def _fetch_container_view(self, item: cri.Container) -> ContainerView | None:
         try:
             response = await self._call(cri.ContainerStatusRequest(container_id=item.id))
         except CriError as error:
@@ -354,7 +358,7 @@ class CriClient:
         now_s, has_failed = asyncio.get_running_loop().time, True
         begun_s = now_s()
         try:
-            response = await self._connection.ask(request, timeout_s=timeout_s)
+            response = await self._connection.call_unary(request, timeout_s=timeout_s)
             has_failed = False
         except RpcError as error:
             raise CriError(error.code.name, error.text) from error
@@ -375,8 +379,8 @@ def _pod_view(
         uid=uid,
         namespace=namespace,
         name=name,
-        sandboxes=tuple(sorted(sandboxes, key=_age, reverse=True)),
-        containers=tuple(sorted(containers, key=_age)[::-1]),
+        sandboxes=tuple(sorted(sandboxes, key=_creation_order_key, reverse=True)),
+        containers=tuple(sorted(containers, key=_creation_order_key)[::-1]),
         at_s=at_s,
     )
 
@@ -405,19 +409,19 @@ def _container_view(status: cri.ContainerStatus, sandbox_id: str) -> ContainerVi
         image_id=status.image_ref,
         log_path=status.log_path,
         definition=status.annotations.get(DEFINITION, ""),
-        user=_user(status.user.linux) if status.user.HasField("linux") else None,
+        user=_user_and_group_ids(status.user.linux) if status.user.HasField("linux") else None,
     )
 
 
-def _age(view: SandboxView | ContainerView) -> tuple[float, int]:
+def _creation_order_key(view: SandboxView | ContainerView) -> tuple[float, int]:
     return view.created_at_s, view.attempt
 
 
-def _user(user: cri.LinuxContainerUser) -> tuple[int, int, tuple[int, ...]]:
+def _user_and_group_ids(user: cri.LinuxContainerUser) -> tuple[int, int, tuple[int, ...]]:
     return int(user.uid), int(user.gid), tuple(map(int, user.supplemental_groups))
 
 
-def _usage(stats: cri.ContainerStats, container: cri.Container) -> ContainerUsage:
+def _container_usage(stats: cri.ContainerStats, container: cri.Container) -> ContainerUsage:
     labels, cpu, memory = stats.attributes.labels, stats.cpu, stats.memory
     used = NodeUsage(
         at_s=cpu.timestamp / 1e9,

@@ -17,7 +17,7 @@ POLL_S = 1.0  # as upstream's relist, for runtimes without events (containerd 1.
 RETRY_S = 0.2
 
 
-class PodLifecycleEvents:
+class PodLifecycleEventGenerator:
     """Calls `on_change` for each pod that may have changed; for all pods when events may have been missed.
 
     It gets the pod's uid, and the time of the change by the clock of the runtime; infinity if it is unknown.
@@ -32,24 +32,24 @@ class PodLifecycleEvents:
         """Watches the runtime until cancelled."""
         while True:
             try:
-                async for uid, at_s in self._cri.changes():
+                async for uid, at_s in self._cri.watch_container_events():
                     if uid:
                         self._on_change(uid, at_s)
                     else:
                         # The stream is open: all earlier changes are in this list.
-                        for listed in await self._cri.pods():
+                        for listed in await self._cri.pod_views():
                             self._on_change(listed, math.inf)
             except CriError as error:
                 if error.code == "UNIMPLEMENTED":
                     log.info("the runtime has no event stream; listing containers instead", every_s=POLL_S)
-                    await self._poll()
+                    await self._poll_runtime()
                 log.debug("runtime events interrupted", code=error.code, error=error.message)
             await sleep(RETRY_S)
 
-    async def _poll(self) -> None:
+    async def _poll_runtime(self) -> None:
         while True:
             try:
-                listed = await self._cri.pods()
+                listed = await self._cri.pod_views()
             except CriError as error:
                 log.debug("cannot list the runtime's containers", code=error.code, error=error.message)
             else:

@@ -73,20 +73,20 @@ class PodView(msgspec.Struct, frozen=True):
         """The sandbox containers may run in: the newest, if it is ready."""
         return self.sandboxes[0] if self.sandboxes and self.sandboxes[0].is_ready else None
 
-    def latest(self, name: str) -> ContainerView | None:
+    def latest_attempt(self, name: str) -> ContainerView | None:
         """The newest attempt at the container `name`."""
         return next((container for container in self.containers if container.name == name), None)
 
-    def attempts(self, name: str) -> list[ContainerView]:
+    def container_attempts(self, name: str) -> list[ContainerView]:
         """All attempts at the container `name`, newest first."""
         return [container for container in self.containers if container.name == name]
 
-    def running(self) -> list[ContainerView]:
+    def running_containers(self) -> list[ContainerView]:
         """Returns containers that run, or may be about to."""
         return [container for container in self.containers if container.state in ("running", "created", "unknown")]
 
 
-class HandlerView(msgspec.Struct, frozen=True):
+class RuntimeHandlerView(msgspec.Struct, frozen=True):
     """The features of a runtime handler, which RuntimeClasses refer to; "" is the default handler."""
 
     has_recursive_readonly: bool = False
@@ -98,7 +98,7 @@ class RuntimeView(msgspec.Struct, frozen=True):
 
     unmet: tuple[tuple[str, str], ...] = ()
     """(type, message) of each condition that CRI requires and that is not true: empty if the runtime is ready."""
-    handlers: Mapping[str, HandlerView] = msgspec.field(default_factory=dict)
+    handlers: Mapping[str, RuntimeHandlerView] = msgspec.field(default_factory=dict)
     has_group_policies: bool | None = None  # None: it does not report it
     warnings: tuple[tuple[str, str], ...] = ()
     """(reason, message) of the runtime's other conditions that are not true: pods run nevertheless."""

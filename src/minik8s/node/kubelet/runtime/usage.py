@@ -36,7 +36,7 @@ class ContainerUsage(msgspec.Struct, frozen=True):
     image: str = ""
 
 
-def total(parts: list[NodeUsage]) -> NodeUsage:
+def sum_usages(parts: list[NodeUsage]) -> NodeUsage:
     """Returns the sum of several usages, with the oldest time stamp."""
     return NodeUsage(
         min(part.at_s for part in parts),
@@ -70,7 +70,7 @@ def machine_usage(stat: str, meminfo: str, vmstat: str, *, ticks_per_s: int, now
     )
 
 
-def by_pod(containers: Iterable[ContainerUsage]) -> Mapping[str, list[ContainerUsage]]:
+def group_by_pod(containers: Iterable[ContainerUsage]) -> Mapping[str, list[ContainerUsage]]:
     """Returns the containers of each pod, by the pod's uid."""
     pods: dict[str, list[ContainerUsage]] = {}
     for container in containers:

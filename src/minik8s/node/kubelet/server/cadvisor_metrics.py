@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
-from minik8s.node.kubelet.runtime.usage import ContainerUsage, NodeUsage, by_pod, total
+from minik8s.node.kubelet.runtime.usage import ContainerUsage, NodeUsage, group_by_pod, sum_usages
 
 _LABELS = ("container", "id", "image", "name", "namespace", "pod")
 _Place = tuple[str, str, str, str, str, str]
@@ -29,7 +29,7 @@ def cadvisor_metrics(machine: NodeUsage, containers: Sequence[ContainerUsage]) -
         "container_memory_working_set_bytes", "Current working set in bytes.", labels=_LABELS
     )
     rss = GaugeMetricFamily("container_memory_rss", "Size of RSS in bytes.", labels=_LABELS)
-    for place, usage in _usages(machine, containers):
+    for place, usage in _labelled_usages(machine, containers):
         cpu.add_metric((*place, "total"), usage.cpu_ns / 1e9, timestamp=usage.at_s)
         for kind, count in {"pgfault": usage.page_faults, "pgmajfault": usage.major_page_faults}.items():
             faults.add_metric((*place, kind, "container"), count, timestamp=usage.at_s)
@@ -45,20 +45,22 @@ def cadvisor_metrics(machine: NodeUsage, containers: Sequence[ContainerUsage]) -
         labels=(*_LABELS, "device"),
     )
     for container in containers:
-        started.add_metric(_place(container), container.started_at_s)
-        written.add_metric((*_place(container), ""), container.written_bytes, timestamp=container.usage.at_s)
+        started.add_metric(_container_label_values(container), container.started_at_s)
+        written.add_metric(
+            (*_container_label_values(container), ""), container.written_bytes, timestamp=container.usage.at_s
+        )
     return [cpu, faults, memory, working_set, rss, started, written]
 
 
-def _usages(machine: NodeUsage, containers: Sequence[ContainerUsage]) -> Iterator[tuple[_Place, NodeUsage]]:
+def _labelled_usages(machine: NodeUsage, containers: Sequence[ContainerUsage]) -> Iterator[tuple[_Place, NodeUsage]]:
     yield ("", "/", "", "", "", ""), machine
-    for uid, members in by_pod(containers).items():
+    for uid, members in group_by_pod(containers).items():
         whole_pod = ("", f"/kubepods/pod{uid}", "", "", members[0].namespace, members[0].pod)
-        yield whole_pod, total([container.usage for container in members])
+        yield whole_pod, sum_usages([container.usage for container in members])
         for container in members:
-            yield _place(container), container.usage
+            yield _container_label_values(container), container.usage
 
 
-def _place(container: ContainerUsage) -> _Place:
+def _container_label_values(container: ContainerUsage) -> _Place:
     path = f"/kubepods/pod{container.pod_uid}/{container.id or container.name}"
     return container.name, path, container.image, container.id, container.namespace, container.pod

@@ -20,12 +20,12 @@ from minik8s.api.core_v1 import Pod
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
-from minik8s.node.kubelet.logs.pod_logs import LogOptions, simulated, stream
+from minik8s.node.kubelet.logs.pod_logs import LogOptions, stream_log, stream_simulated_log
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
 from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView
-from minik8s.node.kubelet.server.access import KubeletAuthorizer
-from minik8s.node.kubelet.server.stats import KubeletStats
-from minik8s.node.kubelet.server.streams import KubeletStreams
+from minik8s.node.kubelet.server.authorization import KubeletAuthorizer
+from minik8s.node.kubelet.server.stats import KubeletStatsHandler
+from minik8s.node.kubelet.server.streams import KubeletStreamHandler
 from minik8s.node.kubelet.spec.pod_containers import find_container
 
 log = get_logger(__name__)
@@ -39,7 +39,7 @@ _PULL_FAILURES = {
 }
 
 
-class KubeletHttp:
+class KubeletHttpServer:
     """The HTTPS server of one node's kubelet.
 
     `find` returns a pod of this node by namespace and name, `pods` all of them. `component_logs` contains the logs of
@@ -53,7 +53,7 @@ class KubeletHttp:
         find: Callable[[str, str], Pod | None],
         pods: Callable[[], list[Pod]],
         access: KubeletAuthorizer,
-        stats: KubeletStats,
+        stats: KubeletStatsHandler,
         clock: Clock,
         component_logs: Mapping[str, Path] = MappingProxyType({}),
     ) -> None:
@@ -64,21 +64,24 @@ class KubeletHttp:
         self._access = access
         self._stats = stats
         self._component_logs = component_logs
-        self._streams = KubeletStreams(cri, find, component_logs)
+        self._streams = KubeletStreamHandler(cri, find, component_logs)
 
     async def start(self, host: str, port: int, context: ssl.SSLContext) -> web.AppRunner:
         """Starts listening. The caller cleans up the runner. Raises StartError."""
-        app = web.Application(middlewares=[self._access.check])
+        app = web.Application(middlewares=[self._access.authorization_middleware])
         app.add_routes(
             [
-                web.get("/healthz", _healthy),
+                web.get("/healthz", _serve_healthz),
                 *(web.get(path, self._list_pods) for path in ("/pods", "/pods/")),
                 *(web.get(path, self._list_running_pods) for path in ("/runningpods", "/runningpods/")),
                 *([web.static("/logs", SYSTEM_LOGS, show_index=True)] if SYSTEM_LOGS.is_dir() else []),
-                web.get("/containerLogs/{namespace}/{pod}/{container}", self._logs),
+                web.get("/containerLogs/{namespace}/{pod}/{container}", self._serve_logs),
                 *self._streams.routes(),
                 *self._stats.routes(),
-                *(web.route("*", f"/{verb}/{{rest:.*}}", _not_yet) for verb in ("run", "debug", "checkpoint")),
+                *(
+                    web.route("*", f"/{verb}/{{rest:.*}}", _serve_not_implemented)
+                    for verb in ("run", "debug", "checkpoint")
+                ),
             ]
         )
         runner = web.AppRunner(app, access_log=None, shutdown_timeout=0.5, max_line_size=LINE_BYTES_MAX)
@@ -92,16 +95,18 @@ class KubeletHttp:
         return runner
 
     async def _list_pods(self, request: web.Request) -> web.Response:
-        return _pod_list(self._pods())
+        return _pod_list_response(self._pods())
 
     async def _list_running_pods(self, request: web.Request) -> web.Response:
         """Returns the pods that the runtime runs, whether or not the API has them."""
         try:
-            return _pod_list([_running_pod(view) for view in (await self._cri.pods()).values() if view.ready_sandbox])
+            return _pod_list_response(
+                [_running_pod_document(view) for view in (await self._cri.pod_views()).values() if view.ready_sandbox]
+            )
         except CriError as error:
             raise web.HTTPInternalServerError(text=f"container runtime: {error.message}\n") from error
 
-    async def _logs(self, request: web.Request) -> web.StreamResponse:
+    async def _serve_logs(self, request: web.Request) -> web.StreamResponse:
         namespace, name, container_name = (request.match_info[key] for key in ("namespace", "pod", "container"))
         pod = self._find(namespace, name)
         if pod is None or pod.metadata is None or pod.spec is None:
@@ -109,7 +114,7 @@ class KubeletHttp:
         if find_container(pod, container_name) is None:
             raise web.HTTPNotFound(text=f'container "{container_name}" not found in pod "{name}"\n')
         try:
-            selection = _selection(request, self._clock)
+            selection = _parse_log_options(request, self._clock)
         except ValueError as error:
             raise web.HTTPBadRequest(text=f"{error}\n") from error
         uid = pod.metadata.uid or ""
@@ -118,26 +123,26 @@ class KubeletHttp:
             async def exists() -> bool:
                 return uid in self._component_logs
 
-            return await _send_log(request, stream(component_log, replace(selection, is_plain=True), exists))
-        view = await self._attempt(pod, container_name, previous=_flag(request, "previous"))
+            return await _send_log(request, stream_log(component_log, replace(selection, is_plain=True), exists))
+        view = await self._find_container_attempt(pod, container_name, previous=_query_flag(request, "previous"))
 
         async def is_running() -> bool:
             try:
-                latest = (await self._cri.pod(uid)).containers
+                latest = (await self._cri.pod_view(uid)).containers
             except CriError:
                 return True  # the runtime is being restarted
             return any(container.id == view.id and container.state == "running" for container in latest)
 
         if not view.log_path:
-            return await _send_log(request, simulated(view.started_at_s, selection, is_running))
-        return await _send_log(request, stream(Path(view.log_path), selection, is_running))
+            return await _send_log(request, stream_simulated_log(view.started_at_s, selection, is_running))
+        return await _send_log(request, stream_log(Path(view.log_path), selection, is_running))
 
-    async def _attempt(self, pod: Pod, container_name: str, *, previous: bool) -> ContainerView:
+    async def _find_container_attempt(self, pod: Pod, container_name: str, *, previous: bool) -> ContainerView:
         """Returns the container attempt whose log is requested."""
         assert pod.metadata is not None
         pod_name = pod.metadata.name
         try:
-            attempts = (await self._cri.pod(pod.metadata.uid or "")).attempts(container_name)
+            attempts = (await self._cri.pod_view(pod.metadata.uid or "")).container_attempts(container_name)
         except CriError as error:
             raise web.HTTPServiceUnavailable(text=f"container runtime: {error.message}\n") from error
         if previous:
@@ -184,12 +189,12 @@ def waiting_reason(pod: Pod, container_name: str) -> str:
     return _PULL_FAILURES.get(reason, reason)
 
 
-def _pod_list(pods: Sequence[Any]) -> web.Response:
+def _pod_list_response(pods: Sequence[Any]) -> web.Response:
     body = msgspec.json.encode({"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": pods})
     return web.Response(body=body, content_type="application/json")
 
 
-def _running_pod(view: PodView) -> dict[str, Any]:
+def _running_pod_document(view: PodView) -> dict[str, Any]:
     containers = [
         {"name": container.name, "image": container.image}
         for container in view.containers
@@ -202,38 +207,38 @@ def _running_pod(view: PodView) -> dict[str, Any]:
     }
 
 
-async def _healthy(request: web.Request) -> web.Response:
+async def _serve_healthz(request: web.Request) -> web.Response:
     return web.Response(text="ok")
 
 
-async def _not_yet(request: web.Request) -> web.Response:
+async def _serve_not_implemented(request: web.Request) -> web.Response:
     verb = request.path.split("/")[1]
     return web.Response(status=501, text=f"{verb} is not supported yet by minik8s's kubelet\n")
 
 
-def _selection(request: web.Request, clock: Clock) -> LogOptions:
+def _parse_log_options(request: web.Request, clock: Clock) -> LogOptions:
     """Returns the options of a log request. Raises ValueError."""
     query = request.query
     since_s = None
     if text := query.get("sinceSeconds"):
-        since_s = clock.now_s() - _count("sinceSeconds", text)
+        since_s = clock.now_s() - _parse_count("sinceSeconds", text)
     elif text := query.get("sinceTime"):
         since_s = datetime.fromisoformat(text).timestamp()
     tail, limit = query.get("tailLines"), query.get("limitBytes")
     return LogOptions(
-        follow=_flag(request, "follow"),
-        tail_lines=_count("tailLines", tail) if tail else None,
+        follow=_query_flag(request, "follow"),
+        tail_lines=_parse_count("tailLines", tail) if tail else None,
         since_s=since_s,
-        timestamps=_flag(request, "timestamps"),
-        limit_bytes=_count("limitBytes", limit) if limit else None,
+        timestamps=_query_flag(request, "timestamps"),
+        limit_bytes=_parse_count("limitBytes", limit) if limit else None,
     )
 
 
-def _flag(request: web.Request, name: str) -> bool:
+def _query_flag(request: web.Request, name: str) -> bool:
     return request.query.get(name, "") in ("true", "True", "1")
 
 
-def _count(name: str, text: str) -> int:
+def _parse_count(name: str, text: str) -> int:
     if not text.isdigit():
         raise ValueError(f"{name} must be a whole number that is not negative, not {text!r}")
     return int(text)

@@ -85,7 +85,7 @@ class KubeletMetrics:
             counter=("kubelet_runtime_operations", "Cumulative number of runtime operations."),
         )
 
-    def count_running(self, *, pods: Callable[[], int], containers: Callable[[], int]) -> None:
+    def add_running_gauges(self, *, pods: Callable[[], int], containers: Callable[[], int]) -> None:
         """Adds the gauges of running pods and containers, whose values these functions return."""
         text = "Number of pods that this kubelet manages."
         Gauge("kubelet_running_pods", text, registry=self._registry).set_function(pods)
@@ -93,25 +93,25 @@ class KubeletMetrics:
         gauge = Gauge("kubelet_running_containers", text, ["container_state"], registry=self._registry)
         gauge.labels("running").set_function(containers)
 
-    def called(self, request: str, duration_s: float, has_failed: bool) -> None:
+    def record_runtime_call(self, request: str, duration_s: float, has_failed: bool) -> None:
         """Counts a runtime call by the type of its request, such as RunPodSandboxRequest."""
         self._durations.observe((operation_type(request),), duration_s)
         if has_failed:
             self._failures.labels(operation_type(request)).inc()
 
-    def watch(self, pod: Pod, reports: StatusReporter) -> StatusReporter:
+    def instrument_reporter(self, pod: Pod, reports: StatusReporter) -> StatusReporter:
         """Wraps a pod's status reports so that they are counted. `pod` has the status from before."""
-        return _Measured(self, document_of(pod.status) if pod.status else {}, reports, self._clock)
+        return _InstrumentedReporter(self, document_of(pod.status) if pod.status else {}, reports, self._clock)
 
-    def report(self, old: Document, new: Document, age_s: float) -> None:
+    def record_status_change(self, old: Document, new: Document, age_s: float) -> None:
         """Counts the changes from one status to the next. `age_s`: how long the kubelet has known the pod."""
-        for type_, exit_code, reason in terminations(old, new):
+        for type_, exit_code, reason in new_terminations(old, new):
             self._terminated.labels(type_, exit_code, reason).inc()
         if old.get("phase", "Pending") == "Pending" and new["phase"] == "Running":
             self._starts.observe((), age_s)
 
 
-class _Measured:
+class _InstrumentedReporter:
     """Passes on the status reports of one pod, and counts them in the kubelet's metrics."""
 
     def __init__(self, meters: KubeletMetrics, old: Document, reports: StatusReporter, clock: Clock) -> None:
@@ -120,21 +120,21 @@ class _Measured:
         self._reports = reports
         self._clock = clock
         self._since_s = clock.monotonic_s()
-        self.delete = reports.delete
-        self.is_shown = reports.is_shown
+        self.request_deletion = reports.request_deletion
+        self.is_status_in_api = reports.is_status_in_api
         self.run = reports.run
 
-    def show(self, status: Document) -> None:
-        self._meters.report(self._old, status, self._clock.monotonic_s() - self._since_s)
+    def set_status(self, status: Document) -> None:
+        self._meters.record_status_change(self._old, status, self._clock.monotonic_s() - self._since_s)
         self._old = status
-        self._reports.show(status)
+        self._reports.set_status(status)
 
 
-def terminations(old: Document, new: Document) -> Iterator[tuple[str, str, str]]:
+def new_terminations(old: Document, new: Document) -> Iterator[tuple[str, str, str]]:
     """Yields (type, exit code, reason) of each container that has exited since the old status. Pure."""
     for field, type_ in _TYPES.items():
-        ended = {status["name"] for status in _terminated(old.get(field))}
-        for status in _terminated(new.get(field)):
+        ended = {status["name"] for status in _terminated_statuses(old.get(field))}
+        for status in _terminated_statuses(new.get(field)):
             if status["name"] not in ended:
                 end = status["state"]["terminated"]
                 yield type_, str(end["exitCode"]), end.get("reason") or ""
@@ -147,5 +147,5 @@ def operation_type(request: str) -> str:
     return re.sub("(?<!^)(?=[A-Z])", "_", name).lower()
 
 
-def _terminated(statuses: Iterable[Document] | None) -> list[Document]:
+def _terminated_statuses(statuses: Iterable[Document] | None) -> list[Document]:
     return [status for status in statuses or () if (status.get("state") or {}).get("terminated")]

@@ -18,7 +18,7 @@ from minik8s.api.core_v1 import Pod
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock, rfc3339
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
-from minik8s.node.kubelet.runtime.usage import ContainerUsage, NodeUsage, by_pod, machine_usage, total
+from minik8s.node.kubelet.runtime.usage import ContainerUsage, NodeUsage, group_by_pod, machine_usage, sum_usages
 from minik8s.node.kubelet.server.cadvisor_metrics import cadvisor_metrics
 
 log = get_logger(__name__)
@@ -34,7 +34,7 @@ _SHARED_S = 0.5
 _last_usage: list[NodeUsage] = []
 
 
-class KubeletStats:
+class KubeletStatsHandler:
     """Serves the statistics of one node.
 
     `root` is on the file system that its pods use. `components` returns the usage of component pods at a given time,
@@ -65,50 +65,56 @@ class KubeletStats:
     def routes(self) -> list[web.RouteDef]:
         """Returns the routes, which are upstream's."""
         return [
-            web.get("/metrics", self._own_metrics),
-            web.get("/metrics/resource", self._resource_metrics),
-            web.get("/metrics/cadvisor", self._cadvisor_metrics),
-            web.get("/metrics/probes", self._probe_metrics),
-            web.get("/stats/summary", self._summary),
+            web.get("/metrics", self._serve_kubelet_metrics),
+            web.get("/metrics/resource", self._serve_resource_metrics),
+            web.get("/metrics/cadvisor", self._serve_cadvisor_metrics),
+            web.get("/metrics/probes", self._serve_probe_metrics),
+            web.get("/stats/summary", self._serve_summary),
         ]
 
-    async def _own_metrics(self, request: web.Request) -> web.Response:
+    async def _serve_kubelet_metrics(self, request: web.Request) -> web.Response:
         volumes = await self._volumes() if self._volumes else {}
         own = generate_latest(self._registry)
-        return _page(own + generate_latest(_Collected(volume_metrics(volumes))))
+        return _metrics_response(own + generate_latest(_FixedMetricsRegistry(volume_metrics(volumes))))
 
-    async def _resource_metrics(self, request: web.Request) -> web.Response:
-        containers, has_failed = await self._scraped()
-        return _exposed(_Collected([*resource_metrics(self._machine(), containers), _scrape_error(has_failed)]))
+    async def _serve_resource_metrics(self, request: web.Request) -> web.Response:
+        containers, has_failed = await self._scrape_container_usages()
+        return _registry_response(
+            _FixedMetricsRegistry(
+                [*resource_metrics(self._machine_usage(), containers), _scrape_error_metric(has_failed)]
+            )
+        )
 
-    async def _cadvisor_metrics(self, request: web.Request) -> web.Response:
-        containers, has_failed = await self._scraped()
+    async def _serve_cadvisor_metrics(self, request: web.Request) -> web.Response:
+        containers, has_failed = await self._scrape_container_usages()
         failure = GaugeMetricFamily(
             "container_scrape_error", "1 if there was an error while getting container metrics, 0 otherwise"
         )
         failure.add_metric((), int(has_failed))
-        return _exposed(_Collected([*cadvisor_metrics(self._machine(), containers), failure]))
+        return _registry_response(
+            _FixedMetricsRegistry([*cadvisor_metrics(self._machine_usage(), containers), failure])
+        )
 
-    async def _probe_metrics(self, request: web.Request) -> web.Response:
-        return _exposed(_Collected([probe_metric(self._probes())]))
+    async def _serve_probe_metrics(self, request: web.Request) -> web.Response:
+        return _registry_response(_FixedMetricsRegistry([probe_metric(self._probes())]))
 
-    async def _scraped(self) -> tuple[list[ContainerUsage], bool]:
+    async def _scrape_container_usages(self) -> tuple[list[ContainerUsage], bool]:
         """Returns the usage of containers, and whether the runtime failed to report it."""
         try:
-            return await self._containers(), False
+            return await self._container_usages(), False
         except CriError as error:
             log.warning("cannot get statistics from the runtime", error=error.message)
             return [], True
 
-    async def _summary(self, request: web.Request) -> web.Response:
+    async def _serve_summary(self, request: web.Request) -> web.Response:
         try:
-            containers = await self._containers()
+            containers = await self._container_usages()
         except CriError as error:
             raise web.HTTPInternalServerError(text=f"failed to list pod stats: {error.message}\n") from error
         has_disks = request.query.get("only_cpu_and_memory") != "true"
-        document = summary(self._node_name, self._machine(), containers, has_disks=has_disks)
+        document = stats_summary(self._node_name, self._machine_usage(), containers, has_disks=has_disks)
         if has_disks:
-            document["node"]["fs"] = await asyncio.to_thread(self._file_system)
+            document["node"]["fs"] = await asyncio.to_thread(self._file_system_stats)
             volumes = await self._volumes() if self._volumes else {}
             at = rfc3339(self._clock.now_s())
             for pod in document["pods"]:
@@ -116,11 +122,11 @@ class KubeletStats:
                     pod["volume"] = [{"time": at} | volume for volume in pod_volumes]
         return web.json_response(document)
 
-    async def _containers(self) -> list[ContainerUsage]:
+    async def _container_usages(self) -> list[ContainerUsage]:
         """Raises CriError."""
-        return [*await self._cri.usage(), *self._components(self._clock.now_s())]
+        return [*await self._cri.container_usages(), *self._components(self._clock.now_s())]
 
-    def _machine(self) -> NodeUsage:
+    def _machine_usage(self) -> NodeUsage:
         """Returns the usage of the machine. Simulated nodes of one process share it for a moment."""
         now_s = self._clock.now_s()
         if not _last_usage or not 0 <= now_s - _last_usage[0].at_s < _SHARED_S:
@@ -129,7 +135,7 @@ class KubeletStats:
             _last_usage[:] = [usage]
         return _last_usage[0]
 
-    def _file_system(self) -> Document:
+    def _file_system_stats(self) -> Document:
         file_system = os.statvfs(self._root)
         return {
             "time": rfc3339(self._clock.now_s()),
@@ -142,7 +148,7 @@ class KubeletStats:
         }
 
 
-class _Collected:
+class _FixedMetricsRegistry:
     """A fixed list of metrics with the interface of a registry."""
 
     def __init__(self, metrics: Sequence[Metric]) -> None:
@@ -173,15 +179,20 @@ def resource_metrics(machine: NodeUsage, containers: Sequence[ContainerUsage]) -
     started = GaugeMetricFamily(
         "container_start_time_seconds", "Start time of the container since unix epoch in seconds", labels=labels
     )
-    metrics = [started, *_pair("node", "node", ())]
-    _add(metrics[1:], (), machine)
-    container_pair, pod_pair = _pair("container", "container", labels), _pair("pod", "pod", pod_labels)
-    for members in by_pod(containers).values():
+    metrics = [started, *_cpu_and_memory_families("node", "node", ())]
+    _add_usage_samples(metrics[1:], (), machine)
+    container_pair, pod_pair = (
+        _cpu_and_memory_families("container", "container", labels),
+        _cpu_and_memory_families("pod", "pod", pod_labels),
+    )
+    for members in group_by_pod(containers).values():
         for container in members:
             place = (container.name, container.namespace, container.pod)
             started.add_metric(place, container.started_at_s)
-            _add(container_pair, place, container.usage)
-        _add(pod_pair, (members[0].namespace, members[0].pod), total([container.usage for container in members]))
+            _add_usage_samples(container_pair, place, container.usage)
+        _add_usage_samples(
+            pod_pair, (members[0].namespace, members[0].pod), sum_usages([container.usage for container in members])
+        )
     return [*metrics, *container_pair, *pod_pair]
 
 
@@ -212,7 +223,7 @@ def volume_metrics(volumes: Volumes) -> list[Metric]:
     return metrics
 
 
-def summary(
+def stats_summary(
     node_name: str, machine: NodeUsage, containers: Sequence[ContainerUsage], *, has_disks: bool = False
 ) -> Document:
     """Returns the document of /stats/summary. Pure."""
@@ -229,14 +240,14 @@ def summary(
                 | ({"rootfs": _root_file_system(container)} if has_disks else {})
                 for container in members
             ],
-            **_processor_and_memory(total([container.usage for container in members])),
+            **_processor_and_memory(sum_usages([container.usage for container in members])),
         }
-        for uid, members in by_pod(containers).items()
+        for uid, members in group_by_pod(containers).items()
     ]
     return {"node": {"nodeName": node_name, **_processor_and_memory(machine)}, "pods": pods}
 
 
-def _pair(prefix: str, whose: str, labels: Sequence[str]) -> list[Metric]:
+def _cpu_and_memory_families(prefix: str, whose: str, labels: Sequence[str]) -> list[Metric]:
     return [
         CounterMetricFamily(
             f"{prefix}_cpu_usage_seconds_total",
@@ -249,13 +260,13 @@ def _pair(prefix: str, whose: str, labels: Sequence[str]) -> list[Metric]:
     ]
 
 
-def _add(pair: Sequence[Any], labels: Sequence[str], usage: NodeUsage) -> None:
+def _add_usage_samples(pair: Sequence[Any], labels: Sequence[str], usage: NodeUsage) -> None:
     processor, memory = pair
     processor.add_metric(labels, usage.cpu_ns / 1e9, timestamp=usage.at_s)
     memory.add_metric(labels, usage.working_set_bytes, timestamp=usage.at_s)
 
 
-def _scrape_error(has_failed: bool) -> Metric:
+def _scrape_error_metric(has_failed: bool) -> Metric:
     text = "1 if there was an error while getting container metrics, 0 otherwise"
     return GaugeMetricFamily("resource_scrape_error", text, value=int(has_failed))
 
@@ -280,9 +291,9 @@ def _root_file_system(container: ContainerUsage) -> Document:
     return {"time": at, "usedBytes": container.written_bytes, "inodesUsed": container.written_inodes}
 
 
-def _exposed(registry: Any) -> web.Response:
-    return _page(generate_latest(registry))
+def _registry_response(registry: Any) -> web.Response:
+    return _metrics_response(generate_latest(registry))
 
 
-def _page(text: bytes) -> web.Response:
+def _metrics_response(text: bytes) -> web.Response:
     return web.Response(body=text, headers={"Content-Type": CONTENT_TYPE_LATEST})

@@ -11,7 +11,7 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Pod
-from minik8s.kit.crypto.tls import machine_trust
+from minik8s.kit.crypto.tls import system_trust_context
 from minik8s.kit.net import upgrade
 from minik8s.kit.net.bytestream import relay
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError, StreamOptions
@@ -27,7 +27,7 @@ Locate = Callable[[web.Request], Awaitable[str]]
 """Returns the runtime's streaming URL for a request."""
 
 
-class KubeletStreams:
+class KubeletStreamHandler:
     """Serves the streaming requests of one node.
 
     `find` returns a pod of this node by namespace and name. `component_pods` contains the uids of component pods.
@@ -43,41 +43,43 @@ class KubeletStreams:
     def routes(self) -> list[web.RouteDef]:
         """Returns the routes, which are upstream's."""
         paths: dict[str, Locate] = {
-            "/exec/{namespace}/{pod}/{container}": self._exec,
-            "/attach/{namespace}/{pod}/{container}": self._attach,
-            "/portForward/{namespace}/{pod}": self._port_forward,
+            "/exec/{namespace}/{pod}/{container}": self._exec_url,
+            "/attach/{namespace}/{pod}/{container}": self._attach_url,
+            "/portForward/{namespace}/{pod}": self._port_forward_url,
         }
-        return [web.route(method, path, _serve(paths[path])) for path in paths for method in ("GET", "POST")]
+        return [
+            web.route(method, path, _make_stream_handler(paths[path])) for path in paths for method in ("GET", "POST")
+        ]
 
-    async def _exec(self, request: web.Request) -> str:
-        options = _options(request)
-        container = await self._running(request)
+    async def _exec_url(self, request: web.Request) -> str:
+        options = _parse_stream_options(request)
+        container = await self._find_running_container(request)
         return await self._cri.exec_url(container.id, request.query.getall("command", []), options)
 
-    async def _attach(self, request: web.Request) -> str:
-        options = _options(request)
-        container = await self._running(request)
-        spec = find_container(self._pod(request), container.name)
+    async def _attach_url(self, request: web.Request) -> str:
+        options = _parse_stream_options(request)
+        container = await self._find_running_container(request)
+        spec = find_container(self._find_pod(request), container.name)
         # As upstream: whether a running program has a terminal depends on its spec, not on the client.
         return await self._cri.attach_url(container.id, replace(options, tty=bool(spec and spec.tty)))
 
-    async def _port_forward(self, request: web.Request) -> str:
-        pod = self._pod(request)
+    async def _port_forward_url(self, request: web.Request) -> str:
+        pod = self._find_pod(request)
         assert pod.metadata is not None
-        sandbox = (await self._cri.pod(pod.metadata.uid or "")).ready_sandbox
+        sandbox = (await self._cri.pod_view(pod.metadata.uid or "")).ready_sandbox
         if sandbox is None:
             raise CriError("FAILED_PRECONDITION", f'pod not found ("{pod.metadata.name}_{pod.metadata.namespace}")')
         return await self._cri.port_forward_url(sandbox.id)
 
-    async def _running(self, request: web.Request) -> ContainerView:
-        pod, name = self._pod(request), request.match_info["container"]
+    async def _find_running_container(self, request: web.Request) -> ContainerView:
+        pod, name = self._find_pod(request), request.match_info["container"]
         assert pod.metadata is not None
-        container = (await self._cri.pod(pod.metadata.uid or "")).latest(name)
+        container = (await self._cri.pod_view(pod.metadata.uid or "")).latest_attempt(name)
         if container is None or container.state != "running":
             raise CriError("FAILED_PRECONDITION", f'container not found ("{name}")')
         return container
 
-    def _pod(self, request: web.Request) -> Pod:
+    def _find_pod(self, request: web.Request) -> Pod:
         pod = self._find(request.match_info["namespace"], request.match_info["pod"])
         if pod is None:
             raise web.HTTPNotFound(text="pod does not exist")
@@ -89,12 +91,12 @@ class KubeletStreams:
         return pod
 
 
-def _serve(locate: Locate) -> Callable[[web.Request], Awaitable[web.Response]]:
+def _make_stream_handler(locate: Locate) -> Callable[[web.Request], Awaitable[web.Response]]:
     async def serve(request: web.Request) -> web.Response:
         if request.headers.get("Upgrade", "").upper() != SPDY:
             raise web.HTTPBadRequest(text="Upgrade request required")
         try:
-            return await _pass_on(request, urlsplit(await locate(request)))
+            return await _relay_to_runtime(request, urlsplit(await locate(request)))
         except CriError as error:
             status = {"NOT_FOUND": 404, "RESOURCE_EXHAUSTED": 429}.get(error.code, 500)
             headers = {"Retry-After": RETRY_S} if status == 429 else {}
@@ -107,20 +109,20 @@ def _serve(locate: Locate) -> Callable[[web.Request], Awaitable[web.Response]]:
     return serve
 
 
-async def _pass_on(request: web.Request, url: SplitResult) -> web.Response:
+async def _relay_to_runtime(request: web.Request, url: SplitResult) -> web.Response:
     """Relays the client to the runtime's `url`. Raises UpgradeRefused or OSError."""
-    runtime = await upgrade.ask(
+    runtime = await upgrade.request_upgrade(
         url.hostname or "",
         url.port or (443 if url.scheme == "https" else 80),
         urlunsplit(("", "", url.path, url.query, "")),
         protocol=SPDY,
-        tls=machine_trust() if url.scheme == "https" else None,
+        tls=system_trust_context() if url.scheme == "https" else None,
         headers=[(VERSION, version) for version in request.headers.getall(VERSION, [])],
         timeout_s=CONNECT_TIMEOUT_S,
     )
     try:
         agreed = [(VERSION, runtime.headers[VERSION])] if VERSION in runtime.headers else []
-        client = await upgrade.accept(request, SPDY, agreed)
+        client = await upgrade.accept_upgrade(request, SPDY, agreed)
     except ConnectionError:
         await runtime.close()
     else:
@@ -128,7 +130,7 @@ async def _pass_on(request: web.Request, url: SplitResult) -> web.Response:
     return web.Response(status=101)
 
 
-def _options(request: web.Request) -> StreamOptions:
+def _parse_stream_options(request: web.Request) -> StreamOptions:
     """Returns the requested streams. Raises HTTPBadRequest if there are none."""
     stdin, stdout, stderr, tty = (request.query.get(name) == "1" for name in ("input", "output", "error", "tty"))
     if not (stdin or stdout or stderr):

@@ -28,7 +28,7 @@ class DnsWarning(msgspec.Struct, frozen=True):
     message: str
 
 
-def asks_cluster(pod: Pod) -> bool:
+def uses_cluster_dns(pod: Pod) -> bool:
     """Returns whether the pod resolves the names of Services."""
     assert pod.spec is not None
     if pod.spec.dnsPolicy in (None, "", "ClusterFirst"):
@@ -43,17 +43,17 @@ def dns_config(pod: Pod, cluster: ClusterDns, host: ResolvConf) -> tuple[DNSConf
     warned: list[DnsWarning] = []
     if pod.spec.dnsPolicy == "None":
         servers, searches, options = [], [], []
-    elif asks_cluster(pod) and cluster.servers:
+    elif uses_cluster_dns(pod) and cluster.servers:
         services = f"svc.{cluster.domain}"
         own = [f"{pod.metadata.namespace}.{services}", services, cluster.domain] if cluster.domain else []
-        servers, searches, options = list(cluster.servers), _unique([*own, *searches]), ["ndots:5"]
-    elif asks_cluster(pod) and not cluster.has_hosts_file:
+        servers, searches, options = list(cluster.servers), _without_duplicates([*own, *searches]), ["ndots:5"]
+    elif uses_cluster_dns(pod) and not cluster.has_hosts_file:
         why = 'kubelet does not have ClusterDNS IP configured and cannot create Pod using "ClusterFirst" policy. '
         name = f"{pod.metadata.name}_{pod.metadata.namespace}({pod.metadata.uid})"
         warned.append(DnsWarning("MissingClusterDNS", f'pod: "{name}". {why}Falling back to "Default" policy.'))
     if settings := pod.spec.dnsConfig:
-        servers = _unique([*servers, *(settings.nameservers or ())])
-        searches = _unique([*searches, *(settings.searches or ())])
+        servers = _without_duplicates([*servers, *(settings.nameservers or ())])
+        searches = _without_duplicates([*searches, *(settings.searches or ())])
         more = {option.name or "": option.value for option in settings.options or ()}
         merged = {name: value for name, _, value in (option.partition(":") for option in options)} | more
         options = [f"{name}:{value}" if value else name for name, value in merged.items()]
@@ -61,19 +61,19 @@ def dns_config(pod: Pod, cluster: ClusterDns, host: ResolvConf) -> tuple[DNSConf
         servers = servers[:SERVERS_MAX]
         why = "Nameserver limits were exceeded, some nameservers have been omitted, the applied nameserver line is: "
         warned.append(DnsWarning("DNSConfigForming", why + " ".join(servers)))
-    if searches != (fitting := _fit(searches)):
+    if searches != (fitting := _limit_search_domains(searches)):
         searches = fitting
         why = "Search Line limits were exceeded, some search paths have been omitted, the applied search line is: "
         warned.append(DnsWarning("DNSConfigForming", why + " ".join(searches)))
     return DNSConfig(servers=servers, searches=searches, options=options), warned
 
 
-def _fit(searches: list[str]) -> list[str]:
+def _limit_search_domains(searches: list[str]) -> list[str]:
     fitting = searches[:SEARCHES_MAX]
     while len(" ".join(fitting)) > SEARCH_CHARACTERS_MAX:
         fitting.pop()
     return fitting
 
 
-def _unique(values: Iterable[str]) -> list[str]:
+def _without_duplicates(values: Iterable[str]) -> list[str]:
     return list(dict.fromkeys(values))

@@ -1,4 +1,5 @@
-"""The environment variables of a container. Pure; launcher.py reads the objects it refers to, and calls `environment`.
+"""The environment variables of a container. Pure; launcher.py reads the objects it refers to, and calls
+`container_environment`.
 
 Later sources override earlier ones: services, `POD_IP`, envFrom, env. `POD_IP` is specific to minik8s: with the engine
 `process` a program that listens on all addresses would conflict with other pods, so every container gets its own
@@ -10,9 +11,20 @@ from collections.abc import Iterable, Mapping
 from types import MappingProxyType
 
 from minik8s.api.core_v1 import Container, EnvVar, FileKeySelector, Pod, Service
-from minik8s.node.kubelet.spec.expansion import expand
-from minik8s.node.kubelet.spec.fields import Addresses, ConfigError, field, resource_field
-from minik8s.node.kubelet.spec.references import ObjectReference, Objects, configmap, secret, texts
+from minik8s.node.kubelet.spec.configmap_secret_refs import (
+    ObjectReference,
+    Objects,
+    configmap_reference,
+    data_as_text,
+    secret_reference,
+)
+from minik8s.node.kubelet.spec.downward_api import (
+    ConfigError,
+    NodeFieldValues,
+    field_ref_value,
+    resource_field_ref_value,
+)
+from minik8s.node.kubelet.spec.variable_expansion import expand
 
 EnvFiles = Mapping[tuple[str, str], str]
 """The contents of env files in volumes, by volume and path, if they can be read."""
@@ -20,22 +32,24 @@ EnvFiles = Mapping[tuple[str, str], str]
 _NAME_WRONG = re.compile(r"[=\x00-\x1f\x7f]")
 
 
-def references(container: Container) -> set[ObjectReference]:
-    """Returns the objects that `environment` needs."""
+def referenced_objects(container: Container) -> set[ObjectReference]:
+    """Returns the objects that `container_environment` needs."""
     all_keys = container.envFrom or ()
     one_key = [variable.valueFrom for variable in container.env or () if variable.valueFrom]
     configmaps = [*(source.configMapRef for source in all_keys), *(source.configMapKeyRef for source in one_key)]
     secrets = [*(source.secretRef for source in all_keys), *(source.secretKeyRef for source in one_key)]
-    return {configmap(each.name) for each in configmaps if each} | {secret(each.name) for each in secrets if each}
+    return {configmap_reference(each.name) for each in configmaps if each} | {
+        secret_reference(each.name) for each in secrets if each
+    }
 
 
-def environment(
+def container_environment(
     pod: Pod,
     container: Container,
     *,
     objects: Objects,
     services: Iterable[Service],
-    addresses: Addresses,
+    addresses: NodeFieldValues,
     files: EnvFiles = MappingProxyType({}),
 ) -> dict[str, str]:
     """Returns all variables, in order. Raises ConfigError."""
@@ -43,14 +57,14 @@ def environment(
     env["POD_IP"] = addresses.pod_ip
     for source in container.envFrom or ():
         if named := source.configMapRef or source.secretRef:
-            reference = configmap(named.name) if source.configMapRef else secret(named.name)
+            reference = configmap_reference(named.name) if source.configMapRef else secret_reference(named.name)
             if source_object := objects.get(reference):
-                values = texts(source_object).items()
+                values = data_as_text(source_object).items()
                 env |= {(source.prefix or "") + key: value for key, value in values if not _NAME_WRONG.search(key)}
             elif not named.optional:
                 raise ConfigError(f"{reference} not found")
     for variable in container.env or ():
-        value = _value(pod, container, variable, env, objects, addresses, files)
+        value = _variable_value(pod, container, variable, env, objects, addresses, files)
         if value is not None:
             env[variable.name] = value
     return env
@@ -64,19 +78,19 @@ def service_variables(pod: Pod, services: Iterable[Service]) -> dict[str, str]:
     assert pod.spec is not None and pod.metadata is not None
     links = pod.spec.enableServiceLinks is not False
     env: dict[str, str] = {}
-    for service in sorted(services, key=_place):
-        namespace, name = _place(service)
+    for service in sorted(services, key=_namespace_and_name):
+        namespace, name = _namespace_and_name(service)
         is_master = (namespace, name) == ("default", "kubernetes")
         if not is_master and not (links and namespace == pod.metadata.namespace):
             continue
         ip = service.spec.clusterIP if service.spec else None
         if not ip or ip == "None" or not service.spec or not service.spec.ports:
             continue
-        env |= _links(name.upper().replace("-", "_"), ip, service)
+        env |= _docker_link_variables(name.upper().replace("-", "_"), ip, service)
     return env
 
 
-def _links(prefix: str, ip: str, service: Service) -> dict[str, str]:
+def _docker_link_variables(prefix: str, ip: str, service: Service) -> dict[str, str]:
     assert service.spec and service.spec.ports
     first = service.spec.ports[0]
     host = f"[{ip}]" if ":" in ip else ip  # as in a URL
@@ -93,13 +107,13 @@ def _links(prefix: str, ip: str, service: Service) -> dict[str, str]:
     return env
 
 
-def _value(
+def _variable_value(
     pod: Pod,
     container: Container,
     variable: EnvVar,
     env: Mapping[str, str],
     objects: Objects,
-    addresses: Addresses,
+    addresses: NodeFieldValues,
     files: EnvFiles,
 ) -> str | None:
     """Returns the value of a variable; None if it is left out."""
@@ -107,19 +121,19 @@ def _value(
     if source is None:
         return expand(variable.value or "", env)
     if source.fieldRef:
-        return field(pod, source.fieldRef.fieldPath, addresses)
+        return field_ref_value(pod, source.fieldRef.fieldPath, addresses)
     if source.resourceFieldRef:
-        return resource_field(pod, source.resourceFieldRef, container.name, addresses)
+        return resource_field_ref_value(pod, source.resourceFieldRef, container.name, addresses)
     if key := source.configMapKeyRef:
-        return _of_key(pod, objects, configmap(key.name), key.key, is_optional=bool(key.optional))
+        return _value_from_key_ref(pod, objects, configmap_reference(key.name), key.key, is_optional=bool(key.optional))
     if key := source.secretKeyRef:
-        return _of_key(pod, objects, secret(key.name), key.key, is_optional=bool(key.optional))
+        return _value_from_key_ref(pod, objects, secret_reference(key.name), key.key, is_optional=bool(key.optional))
     if source.fileKeyRef:
-        return _of_file(source.fileKeyRef, files)
+        return _value_from_file(source.fileKeyRef, files)
     raise ConfigError(f"variable {variable.name}: a source of this kind is not supported yet")
 
 
-def _of_file(key: FileKeySelector, files: EnvFiles) -> str | None:
+def _value_from_file(key: FileKeySelector, files: EnvFiles) -> str | None:
     text = files.get((key.volumeName, key.path))
     if text is None:
         raise ConfigError("couldn't parse env file")
@@ -132,9 +146,11 @@ def _of_file(key: FileKeySelector, files: EnvFiles) -> str | None:
     raise ConfigError(f'environment variable key "{key.key}" not found in file "{key.path}"')
 
 
-def _of_key(pod: Pod, objects: Objects, reference: ObjectReference, key: str, *, is_optional: bool) -> str | None:
+def _value_from_key_ref(
+    pod: Pod, objects: Objects, reference: ObjectReference, key: str, *, is_optional: bool
+) -> str | None:
     source_object = objects.get(reference)
-    value = texts(source_object).get(key) if source_object else None
+    value = data_as_text(source_object).get(key) if source_object else None
     if value is not None or is_optional:
         return value
     if source_object is None:
@@ -143,7 +159,7 @@ def _of_key(pod: Pod, objects: Objects, reference: ObjectReference, key: str, *,
     raise ConfigError(f"couldn't find key {key} in {reference.kind} {namespace}/{reference.name}")
 
 
-def _place(service: Service) -> tuple[str, str]:
+def _namespace_and_name(service: Service) -> tuple[str, str]:
     assert service.metadata is not None
     return service.metadata.namespace or "", service.metadata.name or ""
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 
 from minik8s.api.core_v1 import Pod, Service
 from minik8s.api.discovery_v1 import Endpoint, EndpointSlice
-from minik8s.node.kubelet.spec.fields import ConfigError
+from minik8s.node.kubelet.spec.downward_api import ConfigError
 
 PATH = "/etc/hosts"
 SERVICE_NAME = "kubernetes.io/service-name"
@@ -29,7 +29,7 @@ _HOST_HEADER = "# Kubernetes-managed hosts file (host network).\n"
 _SERVICES = "\n# Services of the cluster.\n"
 
 
-def hostname(pod: Pod, domain: str) -> tuple[str, str]:
+def hostname_and_domain(pod: Pod, domain: str) -> tuple[str, str]:
     """Returns a pod's hostname, and its domain, which is empty unless the pod has a subdomain."""
     assert pod.metadata is not None and pod.spec is not None
     spec = pod.spec
@@ -39,12 +39,12 @@ def hostname(pod: Pod, domain: str) -> tuple[str, str]:
     return name, f"{spec.subdomain}.{pod.metadata.namespace}.svc.{domain}"
 
 
-def kernel_name(pod: Pod, domain: str) -> str:
+def kernel_hostname(pod: Pod, domain: str) -> str:
     """Returns the kernel's hostname in the pod; "" for the node's. Raises ConfigError if it is too long."""
     assert pod.spec is not None
     if pod.spec.hostNetwork:
         return ""
-    name, within = hostname(pod, domain)
+    name, within = hostname_and_domain(pod, domain)
     if not within or not pod.spec.setHostnameAsFQDN:
         return name
     fqdn = f"{name}.{within}"
@@ -60,7 +60,7 @@ def hosts_file(pod: Pod, pod_ips: Iterable[str], domain: str, host_file: str) ->
     if pod.spec.hostNetwork:
         text = _HOST_HEADER + host_file
     else:
-        name, within = hostname(pod, domain)
+        name, within = hostname_and_domain(pod, domain)
         own_names = f"{name}.{within}\t{name}" if within else name
         text = _HEADER + "".join(f"{ip}\t{own_names}\n" for ip in pod_ips)
     if aliases := pod.spec.hostAliases:
@@ -69,7 +69,7 @@ def hosts_file(pod: Pod, pod_ips: Iterable[str], domain: str, host_file: str) ->
     return text
 
 
-def with_services(text: str, section: str) -> str:
+def replace_services_section(text: str, section: str) -> str:
     """Returns the file with its Services replaced by `section`."""
     return text.partition(_SERVICES)[0] + section
 
@@ -85,9 +85,11 @@ def services_section(namespace: str, services: Iterable[Service], slices: Iterab
     for service in services:
         assert service.metadata is not None
         name, place = service.metadata.name or "", service.metadata.namespace or ""
-        for ip, host in _places(service, headless[place, name]):
-            names = _names(f"{host}.{name}", place, namespace, domain) if host else []
-            entries.append((place != namespace, place, name, ip, [*names, *_names(name, place, namespace, domain)]))
+        for ip, host in _service_addresses(service, headless[place, name]):
+            names = _resolvable_names(f"{host}.{name}", place, namespace, domain) if host else []
+            entries.append(
+                (place != namespace, place, name, ip, [*names, *_resolvable_names(name, place, namespace, domain)])
+            )
     entries.sort()
     lines = [f"{ip}\t{' '.join(names)}\n" for *_, ip, names in entries[:SERVICES_MAX]]
     if len(entries) > SERVICES_MAX:
@@ -95,7 +97,7 @@ def services_section(namespace: str, services: Iterable[Service], slices: Iterab
     return _SERVICES + "".join(lines)
 
 
-def _places(service: Service, endpoints: Iterable[Endpoint]) -> set[tuple[str, str]]:
+def _service_addresses(service: Service, endpoints: Iterable[Endpoint]) -> set[tuple[str, str]]:
     """Returns the addresses of a Service, each with the endpoint's hostname, if it has one."""
     address = (service.spec and service.spec.clusterIP) or ""
     if address != "None":
@@ -105,7 +107,7 @@ def _places(service: Service, endpoints: Iterable[Endpoint]) -> set[tuple[str, s
     return {(endpoint.addresses[0], endpoint.hostname or "") for endpoint in ready}
 
 
-def _names(name: str, place: str, namespace: str, domain: str) -> list[str]:
+def _resolvable_names(name: str, place: str, namespace: str, domain: str) -> list[str]:
     """Returns all names by which a pod of `namespace` can refer to something in the namespace `place`."""
     names = [f"{name}.{place}.svc.{domain}", f"{name}.{place}.svc", f"{name}.{place}"]
     return [*names, name] if place == namespace else names

@@ -22,19 +22,19 @@ def find_container(pod: Pod | None, name: str) -> Container | None:
     return next((container for container in all_containers(pod) if container.name == name), None) if pod else None
 
 
-def target_of(pod: Pod, name: str) -> str:
+def target_container_name(pod: Pod, name: str) -> str:
     """Returns the container whose processes the ephemeral container `name` can see; "" if it has no target."""
     assert pod.spec is not None
     targets = {each.name: each.targetContainerName for each in pod.spec.ephemeralContainers or ()}
     return targets.get(name) or ""
 
 
-def reference(pod: Pod) -> Pod:
+def event_reference(pod: Pod) -> Pod:
     """Returns what an event refers to: items of a list do not contain their kind."""
     return Pod(apiVersion="v1", kind="Pod", metadata=pod.metadata)
 
 
-def field_path(pod: Pod, name: str) -> str:
+def container_field_path(pod: Pod, name: str) -> str:
     """Returns the path of a container in its pod, as events contain it; "" if there is none of that name."""
     assert pod.spec is not None
     for kind in ("containers", "initContainers", "ephemeralContainers"):

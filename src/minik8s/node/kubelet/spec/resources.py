@@ -8,7 +8,7 @@ from collections.abc import Mapping
 import msgspec
 from msgspec.structs import replace
 
-from minik8s.api.compute_resources.resource_lists import Amounts, only, pod_amounts
+from minik8s.api.compute_resources.resource_lists import Amounts, filter_by_names, pod_requests_or_limits
 from minik8s.api.core_v1 import Container, Pod
 from minik8s.api.syntax import quantity
 from minik8s.node.kubelet.spec import critical_pods
@@ -41,21 +41,23 @@ def cpu_quota_us(milli: int) -> int:
     return max(CPU_QUOTA_US_MIN, milli * CPU_PERIOD_US // 1000) if milli else 0
 
 
-def of_container(pod: Pod, container: Container, host: HostResources) -> cri.LinuxContainerResources:
+def container_resources(pod: Pod, container: Container, host: HostResources) -> cri.LinuxContainerResources:
     """Returns the resources of a container, for CreateContainer and UpdateContainerResources."""
     assert pod.spec is not None
-    requests, own = amounts_of(container, "requests"), amounts_of(container, "limits")
+    requests, own = declared_amounts(container, "requests"), declared_amounts(container, "limits")
     # A limit of zero counts as none.
-    limits = amounts_of(pod.spec, "limits") | {name: amount for name, amount in own.items() if quantity.parse(amount)}
-    limit_milli = quantity.milli(limits.get("cpu", "0"))
+    limits = declared_amounts(pod.spec, "limits") | {
+        name: amount for name, amount in own.items() if quantity.parse(amount)
+    }
+    limit_milli = quantity.milli_value(limits.get("cpu", "0"))
     resources = cri.LinuxContainerResources(
-        cpu_shares=cpu_shares(quantity.milli(requests["cpu"]) if "cpu" in requests else limit_milli),
+        cpu_shares=cpu_shares(quantity.milli_value(requests["cpu"]) if "cpu" in requests else limit_milli),
         cpu_period=CPU_PERIOD_US,
         cpu_quota=cpu_quota_us(limit_milli),
-        memory_limit_in_bytes=quantity.whole(limits.get("memory", "0")),
-        oom_score_adj=oom_score_adj(pod, container, quantity.whole(host.capacity.get("memory", "0"))),
+        memory_limit_in_bytes=quantity.integer_value(limits.get("memory", "0")),
+        oom_score_adj=oom_score_adj(pod, container, quantity.integer_value(host.capacity.get("memory", "0"))),
         hugepage_limits=[
-            cri.HugepageLimit(page_size=_page_size(name), limit=quantity.whole(amount))
+            cri.HugepageLimit(page_size=_huge_page_size_name(name), limit=quantity.integer_value(amount))
             for name, amount in sorted(limits.items())
             if name.startswith("hugepages-")
         ],
@@ -66,24 +68,24 @@ def of_container(pod: Pod, container: Container, host: HostResources) -> cri.Lin
     return resources
 
 
-def of_pod(pod: Pod) -> cri.LinuxContainerResources:
+def pod_cgroup_resources(pod: Pod) -> cri.LinuxContainerResources:
     """Returns the resources of a pod's cgroup. It has a limit if all its containers have one, or if the pod itself has
     one.
     """
     assert pod.spec is not None
-    resources = cri.LinuxContainerResources(cpu_shares=cpu_shares(requested_milli(pod)), cpu_period=CPU_PERIOD_US)
+    resources = cri.LinuxContainerResources(cpu_shares=cpu_shares(requested_milli_cpu(pod)), cpu_period=CPU_PERIOD_US)
     if qos_class(pod) == BEST_EFFORT:
         return resources
-    limits, own = together(pod, "limits"), amounts_of(pod.spec, "limits")
-    everyone = [amounts_of(each, "limits") for each in (*pod.spec.containers, *(pod.spec.initContainers or ()))]
+    limits, own = pod_total_amounts(pod, "limits"), declared_amounts(pod.spec, "limits")
+    everyone = [declared_amounts(each, "limits") for each in (*pod.spec.containers, *(pod.spec.initContainers or ()))]
     if own.get("cpu", "0") != "0" or all(each.get("cpu", "0") != "0" for each in everyone):
-        resources.cpu_quota = cpu_quota_us(quantity.milli(limits.get("cpu", "0")))
+        resources.cpu_quota = cpu_quota_us(quantity.milli_value(limits.get("cpu", "0")))
     if own.get("memory", "0") != "0" or all(each.get("memory", "0") != "0" for each in everyone):
-        resources.memory_limit_in_bytes = quantity.whole(limits.get("memory", "0"))
+        resources.memory_limit_in_bytes = quantity.integer_value(limits.get("memory", "0"))
     return resources
 
 
-def larger(one: cri.LinuxContainerResources, other: cri.LinuxContainerResources) -> cri.LinuxContainerResources:
+def max_resources(one: cri.LinuxContainerResources, other: cri.LinuxContainerResources) -> cri.LinuxContainerResources:
     """Returns resources of a pod's cgroup that include both. A limit of 0 is none."""
 
     def limit(first: int, second: int) -> int:
@@ -97,10 +99,10 @@ def larger(one: cri.LinuxContainerResources, other: cri.LinuxContainerResources)
     )
 
 
-def requested_milli(pod: Pod) -> int:
+def requested_milli_cpu(pod: Pod) -> int:
     """Returns the cpu request of a pod in thousandths."""
     assert pod.spec is not None
-    return quantity.milli(together(pod, "requests").get("cpu", "0"))
+    return quantity.milli_value(pod_total_amounts(pod, "requests").get("cpu", "0"))
 
 
 def qos_class(pod: Pod) -> str:
@@ -109,7 +111,7 @@ def qos_class(pod: Pod) -> str:
     if pod.status and pod.status.qosClass:
         return pod.status.qosClass
     parts = [pod.spec] if pod.spec.resources else [*pod.spec.containers, *(pod.spec.initContainers or ())]
-    pairs = [(_compute(part, "requests"), _compute(part, "limits")) for part in parts]
+    pairs = [(_cpu_and_memory_amounts(part, "requests"), _cpu_and_memory_amounts(part, "limits")) for part in parts]
     if not any(requests or limits for requests, limits in pairs):
         return BEST_EFFORT
     # A missing request equals the limit.
@@ -128,39 +130,43 @@ def oom_score_adj(pod: Pod, container: Container, memory_bytes: int) -> int:
         return OOM_GUARANTEED
     if qos == BEST_EFFORT or not memory_bytes:
         return OOM_BEST_EFFORT
-    spare = _spare_bytes(pod)
-    adjusted = 1000 - 1000 * (_memory_bytes(container) + spare) // memory_bytes
+    spare = _spare_memory_share_bytes(pod)
+    adjusted = 1000 - 1000 * (_memory_request_bytes(container) + spare) // memory_bytes
     if container.restartPolicy == "Always" and container in (pod.spec.initContainers or ()):
         # Sidecars are killed after the containers that they serve.
-        least = min(map(_memory_bytes, pod.spec.containers)) + spare
+        least = min(map(_memory_request_bytes, pod.spec.containers)) + spare
         adjusted = min(adjusted, 1000 - 1000 * least // memory_bytes)
     return min(OOM_BEST_EFFORT - 1, max(1000 + OOM_GUARANTEED, adjusted))
 
 
-def together(pod: Pod, kind: str) -> Amounts:
+def pod_total_amounts(pod: Pod, kind: str) -> Amounts:
     """Returns `requests` or `limits` of a pod as a whole."""
     assert pod.spec is not None
 
     def part(container: Container) -> dict[str, object]:
-        return {"restartPolicy": container.restartPolicy, "resources": {kind: amounts_of(container, kind)}}
+        return {"restartPolicy": container.restartPolicy, "resources": {kind: declared_amounts(container, kind)}}
 
     # Converting the whole spec to a document takes ten times as long.
     spec = {
-        "resources": {kind: amounts_of(pod.spec, kind)},
+        "resources": {kind: declared_amounts(pod.spec, kind)},
         "containers": [part(each) for each in pod.spec.containers],
         "initContainers": [part(each) for each in pod.spec.initContainers or ()],
     }
-    return pod_amounts(spec, kind)
+    return pod_requests_or_limits(spec, kind)
 
 
 def shown_of_pod(pod: Pod) -> dict[str, object]:
     """Returns the pod-level fields of its status: granted resources, and the limits of its cgroup."""
     if qos_class(pod) == BEST_EFFORT:
-        return {"resources": {}, "allocatedResources": together(pod, "requests") or None}
-    requests, limits, whole = together(pod, "requests"), together(pod, "limits"), of_pod(pod)
+        return {"resources": {}, "allocatedResources": pod_total_amounts(pod, "requests") or None}
+    requests, limits, whole = (
+        pod_total_amounts(pod, "requests"),
+        pod_total_amounts(pod, "limits"),
+        pod_cgroup_resources(pod),
+    )
     holding = {"cpu": whole.cpu_quota, "memory": whole.memory_limit_in_bytes}
     resources = {
-        "requests": only(requests, _COMPUTE),
+        "requests": filter_by_names(requests, _COMPUTE),
         "limits": {name: limits[name] for name, amount in holding.items() if amount},
     }
     return {
@@ -169,35 +175,39 @@ def shown_of_pod(pod: Pod) -> dict[str, object]:
     }
 
 
-def amounts_of(part: object, kind: str) -> dict[str, str]:
+def declared_amounts(part: object, kind: str) -> dict[str, str]:
     """Returns `requests` or `limits` of a container, or of a pod's spec."""
     resources = getattr(part, "resources", None)
     return {name: str(amount) for name, amount in (getattr(resources, kind, None) or {}).items()}
 
 
-def _compute(part: object, kind: str) -> dict[str, object]:
-    quantities = {name: quantity.parse(amount) for name, amount in amounts_of(part, kind).items() if name in _COMPUTE}
+def _cpu_and_memory_amounts(part: object, kind: str) -> dict[str, object]:
+    quantities = {
+        name: quantity.parse(amount) for name, amount in declared_amounts(part, kind).items() if name in _COMPUTE
+    }
     return {name: amount for name, amount in quantities.items() if amount}
 
 
-def _memory_bytes(container: Container) -> int:
-    return quantity.whole(amounts_of(container, "requests").get("memory", "0"))
+def _memory_request_bytes(container: Container) -> int:
+    return quantity.integer_value(declared_amounts(container, "requests").get("memory", "0"))
 
 
-def _spare_bytes(pod: Pod) -> int:
+def _spare_memory_share_bytes(pod: Pod) -> int:
     """Returns each container's share of the memory that the pod requests beyond its containers' requests."""
     assert pod.spec is not None
-    requests = amounts_of(pod.spec, "requests")
+    requests = declared_amounts(pod.spec, "requests")
     if not requests:
         return 0
-    own = quantity.whole(together(replace(pod, spec=replace(pod.spec, resources=None)), "requests").get("memory", "0"))
+    own = quantity.integer_value(
+        pod_total_amounts(replace(pod, spec=replace(pod.spec, resources=None)), "requests").get("memory", "0")
+    )
     members = len(pod.spec.containers) + len(pod.spec.initContainers or ())
-    return max(0, quantity.whole(requests.get("memory", "0")) - own) // members
+    return max(0, quantity.integer_value(requests.get("memory", "0")) - own) // members
 
 
-def _page_size(name: str) -> str:
+def _huge_page_size_name(name: str) -> str:
     """Returns the page size as the kernel names it: 2MB for `hugepages-2Mi`."""
-    size = quantity.whole(name.removeprefix("hugepages-"))
+    size = quantity.integer_value(name.removeprefix("hugepages-"))
     for unit in ("B", "KB", "MB"):
         if size < 1024:
             return f"{size}{unit}"

@@ -6,8 +6,8 @@ A container's setting overrides that of its pod; if both are missing, upstream's
 from pathlib import Path
 
 from minik8s.api.core_v1 import AppArmorProfile, Container, Pod, SeccompProfile, SELinuxOptions
-from minik8s.api.nodes.sysctls import dotted
-from minik8s.node.kubelet.spec.fields import ConfigError
+from minik8s.api.nodes.sysctls import normalize_sysctl_name
+from minik8s.node.kubelet.spec.downward_api import ConfigError
 from minik8s.node.kubelet.spec.pod_containers import all_containers
 from minik8s.wire.cri import api_pb2 as cri
 
@@ -29,30 +29,30 @@ MASKED_PATHS = (
 READONLY_PATHS = ("/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger")
 
 
-def of_sandbox(pod: Pod) -> cri.LinuxPodSandboxConfig:
+def sandbox_security_config(pod: Pod) -> cri.LinuxPodSandboxConfig:
     """Returns the security settings of the sandbox, for RunPodSandbox."""
     assert pod.spec is not None
     containers = (*(pod.spec.initContainers or ()), *pod.spec.containers)
     pods = pod.spec.securityContext
     sysctls = (pods and pods.sysctls) or ()
     return cri.LinuxPodSandboxConfig(
-        sysctls={dotted(each.name): each.value for each in sysctls},
+        sysctls={normalize_sysctl_name(each.name): each.value for each in sysctls},
         security_context=cri.LinuxSandboxSecurityContext(
-            namespace_options=_namespaces(pod),
+            namespace_options=_namespace_options(pod),
             privileged=any(each.securityContext and each.securityContext.privileged for each in containers),
-            selinux_options=_selinux(pods.seLinuxOptions if pods else None),
+            selinux_options=_selinux_option(pods.seLinuxOptions if pods else None),
         ),
     )
 
 
-def of_container(pod: Pod, container: Container, profiles: Path) -> cri.LinuxContainerSecurityContext:
+def container_security_context(pod: Pod, container: Container, profiles: Path) -> cri.LinuxContainerSecurityContext:
     """Returns the security context of a container, for CreateContainer.
 
     `profiles` is the directory of seccomp profiles of type Localhost.
     """
     own, pods = container.securityContext, pod.spec.securityContext if pod.spec else None
-    security = cri.LinuxContainerSecurityContext(namespace_options=_namespaces(pod))
-    user = _user(pod, container)
+    security = cri.LinuxContainerSecurityContext(namespace_options=_namespace_options(pod))
+    user = _run_as_user(pod, container)
     group = own.runAsGroup if own and own.runAsGroup is not None else pods.runAsGroup if pods else None
     if user is not None:
         security.run_as_user.value = user
@@ -64,11 +64,11 @@ def of_container(pod: Pod, container: Container, profiles: Path) -> cri.LinuxCon
         if pods.supplementalGroupsPolicy == "Strict":
             security.supplemental_groups_policy = cri.SupplementalGroupsPolicy.Strict
     profile = (own and own.seccompProfile) or (pods and pods.seccompProfile) or SeccompProfile(type="Unconfined")
-    security.seccomp.CopyFrom(_seccomp(profile, profiles))
+    security.seccomp.CopyFrom(_seccomp_profile(profile, profiles))
     if apparmor := apparmor_profile(pod, container):
         reference = apparmor.localhostProfile or ""
         security.apparmor.CopyFrom(cri.SecurityProfile(profile_type=apparmor.type, localhost_ref=reference))
-    if label := _selinux((own and own.seLinuxOptions) or (pods and pods.seLinuxOptions)):
+    if label := _selinux_option((own and own.seLinuxOptions) or (pods and pods.seLinuxOptions)):
         security.selinux_options.CopyFrom(label)
     if own is not None:
         security.privileged = bool(own.privileged)
@@ -89,28 +89,28 @@ def apparmor_profile(pod: Pod, container: Container) -> AppArmorProfile | None:
     return (own and own.appArmorProfile) or (pods and pods.appArmorProfile) or None
 
 
-def common_user(pod: Pod) -> int | None:
+def common_user_id(pod: Pod) -> int | None:
     """Returns the user id of all the pod's containers; None if they differ, or if an image defines it."""
-    users = {_user(pod, container) for container in all_containers(pod)}
+    users = {_run_as_user(pod, container) for container in all_containers(pod)}
     return users.pop() if len(users) == 1 else None
 
 
 def must_not_be_root(pod: Pod, container: Container) -> bool:
-    """Returns whether `check_user` has to be called, because of runAsNonRoot."""
+    """Returns whether `check_run_as_non_root` has to be called, because of runAsNonRoot."""
     own, pods = container.securityContext, pod.spec.securityContext if pod.spec else None
     if own and own.runAsNonRoot is not None:
         return own.runAsNonRoot
     return bool(pods and pods.runAsNonRoot)
 
 
-def check_user(pod: Pod, container: Container, uid: int | None, username: str) -> None:
+def check_run_as_non_root(pod: Pod, container: Container, uid: int | None, username: str) -> None:
     """Checks that a container does not run as root. Raises ConfigError.
 
     `uid` and `username` are those of its image.
     """
     assert pod.metadata is not None
     place = f'(pod: "{pod.metadata.name}_{pod.metadata.namespace}({pod.metadata.uid})", container: {container.name})'
-    user = _user(pod, container)
+    user = _run_as_user(pod, container)
     if user == 0:
         raise ConfigError(f"container's runAsUser breaks non-root policy {place}")
     if user is None and uid == 0:
@@ -120,13 +120,13 @@ def check_user(pod: Pod, container: Container, uid: int | None, username: str) -
         raise ConfigError(f"container has runAsNonRoot and {reason} {place}")
 
 
-def _user(pod: Pod, container: Container) -> int | None:
+def _run_as_user(pod: Pod, container: Container) -> int | None:
     """Returns runAsUser; None if the image defines the user."""
     own, pods = container.securityContext, pod.spec.securityContext if pod.spec else None
     return own.runAsUser if own and own.runAsUser is not None else pods.runAsUser if pods else None
 
 
-def _selinux(options: SELinuxOptions | None) -> cri.SELinuxOption | None:
+def _selinux_option(options: SELinuxOptions | None) -> cri.SELinuxOption | None:
     if options is None:
         return None
     return cri.SELinuxOption(
@@ -134,12 +134,12 @@ def _selinux(options: SELinuxOptions | None) -> cri.SELinuxOption | None:
     )
 
 
-def _seccomp(profile: SeccompProfile, profiles: Path) -> cri.SecurityProfile:
+def _seccomp_profile(profile: SeccompProfile, profiles: Path) -> cri.SecurityProfile:
     path = str(profiles / (profile.localhostProfile or "")) if profile.type == "Localhost" else ""
     return cri.SecurityProfile(profile_type=profile.type, localhost_ref=path)
 
 
-def _namespaces(pod: Pod) -> cri.NamespaceOption:
+def _namespace_options(pod: Pod) -> cri.NamespaceOption:
     assert pod.spec is not None
     mode = cri.NamespaceMode
     return cri.NamespaceOption(

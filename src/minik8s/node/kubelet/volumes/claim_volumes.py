@@ -14,7 +14,7 @@ import msgspec
 from minik8s.api.core_v1 import HostPathVolumeSource, PersistentVolume, PersistentVolumeClaim, Pod
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.volumes import volume_matching
-from minik8s.node.kubelet.spec.fields import ConfigError
+from minik8s.node.kubelet.spec.downward_api import ConfigError
 from minik8s.node.kubelet.spec.pod_containers import all_containers
 from minik8s.node.kubelet.volumes import csi_paths, nfs
 from minik8s.node.kubelet.volumes.ownership import change_group_below
@@ -23,17 +23,21 @@ Claimed = Mapping[str, PersistentVolume]
 """PersistentVolumes by the name of the pod's volume."""
 
 
-def check(claim: PersistentVolumeClaim, volume: PersistentVolume) -> None:
+def check_binding(claim: PersistentVolumeClaim, volume: PersistentVolume) -> None:
     """Checks that claim and volume are bound to each other: a pod must never get a volume of another claim.
 
     Raises ConfigError.
     """
     assert volume.spec is not None and volume.metadata is not None
-    if volume.spec.claimRef is None or not volume.spec.claimRef.uid or not volume_matching.holds(volume, claim):
+    if (
+        volume.spec.claimRef is None
+        or not volume.spec.claimRef.uid
+        or not volume_matching.is_reserved_for_claim(volume, claim)
+    ):
         raise ConfigError(f'volume "{volume.metadata.name}" is not bound to claim "{key_of(claim)}"')
 
 
-def check_mode(pod: Pod, name: str, volume: PersistentVolume) -> None:
+def check_volume_mode(pod: Pod, name: str, volume: PersistentVolume) -> None:
     """Checks that containers use the pod's volume `name` according to its volumeMode. Raises ConfigError."""
     assert volume.spec is not None
     mode = volume.spec.volumeMode or "Filesystem"
@@ -52,7 +56,7 @@ def in_current_directory(volume: PersistentVolume, local_volumes: Path | None) -
     """
     assert volume.metadata is not None and volume.metadata.name is not None and volume.spec is not None
     made_of = volume.spec.local
-    is_own = volume_matching.annotation(volume, volume_matching.PROVISIONED_BY) == volume_matching.LOCAL_DIRECTORY
+    is_own = volume_matching.get_annotation(volume, volume_matching.PROVISIONED_BY) == volume_matching.LOCAL_DIRECTORY
     if local_volumes is None or made_of is None or not is_own:
         return volume
     here = msgspec.structs.replace(made_of, path=str(local_volumes / volume.metadata.name))
@@ -73,7 +77,7 @@ def simulated_volume(volume: PersistentVolume, home: Path) -> PersistentVolume:
     return msgspec.structs.replace(volume, spec=spec)
 
 
-def source(volume: PersistentVolume, home: Path, network: Path | None = None) -> Path:
+def volume_source_path(volume: PersistentVolume, home: Path, network: Path | None = None) -> Path:
     """Returns the directory or device of a PersistentVolume, for the pod with the directory `home`.
 
     Creates the directory if the volume has type DirectoryOrCreate. Storage servers are reached from the namespace
@@ -104,7 +108,7 @@ def source(volume: PersistentVolume, home: Path, network: Path | None = None) ->
     return path
 
 
-def link(
+def link_volume(
     place: Path, volume: PersistentVolume, home: Path, network: Path | None = None, *, writer: Pod | None = None
 ) -> None:
     """Makes `place` a link to a volume, for the pod with the directory `home`. Blocking. Raises ConfigError or
@@ -113,8 +117,8 @@ def link(
     `writer` is the pod, unless it may only read the volume. The files get its group before the link exists, so that
     this is repeated after a failure.
     """
-    target = source(volume, home, network)
-    if _leads_to(place, target):
+    target = volume_source_path(volume, home, network)
+    if _is_link_to(place, target):
         return
     if writer is not None:
         give_to_group(target, volume, writer, home)
@@ -123,7 +127,7 @@ def link(
     place.symlink_to(target)
 
 
-def _leads_to(place: Path, target: Path) -> bool:
+def _is_link_to(place: Path, target: Path) -> bool:
     try:
         return place.readlink() == target
     except OSError:  # It is not a link, or another pod has just removed it.
@@ -138,11 +142,11 @@ def give_to_group(target: Path, volume: PersistentVolume, pod: Pod, home: Path) 
     """
     assert volume.spec is not None and pod.spec is not None
     security = pod.spec.securityContext
-    is_own = volume_matching.annotation(volume, volume_matching.PROVISIONED_BY) == volume_matching.LOCAL_DIRECTORY
+    is_own = volume_matching.get_annotation(volume, volume_matching.PROVISIONED_BY) == volume_matching.LOCAL_DIRECTORY
     is_kept = volume.spec.local is None or volume.spec.volumeMode == "Block" or is_own
     if is_kept or security is None or security.fsGroup is None:
         return
-    if any(_leads_to(place, target) for place in home.parent.glob("*/volumes/*/*")):
+    if any(_is_link_to(place, target) for place in home.parent.glob("*/volumes/*/*")):
         return
     with suppress(PermissionError):
         is_lazy = security.fsGroupChangePolicy == "OnRootMismatch"

@@ -22,7 +22,7 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.api.volumes.attachments import volume_name
+from minik8s.api.volumes.attachments import unique_volume_name
 from minik8s.kit.process.log import get_logger
 
 log = get_logger(__name__)
@@ -31,7 +31,7 @@ PLUGIN = "kubernetes.io~csi"
 _DATA = "vol_data.json"
 
 
-class VolumeUse(msgspec.Struct, frozen=True):
+class PodVolumeUseRecord(msgspec.Struct, frozen=True):
     """The use of a CSI volume by a pod of this node, from before it is mounted until it is unmounted."""
 
     uid: str  # the pod's
@@ -44,20 +44,20 @@ class VolumeUse(msgspec.Struct, frozen=True):
     @property
     def unique_name(self) -> str:
         """The name of the volume in a Node's status."""
-        return volume_name(self.driver, self.handle)
+        return unique_volume_name(self.driver, self.handle)
 
 
-def staging_path(root: Path, use: VolumeUse) -> Path:
+def staging_path(root: Path, use: PodVolumeUseRecord) -> Path:
     """Returns the staging path for NodeStageVolume."""
     if use.is_block:
-        return _devices(root) / "staging" / use.name
-    return _plugins(root) / use.driver / hashlib.sha256(use.handle.encode()).hexdigest() / "globalmount"
+        return _volume_devices_directory(root) / "staging" / use.name
+    return _csi_plugin_directory(root) / use.driver / hashlib.sha256(use.handle.encode()).hexdigest() / "globalmount"
 
 
-def target_path(root: Path, use: VolumeUse) -> Path:
+def target_path(root: Path, use: PodVolumeUseRecord) -> Path:
     """Returns the target path for NodePublishVolume."""
     if use.is_block:
-        return _devices(root) / "publish" / use.name / use.uid
+        return _volume_devices_directory(root) / "publish" / use.name / use.uid
     return mount_path(root / "pods" / use.uid, use.name)
 
 
@@ -71,7 +71,7 @@ def device_path(home: Path, name: str) -> Path:
     return home / "volumeDevices" / PLUGIN / name
 
 
-def note(root: Path, use: VolumeUse) -> None:
+def record_use(root: Path, use: PodVolumeUseRecord) -> None:
     """Records a use, and creates the directories that drivers expect. Raises OSError."""
     staging, target = staging_path(root, use), target_path(root, use)
     target.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
@@ -79,53 +79,53 @@ def note(root: Path, use: VolumeUse) -> None:
         staging.mkdir(parents=True, exist_ok=True, mode=0o750)
     if not use.is_block:
         if not use.is_inline:
-            _write(staging.parent / _DATA, {"driverName": use.driver, "volumeHandle": use.handle})
-        _write(target.parent / _DATA, _document(use))
+            _write_atomically(staging.parent / _DATA, {"driverName": use.driver, "volumeHandle": use.handle})
+        _write_atomically(target.parent / _DATA, _use_record_document(use))
         return
-    _write(_devices(root) / use.name / "data" / _DATA, _document(use))
+    _write_atomically(_volume_devices_directory(root) / use.name / "data" / _DATA, _use_record_document(use))
     link = device_path(root / "pods" / use.uid, use.name)
     link.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
     if not link.is_symlink():
         link.symlink_to(target)
 
 
-def clear_target(root: Path, use: VolumeUse) -> None:
+def clear_target(root: Path, use: PodVolumeUseRecord) -> None:
     """Removes the target path after a driver has unpublished. Raises OSError if it still contains files."""
-    _remove(target_path(root, use))
+    _remove_mount_point(target_path(root, use))
 
 
-def clear_staging(root: Path, use: VolumeUse) -> None:
+def clear_staging(root: Path, use: PodVolumeUseRecord) -> None:
     """Removes the staging path after a driver has unstaged, or has never staged. Raises OSError if it is not empty."""
     staging = staging_path(root, use)
-    _remove(staging)
+    _remove_mount_point(staging)
     if use.is_block:
-        _remove(_devices(root) / "publish" / use.name)
-        shutil.rmtree(_devices(root) / use.name, ignore_errors=True)
+        _remove_mount_point(_volume_devices_directory(root) / "publish" / use.name)
+        shutil.rmtree(_volume_devices_directory(root) / use.name, ignore_errors=True)
         return
     (staging.parent / _DATA).unlink(missing_ok=True)
-    _remove(staging.parent)
+    _remove_mount_point(staging.parent)
 
 
-def forget(root: Path, use: VolumeUse) -> None:
+def delete_use_record(root: Path, use: PodVolumeUseRecord) -> None:
     """Deletes the record of a use, when nothing of it is left in its pod. Raises OSError."""
     if use.is_block:
         device_path(root / "pods" / use.uid, use.name).unlink(missing_ok=True)
         return
     place = target_path(root, use).parent
     (place / _DATA).unlink(missing_ok=True)
-    _remove(place)
+    _remove_mount_point(place)
 
 
-def uses(root: Path) -> list[VolumeUse]:
+def recorded_uses(root: Path) -> list[PodVolumeUseRecord]:
     """Returns all recorded uses."""
     files = [(file, file.parents[3].name) for file in (root / "pods").glob(f"*/volumes/{PLUGIN}/*/{_DATA}")]
     for link in (root / "pods").glob(f"*/volumeDevices/{PLUGIN}/*"):
-        files.append((_devices(root) / link.name / "data" / _DATA, link.parents[2].name))
+        files.append((_volume_devices_directory(root) / link.name / "data" / _DATA, link.parents[2].name))
     recorded = []
     for file, uid in files:
         try:
             record = json.loads(file.read_bytes())
-            use = VolumeUse(
+            use = PodVolumeUseRecord(
                 uid,
                 record["specVolID"],
                 record["driverName"],
@@ -140,18 +140,21 @@ def uses(root: Path) -> list[VolumeUse]:
     return recorded
 
 
-def staged(root: Path) -> list[VolumeUse]:
+def staged_volumes(root: Path) -> list[PodVolumeUseRecord]:
     """Returns all volumes that may be staged. `uid` is empty, and so is the `name` of volumes that are not block
     devices.
     """
-    files = [*_plugins(root).glob(f"*/*/{_DATA}"), *_devices(root).glob(f"*/data/{_DATA}")]
+    files = [
+        *_csi_plugin_directory(root).glob(f"*/*/{_DATA}"),
+        *_volume_devices_directory(root).glob(f"*/data/{_DATA}"),
+    ]
     volumes = []
     for file in files:
         try:
             record = json.loads(file.read_bytes())
             is_block = file.parent.name == "data"
             volumes.append(
-                VolumeUse(
+                PodVolumeUseRecord(
                     "", record.get("specVolID", ""), record["driverName"], record["volumeHandle"], is_block=is_block
                 )
             )
@@ -160,15 +163,15 @@ def staged(root: Path) -> list[VolumeUse]:
     return volumes
 
 
-def _plugins(root: Path) -> Path:
+def _csi_plugin_directory(root: Path) -> Path:
     return root / "plugins/kubernetes.io/csi"
 
 
-def _devices(root: Path) -> Path:
-    return _plugins(root) / "volumeDevices"
+def _volume_devices_directory(root: Path) -> Path:
+    return _csi_plugin_directory(root) / "volumeDevices"
 
 
-def _document(use: VolumeUse) -> dict[str, str]:
+def _use_record_document(use: PodVolumeUseRecord) -> dict[str, str]:
     return {
         "specVolID": use.name,
         "volumeHandle": use.handle,
@@ -177,7 +180,7 @@ def _document(use: VolumeUse) -> dict[str, str]:
     }
 
 
-def _write(file: Path, document: dict[str, str]) -> None:
+def _write_atomically(file: Path, document: dict[str, str]) -> None:
     """Writes a file atomically: with a partial file the volume would never be unmounted."""
     file.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
     scratch = file.with_suffix(".tmp")
@@ -185,7 +188,7 @@ def _write(file: Path, document: dict[str, str]) -> None:
     scratch.replace(file)
 
 
-def _remove(place: Path) -> None:
+def _remove_mount_point(place: Path) -> None:
     """Removes a link, a device file or an empty directory, but never data."""
     with suppress(FileNotFoundError):
         if place.is_dir() and not place.is_symlink():

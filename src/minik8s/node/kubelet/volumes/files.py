@@ -12,7 +12,7 @@ from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
 
-class File(NamedTuple):
+class VolumeFile(NamedTuple):
     """The content, permissions and owner of a file in a volume."""
 
     content: bytes
@@ -20,7 +20,7 @@ class File(NamedTuple):
     owner: int | None = None  # None: the kubelet's own user
 
 
-Files = dict[str, File]
+Files = dict[str, VolumeFile]
 """The files of a volume, by path within it."""
 
 
@@ -30,8 +30,8 @@ def write_files(directory: Path, files: Files, group: int | None = None) -> None
         files = {name: file._replace(mode=file.mode | 0o440) for name, file in files.items()}
     directory.mkdir(parents=True, exist_ok=True)
     data = directory / "..data"
-    current = _current(directory)
-    if current and _read(current) == files:
+    current = _current_data_directory(directory)
+    if current and _read_files(current) == files:
         return
     number = int(current.name.removeprefix("..")) + 1 if current else 1
     fresh = directory / f"..{number}"
@@ -42,7 +42,7 @@ def write_files(directory: Path, files: Files, group: int | None = None) -> None
         path.parent.mkdir(parents=True, exist_ok=True)
         path.touch(0o600)  # Not readable by others, even before it has content.
         path.write_bytes(file.content)
-        give(path, group, file.owner)
+        change_owner(path, group, file.owner)
         path.chmod(file.mode)
     scratch = directory / "..data_tmp"
     scratch.unlink(missing_ok=True)
@@ -61,7 +61,7 @@ def write_files(directory: Path, files: Files, group: int | None = None) -> None
         shutil.rmtree(current, ignore_errors=True)
 
 
-def give(path: Path, group: int | None, owner: int | None = None) -> None:
+def change_owner(path: Path, group: int | None, owner: int | None = None) -> None:
     """Changes the owner to the pod's fsGroup or user. Without root this fails, but then containers run as the same
     user.
     """
@@ -70,7 +70,7 @@ def give(path: Path, group: int | None, owner: int | None = None) -> None:
             os.chown(path, -1 if owner is None else owner, -1 if group is None else group)
 
 
-def _current(directory: Path) -> Path | None:
+def _current_data_directory(directory: Path) -> Path | None:
     """Returns the target of `..data`, if this module has created it: a container may have changed the link."""
     data = directory / "..data"
     name = str(data.readlink()) if data.is_symlink() else ""
@@ -78,11 +78,11 @@ def _current(directory: Path) -> Path | None:
     return directory / name if is_ours else None
 
 
-def _read(directory: Path) -> Files:
+def _read_files(directory: Path) -> Files:
     files = {}
     for path in directory.rglob("*"):
         if path.is_file():
             about = path.stat()
             owner = None if about.st_uid == os.geteuid() else about.st_uid
-            files[str(path.relative_to(directory))] = File(path.read_bytes(), about.st_mode & 0o777, owner)
+            files[str(path.relative_to(directory))] = VolumeFile(path.read_bytes(), about.st_mode & 0o777, owner)
     return files

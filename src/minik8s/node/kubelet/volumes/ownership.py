@@ -17,7 +17,7 @@ def change_group_below(root: Path, group: int, *, only_if_root_differs: bool = F
     `root` itself comes last: it shows that the change is complete.
     """
     root = root.resolve()  # A driver may have published a symbolic link.
-    if only_if_root_differs and _is_given(root, group):
+    if only_if_root_differs and _has_group_ownership(root, group):
         return
     # Containers of other pods may replace names by links meanwhile, so files are changed through their descriptors.
     for _, _, files, directory in os.fwalk(root, topdown=False):
@@ -25,17 +25,17 @@ def change_group_below(root: Path, group: int, *, only_if_root_differs: bool = F
             with suppress(FileNotFoundError):
                 descriptor = os.open(name, os.O_PATH | os.O_NOFOLLOW, dir_fd=directory)
                 try:
-                    _give(descriptor, group)
+                    _set_group_ownership(descriptor, group)
                 finally:
                     os.close(descriptor)
 
 
-def _is_given(place: Path, group: int) -> bool:
+def _has_group_ownership(place: Path, group: int) -> bool:
     state = place.stat()
     return state.st_gid == group and state.st_mode & _DIRECTORY == _DIRECTORY
 
 
-def _give(descriptor: int, group: int) -> None:
+def _set_group_ownership(descriptor: int, group: int) -> None:
     state, place = os.fstat(descriptor), f"/proc/self/fd/{descriptor}"
     if state.st_gid != group:
         os.chown(place, -1, group)  # Of a link, this changes the link itself.

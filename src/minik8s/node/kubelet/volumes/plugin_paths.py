@@ -11,7 +11,7 @@ _UPSTREAM_ROOT = Path("/var/lib/kubelet")
 _DIRECTORIES = ("plugins", "plugins_registry", "device-plugins")
 
 
-def on_node(path: str, root: Path) -> Path:
+def path_on_node(path: str, root: Path) -> Path:
     """Returns where a hostPath or the socket of a driver is for the kubelet with this root directory."""
     normal = Path(os.path.normpath(path))
     if not normal.is_relative_to(root) and any(normal.is_relative_to(_UPSTREAM_ROOT / name) for name in _DIRECTORIES):

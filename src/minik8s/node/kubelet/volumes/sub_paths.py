@@ -18,15 +18,15 @@ DIRECTORY = "volume-subpaths"
 """The directory of the bind mounts, in that of a pod."""
 
 
-class OutsideOfVolume(Exception):
+class SubPathEscapesVolume(Exception):
     """A symbolic link leads out of the volume."""
 
 
 @contextmanager
-def opened(volume: Path, sub_path: str, *, create: bool = False) -> Iterator[Path]:
+def open_sub_path(volume: Path, sub_path: str, *, create: bool = False) -> Iterator[Path]:
     """Opens a path in a volume. Yields a path in /proc that leads to the opened file, whatever happens to its name.
 
-    With `create`, missing directories are created. Raises OutsideOfVolume, OSError.
+    With `create`, missing directories are created. Raises SubPathEscapesVolume, OSError.
     """
     if create and not volume.exists():  # A hostPath without a type need not exist.
         volume.mkdir(parents=True, exist_ok=True)
@@ -34,17 +34,17 @@ def opened(volume: Path, sub_path: str, *, create: bool = False) -> Iterator[Pat
         parent = os.open(volume, os.O_PATH)
         stack.callback(os.close, parent)
         mode = stat.S_IMODE(os.fstat(parent).st_mode)
-        for name in _resolved(volume, sub_path).parts:
-            parent = _open(name, parent, mode if create else None)
+        for name in _resolve_links(volume, sub_path).parts:
+            parent = _open_entry(name, parent, mode if create else None)
             stack.callback(os.close, parent)
             if stat.S_ISLNK(os.fstat(parent).st_mode):
-                raise OutsideOfVolume
+                raise SubPathEscapesVolume
         yield Path(f"/proc/self/fd/{parent}")
 
 
-def bind(volume: Path, sub_path: str, place: Path) -> None:
-    """Binds a path in a volume to `place`, and creates both if they are missing. Raises OutsideOfVolume, OSError."""
-    with opened(volume, sub_path, create=True) as source:
+def bind_sub_path(volume: Path, sub_path: str, place: Path) -> None:
+    """Binds a path in a volume to `place`, and creates both if missing. Raises SubPathEscapesVolume, OSError."""
+    with open_sub_path(volume, sub_path, create=True) as source:
         place.parent.mkdir(parents=True, exist_ok=True)
         place.mkdir() if source.is_dir() else place.touch()
         kernel.mount(source, place, flags=kernel.MS_BIND | kernel.MS_REC)
@@ -52,32 +52,33 @@ def bind(volume: Path, sub_path: str, place: Path) -> None:
         kernel.mount("", place, flags=kernel.MS_SLAVE | kernel.MS_REC)
 
 
-def marked(volume: Path, sub_path: str) -> str:
-    """Returns a path in a volume as `VOLUME/./PATH`, and creates it if it is missing. Raises OutsideOfVolume, OSError.
+def marked_sub_path(volume: Path, sub_path: str) -> str:
+    """Returns a path in a volume as `VOLUME/./PATH`, and creates it if it is missing. Raises SubPathEscapesVolume,
+    OSError.
 
     It is for kubelets that cannot mount. PATH has no links, and our runtime follows none after `/./` for images.
     """
-    with opened(volume, sub_path, create=True):
-        return f"{volume}/./{_resolved(volume, sub_path)}"
+    with open_sub_path(volume, sub_path, create=True):
+        return f"{volume}/./{_resolve_links(volume, sub_path)}"
 
 
-def unbind(home: Path, container: str = "") -> None:
+def unbind_sub_paths(home: Path, container: str = "") -> None:
     """Removes the bind mounts of a container, or of all in the pod with the directory `home`. Raises OSError."""
     for directory in (home / DIRECTORY).glob(container or "*"):
-        kernel.release(directory)
+        kernel.unmount_below(directory)
         for place in directory.iterdir():  # Nothing is deleted recursively, as that could reach into a volume.
             place.rmdir() if place.is_dir() else place.unlink()
 
 
-def _resolved(volume: Path, sub_path: str) -> Path:
-    """Returns a path relative to its volume, without the links that it has now. Raises OutsideOfVolume."""
+def _resolve_links(volume: Path, sub_path: str) -> Path:
+    """Returns a path relative to its volume, without the links that it has now. Raises SubPathEscapesVolume."""
     root, path = Path(os.path.realpath(volume)), Path(os.path.realpath(volume / sub_path))
     if not path.is_relative_to(root):
-        raise OutsideOfVolume
+        raise SubPathEscapesVolume
     return path.relative_to(root)
 
 
-def _open(name: str, parent: int, mode: int | None) -> int:
+def _open_entry(name: str, parent: int, mode: int | None) -> int:
     """Opens an entry of a directory, or the link with that name. With `mode`, a missing one becomes a directory."""
     with suppress(FileNotFoundError):
         return os.open(name, os.O_PATH | os.O_NOFOLLOW, dir_fd=parent)
@@ -86,7 +87,7 @@ def _open(name: str, parent: int, mode: int | None) -> int:
     try:
         os.mkdir(name, dir_fd=parent)
     except FileExistsError:  # Another pod uses the same volume.
-        return _open(name, parent, None)
+        return _open_entry(name, parent, None)
     directory = os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
     try:
         os.fchmod(directory, mode)  # As upstream. New files get the volume's group, if it has the setgid bit.

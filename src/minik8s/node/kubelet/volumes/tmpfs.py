@@ -9,26 +9,30 @@ from pathlib import Path
 from minik8s.api.core_v1 import Pod, Volume
 from minik8s.api.syntax import quantity
 from minik8s.kit.linux import kernel
-from minik8s.node.kubelet.spec.resources import HostResources, of_pod
+from minik8s.node.kubelet.spec.resources import HostResources, pod_cgroup_resources
 
 
-def is_wanted(volume: Volume) -> bool:
+def needs_tmpfs(volume: Volume) -> bool:
     """Returns whether a volume belongs in memory."""
     return bool(volume.secret or volume.downwardAPI or volume.projected) or (
         volume.emptyDir is not None and volume.emptyDir.medium == "Memory"
     )
 
 
-def size_bytes(pod: Pod, volume: Volume, host: HostResources) -> int:
+def size_limit_bytes(pod: Pod, volume: Volume, host: HostResources) -> int:
     """Returns the size limit of a volume: the least of its own, the pod's and the node's; 0 for the kernel's
     default.
     """
-    own = quantity.whole(str((volume.emptyDir and volume.emptyDir.sizeLimit) or "0"))
-    limits = (own, of_pod(pod).memory_limit_in_bytes, quantity.whole(host.capacity.get("memory", "0")))
+    own = quantity.integer_value(str((volume.emptyDir and volume.emptyDir.sizeLimit) or "0"))
+    limits = (
+        own,
+        pod_cgroup_resources(pod).memory_limit_in_bytes,
+        quantity.integer_value(host.capacity.get("memory", "0")),
+    )
     return min(filter(None, limits), default=0)
 
 
-def ensure(directory: Path, size_bytes: int) -> bool:
+def ensure_mounted(directory: Path, size_bytes: int) -> bool:
     """Mounts a tmpfs at a directory; returns False if it was mounted already. Raises OSError."""
     directory.mkdir(parents=True, exist_ok=True)
     if kernel.is_mounted(directory):

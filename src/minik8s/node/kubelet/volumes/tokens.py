@@ -19,17 +19,17 @@ _RENEWED_AT = 0.8  # of its lifetime, as upstream
 _AGE_S_MAX = 24 * 3600.0  # maximum age, whatever the lifetime
 
 
-class _Status(msgspec.Struct):
+class _TokenRequestStatus(msgspec.Struct):
     """The status of a TokenRequest that was granted."""
 
     token: str
     expirationTimestamp: str
 
 
-class _Answer(msgspec.Struct):
+class _TokenRequestResponse(msgspec.Struct):
     """The API server's response to a TokenRequest."""
 
-    status: _Status
+    status: _TokenRequestStatus
 
 
 class ServiceAccountToken(msgspec.Struct, frozen=True):
@@ -70,13 +70,13 @@ class TokenManager:
             {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": spec},
             namespace=pod.metadata.namespace or "",
         )
-        status = msgspec.json.decode(response.body, type=_Answer).status
+        status = msgspec.json.decode(response.body, type=_TokenRequestResponse).status
         life_s = datetime.fromisoformat(status.expirationTimestamp).timestamp() - now_s
         renew_at_s = now_s + min(life_s * _RENEWED_AT, _AGE_S_MAX)
         self._tokens[key] = token = ServiceAccountToken(status.token, status.expirationTimestamp, renew_at_s)
         return token
 
-    def forget(self, uid: str) -> None:
+    def forget_pod(self, uid: str) -> None:
         """Removes the tokens of a pod that has ended."""
         for key in [key for key in self._tokens if key[0] == uid]:
             del self._tokens[key]

@@ -24,15 +24,25 @@ from minik8s.api.core_v1 import (
     Volume,
     VolumeMount,
 )
-from minik8s.node.kubelet.spec import references, security
-from minik8s.node.kubelet.spec.expansion import expand
-from minik8s.node.kubelet.spec.fields import Addresses, ConfigError, field, resource_field
+from minik8s.node.kubelet.spec import configmap_secret_refs, security
+from minik8s.node.kubelet.spec.configmap_secret_refs import (
+    ObjectReference,
+    Objects,
+    configmap_reference,
+    secret_reference,
+)
+from minik8s.node.kubelet.spec.downward_api import (
+    ConfigError,
+    NodeFieldValues,
+    field_ref_value,
+    resource_field_ref_value,
+)
 from minik8s.node.kubelet.spec.pod_containers import all_containers
-from minik8s.node.kubelet.spec.references import ObjectReference, Objects, configmap, secret
 from minik8s.node.kubelet.spec.resources import HostResources
+from minik8s.node.kubelet.spec.variable_expansion import expand
 from minik8s.node.kubelet.volumes import claim_volumes, csi_paths, nfs, sub_paths, tmpfs
-from minik8s.node.kubelet.volumes.files import File, Files, give, write_files
-from minik8s.node.kubelet.volumes.plugin_paths import on_node
+from minik8s.node.kubelet.volumes.files import Files, VolumeFile, change_owner, write_files
+from minik8s.node.kubelet.volumes.plugin_paths import path_on_node
 
 Tokens = Mapping[tuple[str, str], str]
 """ServiceAccount tokens by volume and path."""
@@ -81,11 +91,11 @@ def referenced_objects(pod: Pod) -> set[ObjectReference]:
     assert pod.spec is not None
     objects: set[ObjectReference] = set()
     for volume in pod.spec.volumes or ():
-        objects |= {configmap(volume.configMap.name)} if volume.configMap else set()
-        objects |= {secret(volume.secret.secretName)} if volume.secret else set()
+        objects |= {configmap_reference(volume.configMap.name)} if volume.configMap else set()
+        objects |= {secret_reference(volume.secret.secretName)} if volume.secret else set()
         for part in (volume.projected and volume.projected.sources) or ():
-            objects |= {configmap(part.configMap.name)} if part.configMap else set()
-            objects |= {secret(part.secret.name)} if part.secret else set()
+            objects |= {configmap_reference(part.configMap.name)} if part.configMap else set()
+            objects |= {secret_reference(part.secret.name)} if part.secret else set()
     return objects
 
 
@@ -105,7 +115,7 @@ def set_up(
     pod: Pod,
     objects: Objects,
     tokens: Tokens,
-    addresses: Addresses,
+    addresses: NodeFieldValues,
     persistent: claim_volumes.Claimed = MappingProxyType({}),
     memory: HostResources | None = None,
     network: Path | None = None,
@@ -125,10 +135,10 @@ def set_up(
             if volume.image or volume.csi or volume.iscsi:
                 continue  # The runtime or a driver mounts it.
             is_new = False
-            if memory and tmpfs.is_wanted(volume):
-                is_new = tmpfs.ensure(host_path(home, volume), tmpfs.size_bytes(pod, volume, memory))
+            if memory and tmpfs.needs_tmpfs(volume):
+                is_new = tmpfs.ensure_mounted(host_path(home, volume), tmpfs.size_limit_bytes(pod, volume, memory))
             if volume.emptyDir:
-                _make_empty(host_path(home, volume), group, is_new=is_new)
+                _create_empty_dir(host_path(home, volume), group, is_new=is_new)
             elif volume.hostPath:
                 _check_host_path(host_path(home, volume), volume.hostPath.type or "")
             elif volume.nfs:
@@ -136,10 +146,12 @@ def set_up(
             elif volume.name in persistent:
                 is_readonly = volume.persistentVolumeClaim is not None and volume.persistentVolumeClaim.readOnly
                 writer = None if is_readonly else pod
-                claim_volumes.link(host_path(home, volume), persistent[volume.name], home, network, writer=writer)
+                claim_volumes.link_volume(
+                    host_path(home, volume), persistent[volume.name], home, network, writer=writer
+                )
             else:
-                write_files(host_path(home, volume), files_of(pod, volume, objects, tokens, addresses), group)
-                _make_places(host_path(home, volume), pod, volume.name)
+                write_files(host_path(home, volume), volume_files(pod, volume, objects, tokens, addresses), group)
+                _create_nested_mount_points(host_path(home, volume), pod, volume.name)
         except (OSError, ConfigError) as error:
             raise VolumeError(f'MountVolume.SetUp failed for volume "{volume.name}": {error}') from error
 
@@ -147,7 +159,7 @@ def set_up(
 def host_path(home: Path, volume: Volume) -> Path:
     """Returns the path of a volume on the host. Raises VolumeError for kinds that are not supported."""
     if volume.hostPath:
-        return on_node(volume.hostPath.path, home.parent.parent)
+        return path_on_node(volume.hostPath.path, home.parent.parent)
     if volume.csi or volume.iscsi:
         return csi_paths.mount_path(home, volume.name)
     for kind, directory in _DIRECTORIES.items():
@@ -157,7 +169,7 @@ def host_path(home: Path, volume: Volume) -> Path:
     raise VolumeError(f'volume "{volume.name}": {", ".join(kinds) or "this kind"} is not supported yet')
 
 
-def devices(home: Path, pod: Pod, container: Container) -> list[BlockDevice]:
+def container_block_devices(home: Path, pod: Pod, container: Container) -> list[BlockDevice]:
     """Returns a container's block devices. Blocking. Raises VolumeError."""
     assert pod.spec is not None
     volumes = {volume.name: volume for volume in pod.spec.volumes or ()}
@@ -172,7 +184,7 @@ def devices(home: Path, pod: Pod, container: Container) -> list[BlockDevice]:
     return block_devices
 
 
-def mounts(
+def container_mounts(
     home: Path,
     pod: Pod,
     container: Container,
@@ -191,7 +203,7 @@ def mounts(
     volumes = {volume.name: volume for volume in pod.spec.volumes or ()}
     directory_mounts = []
     if may_mount:
-        sub_paths.unbind(home, container.name)
+        sub_paths.unbind_sub_paths(home, container.name)
     for index, mount in enumerate(container.volumeMounts or ()):
         if mount.name not in volumes:
             raise VolumeError(f'volume "{mount.name}" of container "{container.name}" is not defined')
@@ -220,12 +232,12 @@ def mounts(
             # A bind mount would end the propagation to the host. Only privileged containers have that.
             if sub_path and may_mount and mount.mountPropagation != "Bidirectional":
                 source_path = str(home / sub_paths.DIRECTORY / container.name / str(index))
-                sub_paths.bind(path, sub_path, Path(source_path))
+                sub_paths.bind_sub_path(path, sub_path, Path(source_path))
             elif sub_path:
-                marked = sub_paths.marked(path, sub_path)
+                marked = sub_paths.marked_sub_path(path, sub_path)
                 # Only the kubelet makes links in volumes of API objects, and each update changes their targets.
                 source_path = str(path / sub_path) if has_generated_content else marked
-        except sub_paths.OutsideOfVolume:
+        except sub_paths.SubPathEscapesVolume:
             raise VolumeError(f'subPath "{sub_path}" must stay within its volume') from None
         except OSError as error:  # for example, because the volume is read-only
             what = f'for volumeMount "{mount.name}" of container "{container.name}"'
@@ -234,8 +246,8 @@ def mounts(
     return directory_mounts
 
 
-def can_fail(container: Container) -> bool:
-    """Returns whether `mounts` or `devices` may fail although all volumes of the pod are set up."""
+def can_mounts_fail(container: Container) -> bool:
+    """Returns whether `container_mounts` or `container_block_devices` may fail although all volumes are set up."""
     return bool(container.volumeDevices) or any(
         mount.subPath or mount.subPathExpr or mount.recursiveReadOnly for mount in container.volumeMounts or ()
     )
@@ -259,7 +271,7 @@ def is_recursive_readonly(mount: VolumeMount, is_possible: bool) -> bool:
     return is_possible
 
 
-def env_files(home: Path, pod: Pod, container: Container) -> dict[tuple[str, str], str]:
+def read_env_files(home: Path, pod: Pod, container: Container) -> dict[tuple[str, str], str]:
     """Returns the contents of a container's env files, by volume and path, if they can be read. Blocking."""
     assert pod.spec is not None
     volumes = {volume.name: volume for volume in pod.spec.volumes or ()}
@@ -270,7 +282,7 @@ def env_files(home: Path, pod: Pod, container: Container) -> dict[tuple[str, str
             continue
         root = host_path(home, volumes[key.volumeName])
         # A container has written it, so it may be a link to another place, or of any size.
-        with suppress(OSError, sub_paths.OutsideOfVolume), sub_paths.opened(root, key.path) as place:
+        with suppress(OSError, sub_paths.SubPathEscapesVolume), sub_paths.open_sub_path(root, key.path) as place:
             if place.is_file() and place.stat().st_size <= ENV_BYTES_MAX:
                 contents[key.volumeName, key.path] = place.read_text(errors="surrogateescape")
     return contents
@@ -289,49 +301,55 @@ def sub_path_of(mount: VolumeMount, env: Mapping[str, str]) -> str:
     return path
 
 
-def files_of(pod: Pod, volume: Volume, objects: Objects, tokens: Tokens, addresses: Addresses) -> Files:
+def volume_files(pod: Pod, volume: Volume, objects: Objects, tokens: Tokens, addresses: NodeFieldValues) -> Files:
     """Returns the files of a volume that is made of API objects. Raises ConfigError."""
     if source := volume.configMap:
-        mode = _mode(source.defaultMode)
-        return _files_of_keys(configmap(source.name), source.items, bool(source.optional), mode, objects)
+        mode = _mode_or_default(source.defaultMode)
+        return _files_of_keys(configmap_reference(source.name), source.items, bool(source.optional), mode, objects)
     if kept := volume.secret:
         return _files_of_keys(
-            secret(kept.secretName), kept.items, bool(kept.optional), _mode(kept.defaultMode), objects
+            secret_reference(kept.secretName),
+            kept.items,
+            bool(kept.optional),
+            _mode_or_default(kept.defaultMode),
+            objects,
         )
     if volume.downwardAPI:
-        return _downward_files(pod, volume.downwardAPI.items or (), _mode(volume.downwardAPI.defaultMode), addresses)
+        return _downward_api_files(
+            pod, volume.downwardAPI.items or (), _mode_or_default(volume.downwardAPI.defaultMode), addresses
+        )
     assert volume.projected is not None
-    mode = _mode(volume.projected.defaultMode)
+    mode = _mode_or_default(volume.projected.defaultMode)
     files: Files = {}
     for part in volume.projected.sources or ():
         if named := part.configMap or part.secret:
-            reference = configmap(named.name) if part.configMap else secret(named.name)
+            reference = configmap_reference(named.name) if part.configMap else secret_reference(named.name)
             files |= _files_of_keys(reference, named.items, bool(named.optional), mode, objects)
         elif part.downwardAPI:
-            files |= _downward_files(pod, part.downwardAPI.items or (), mode, addresses)
+            files |= _downward_api_files(pod, part.downwardAPI.items or (), mode, addresses)
         elif part.serviceAccountToken:
             path = part.serviceAccountToken.path
-            files[_safe(path)] = _token_file(pod, tokens[volume.name, path], mode)
+            files[_check_relative_path(path)] = _token_file(pod, tokens[volume.name, path], mode)
         else:
             kinds = [name for name in part.__struct_fields__ if getattr(part, name) is not None]
             raise ConfigError(f"projected {', '.join(kinds)} is not supported yet")
     return files
 
 
-def _token_file(pod: Pod, token: str, mode: int) -> File:
+def _token_file(pod: Pod, token: str, mode: int) -> VolumeFile:
     """Returns the file of a token, readable only for the pod's user and group, as upstream, if it has them.
 
     Only root can change the owner of files.
     """
     assert pod.spec is not None
-    user, security_context = security.common_user(pod), pod.spec.securityContext
+    user, security_context = security.common_user_id(pod), pod.spec.securityContext
     has_group = security_context is not None and security_context.fsGroup is not None
     if os.geteuid() != 0 or (user is None and not has_group):
-        return File(token.encode(), mode)
-    return File(token.encode(), 0o600, user or None)
+        return VolumeFile(token.encode(), mode)
+    return VolumeFile(token.encode(), 0o600, user or None)
 
 
-def _make_places(directory: Path, pod: Pod, name: str) -> None:
+def _create_nested_mount_points(directory: Path, pod: Pod, name: str) -> None:
     """Creates mount points for volumes that are mounted within this one: runtimes cannot, as it is read-only."""
     for container in all_containers(pod):
         places = [(mount, PurePosixPath(os.path.normpath(mount.mountPath))) for mount in container.volumeMounts or ()]
@@ -342,11 +360,11 @@ def _make_places(directory: Path, pod: Pod, name: str) -> None:
                     inner.mkdir(parents=True)
 
 
-def _make_empty(directory: Path, group: int | None, *, is_new: bool) -> None:
+def _create_empty_dir(directory: Path, group: int | None, *, is_new: bool) -> None:
     """Creates an emptyDir. `is_new`: it exists, and was empty until now."""
     if is_new or not directory.exists():
         directory.mkdir(parents=True, exist_ok=True)
-        give(directory, group)
+        change_owner(directory, group)
         # Containers may run as any user; later changes by them stay, and new files get the group. In memory, users
         # cannot delete each other's files: as upstream, which uses the kernel's default there.
         directory.chmod((0o1777 if is_new else 0o777) | (0 if group is None else 0o2000))
@@ -361,36 +379,38 @@ def _files_of_keys(
         if is_optional:
             return {}
         raise ConfigError(f"{reference} not found")
-    content = references.files(source_object)
+    content = configmap_secret_refs.data_as_bytes(source_object)
     if not items:
-        return {key: File(value, mode) for key, value in content.items()}
+        return {key: VolumeFile(value, mode) for key, value in content.items()}
     files: Files = {}
     for item in items:
         if item.key in content:
-            files[_safe(item.path)] = File(content[item.key], _mode(item.mode, mode))
+            files[_check_relative_path(item.path)] = VolumeFile(content[item.key], _mode_or_default(item.mode, mode))
         elif not is_optional:
             kind = "config" if reference.kind == "ConfigMap" else "secret"
             raise ConfigError(f"references non-existent {kind} key: {item.key}")
     return files
 
 
-def _downward_files(pod: Pod, items: Iterable[DownwardAPIVolumeFile], mode: int, addresses: Addresses) -> Files:
+def _downward_api_files(
+    pod: Pod, items: Iterable[DownwardAPIVolumeFile], mode: int, addresses: NodeFieldValues
+) -> Files:
     files: Files = {}
     for item in items:
         text = ""
         if item.fieldRef:
-            text = field(pod, item.fieldRef.fieldPath, addresses)
+            text = field_ref_value(pod, item.fieldRef.fieldPath, addresses)
         elif item.resourceFieldRef:
-            text = resource_field(pod, item.resourceFieldRef, "", addresses)
-        files[_safe(item.path)] = File(text.encode(), _mode(item.mode, mode))
+            text = resource_field_ref_value(pod, item.resourceFieldRef, "", addresses)
+        files[_check_relative_path(item.path)] = VolumeFile(text.encode(), _mode_or_default(item.mode, mode))
     return files
 
 
-def _mode(mode: int | None, fallback: int = _MODE) -> int:
+def _mode_or_default(mode: int | None, fallback: int = _MODE) -> int:
     return fallback if mode is None else mode
 
 
-def _safe(path: str) -> str:
+def _check_relative_path(path: str) -> str:
     if path.startswith("/") or ".." in PurePosixPath(path).parts:
         raise ConfigError(f'path "{path}" must stay within its volume')
     return str(PurePosixPath(path))

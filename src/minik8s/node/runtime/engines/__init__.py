@@ -8,23 +8,23 @@ from collections.abc import Callable, Mapping
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.engines.engine import Engine, EngineOptions
 from minik8s.node.runtime.engines.fake.engine import FakeEngine
-from minik8s.node.runtime.state import State
+from minik8s.node.runtime.state import RuntimeStateStore
 
 
-def _process(state: State, options: EngineOptions, clock: Clock) -> Engine:
+def _make_process_engine(state: RuntimeStateStore, options: EngineOptions, clock: Clock) -> Engine:
     from minik8s.node.runtime.engines.process_or_image import process_engine
 
     return process_engine(state, options, clock)
 
 
-def _oci(state: State, options: EngineOptions, clock: Clock) -> Engine:
+def _make_oci_engine(state: RuntimeStateStore, options: EngineOptions, clock: Clock) -> Engine:
     from minik8s.node.runtime.engines.oci.engine import OciEngine
 
     return OciEngine(state, options, clock)
 
 
-ENGINES: Mapping[str, Callable[[State, EngineOptions, Clock], Engine]] = {
-    "process": _process,
-    "oci": _oci,
+ENGINES: Mapping[str, Callable[[RuntimeStateStore, EngineOptions, Clock], Engine]] = {
+    "process": _make_process_engine,
+    "oci": _make_oci_engine,
     "fake": FakeEngine,
 }

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.node.runtime.engines.engine import EngineUsage
+from minik8s.node.runtime.engines.engine import ContainerResourceUsage
 from minik8s.node.runtime.engines.shim import ProcessIdentity, read_identity
 
 MARK = "MINIK8S_CONTAINER"  # environment variable of all processes of a container: the container's directory
@@ -35,10 +35,10 @@ class ContainerProcess(msgspec.Struct, frozen=True):
     pid: int
     stat: list[bytes]
 
-    def usage(self) -> EngineUsage:
+    def usage(self) -> ContainerResourceUsage:
         """Returns the resource usage of the process, including that of its ended children."""
         resident = int(self.stat[_RESIDENT]) * _PAGE_BYTES
-        return EngineUsage(
+        return ContainerResourceUsage(
             cpu_ns=sum(map(int, self.stat[_TIMES])) * _TICK_NS,
             memory_bytes=resident,
             working_set_bytes=resident,
@@ -50,10 +50,10 @@ class ContainerProcess(msgspec.Struct, frozen=True):
 
 def read_stat(pid: int | str) -> list[bytes]:
     """Returns the `stat` of a ContainerProcess. Raises OSError."""
-    return _read(f"/proc/{pid}/stat").rpartition(b")")[2].split()
+    return _read_proc_file(f"/proc/{pid}/stat").rpartition(b")")[2].split()
 
 
-def _read(path: str) -> bytes:
+def _read_proc_file(path: str) -> bytes:
     """Reads a file in /proc. Raises OSError.
 
     This is called for hundreds of files every few seconds, and needs three system calls where Path needs eight.
@@ -68,9 +68,9 @@ def _read(path: str) -> bytes:
     return b"".join(parts)
 
 
-def members(programs: Programs) -> Iterator[ContainerProcess]:
+def list_container_processes(programs: Programs) -> Iterator[ContainerProcess]:
     """Yields all processes of these containers."""
-    sessions = {program.pid: home for home, program in programs.items() if program and _keeps_session(program)}
+    sessions = {program.pid: home for home, program in programs.items() if program and _still_owns_session_id(program)}
     own_uid = os.getuid()
     for entry in os.scandir("/proc"):
         if not entry.name.isdigit():
@@ -79,17 +79,17 @@ def members(programs: Programs) -> Iterator[ContainerProcess]:
             stat = read_stat(entry.name)
             owner = sessions.get(int(stat[_SESSION]), "")
             if not owner and not int(stat[_FLAGS]) & _KERNEL_THREAD and entry.stat().st_uid == own_uid:
-                owner = _marked(_read(f"{entry.path}/environ"))
+                owner = _container_directory_in_env(_read_proc_file(f"{entry.path}/environ"))
             if owner in programs:
                 yield ContainerProcess(owner, int(entry.name), stat)
 
 
-def _keeps_session(program: ProcessIdentity) -> bool:
+def _still_owns_session_id(program: ProcessIdentity) -> bool:
     # The kernel does not reuse a session ID while the session has processes. So if another process has this ID now, the
     # session of the container is empty.
     return read_identity(Path(f"/proc/{program.pid}/stat")) in (program, None)
 
 
-def _marked(environ: bytes) -> str:
+def _container_directory_in_env(environ: bytes) -> str:
     """Returns the container directory in an environment; "" if there is none."""
     return os.fsdecode((b"\0" + environ).partition(f"\0{MARK}=".encode())[2].partition(b"\0")[0])

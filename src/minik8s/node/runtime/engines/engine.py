@@ -14,17 +14,17 @@ from typing import Protocol
 import msgspec
 from msgspec.structs import astuple
 
-from minik8s.node.runtime.cdi import OciEdits
-from minik8s.node.runtime.engines.command import ExecSpec
+from minik8s.node.runtime.cdi import OciContainerEdits
+from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images.limits import LIMITS, ImageLimits
-from minik8s.node.runtime.images.registry_hosts import NO_SETTINGS, Registries
+from minik8s.node.runtime.images.registry_hosts import NO_SETTINGS, RegistriesConfig
 from minik8s.node.runtime.state import SandboxRecord
 from minik8s.wire.cri.api_pb2 import ContainerConfig, LinuxContainerResources, PodSandboxConfig
 
 
-class ProgramStartError(RuntimeFault):
+class ProgramStartError(CriCallError):
     """The container's program cannot be started. The container ends with the reason StartError and this exit code."""
 
     def __init__(self, message: str, exit_code: int = 128) -> None:
@@ -32,7 +32,7 @@ class ProgramStartError(RuntimeFault):
         self.exit_code = exit_code
 
 
-class Exit(msgspec.Struct, frozen=True):
+class ContainerExit(msgspec.Struct, frozen=True):
     """The exit code of a container, with the time and the reason of its end."""
 
     code: int
@@ -41,7 +41,7 @@ class Exit(msgspec.Struct, frozen=True):
     reason: str = ""  # "": derived from the exit code
 
 
-class Bundle(msgspec.Struct, frozen=True):
+class ContainerBundle(msgspec.Struct, frozen=True):
     """A container as engines see it: its ID, directory and configuration, and its sandbox."""
 
     id: str
@@ -50,10 +50,10 @@ class Bundle(msgspec.Struct, frozen=True):
     sandbox_id: str
     sandbox: PodSandboxConfig
     runtime_handler: str = ""  # of the sandbox
-    edits: OciEdits = OciEdits()  # of its devices; only for `Engine.prepare`
+    edits: OciContainerEdits = OciContainerEdits()  # of its devices; only for `Engine.prepare_container`
 
 
-class Prepared(msgspec.Struct, frozen=True):
+class PreparedContainer(msgspec.Struct, frozen=True):
     """The image, user and groups of a created container, as its status reports them.
 
     `groups` are those of its first process, of which the first one is the primary group. Without them, the user is not
@@ -66,7 +66,7 @@ class Prepared(msgspec.Struct, frozen=True):
     exits_at_start: bool = False  # the engine knows that it is never seen running
 
 
-class EngineUsage(msgspec.Struct, frozen=True):
+class ContainerResourceUsage(msgspec.Struct, frozen=True):
     """The resource usage of a running container. CPU time and page faults are totals since its start."""
 
     cpu_ns: int
@@ -76,8 +76,8 @@ class EngineUsage(msgspec.Struct, frozen=True):
     page_faults: int
     major_page_faults: int
 
-    def __add__(self, other: "EngineUsage") -> "EngineUsage":
-        return EngineUsage(*map(add, astuple(self), astuple(other)))
+    def __add__(self, other: "ContainerResourceUsage") -> "ContainerResourceUsage":
+        return ContainerResourceUsage(*map(add, astuple(self), astuple(other)))
 
 
 class EngineOptions(msgspec.Struct, frozen=True):
@@ -92,7 +92,7 @@ class EngineOptions(msgspec.Struct, frozen=True):
     registry_network: Path | None = None  # the network namespace for connections to registries; None: the runtime's own
     image_dir: Path | None = None  # None: in the state directory
     image_pool: Path | None = None  # the shared content of several image directories; None: not shared
-    registries: Registries = NO_SETTINGS
+    registries: RegistriesConfig = NO_SETTINGS
     image_limits: ImageLimits = LIMITS
 
 
@@ -106,7 +106,7 @@ class ProgramOutput(Protocol):
         """Closes the stream. Do not call it during a read. Can be called twice."""
 
 
-class Program(Protocol):
+class RunningProgram(Protocol):
     """The interface of a container's running program, which container.py monitors."""
 
     @property
@@ -114,7 +114,7 @@ class Program(Protocol):
         """The streams stdout and stderr; only stdout on a terminal."""
 
     async def wait(self) -> None:
-        """Waits for the end of the program. `Engine.finish` returns the exit code."""
+        """Waits for the end of the program. `Engine.collect_exit` returns the exit code."""
 
     def close(self) -> None:
         """Stops monitoring the program, and releases its resources if it has ended."""
@@ -138,14 +138,14 @@ class Engine(Protocol):
         """Limitations of this host that users should know: reason → message."""
 
     @property
-    def images(self) -> object:
+    def image_service(self) -> object:
         """The CRI ImageService, which server.py serves."""
 
-    def network_fault(self) -> str:
+    def network_error(self) -> str:
         """Returns the reason why the pod network is not ready; "" if it is."""
 
     def set_pod_cidr(self, pod_cidr: str) -> None:
-        """Sets the address range of pods that start from now on. Raises RuntimeFault."""
+        """Sets the address range of pods that start from now on. Raises CriCallError."""
 
     async def adopt_sandbox(self, record: SandboxRecord) -> bool:
         """Returns whether a sandbox of an earlier server still exists."""
@@ -155,56 +155,56 @@ class Engine(Protocol):
 
         Returns the pod's addresses; none with the host network.
 
-        Raises RuntimeFault. Call `stop_sandbox` after a failure, too.
+        Raises CriCallError. Call `stop_sandbox` after a failure, too.
         """
 
     async def stop_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> None:
-        """Removes all remaining resources of a sandbox. Raises RuntimeFault."""
+        """Removes all remaining resources of a sandbox. Raises CriCallError."""
 
     def close(self) -> None:
         """Releases the engine's resources, after the server has stopped all sandboxes."""
 
-    def open_socket(self, record: SandboxRecord) -> tuple[socket.socket, str]:
+    def open_pod_socket(self, record: SandboxRecord) -> tuple[socket.socket, str]:
         """Returns a TCP socket in the pod's network, and the address on which the pod's programs listen.
 
         Raises OSError.
         """
 
-    def sweep(self, container_ids: Collection[str]) -> None:
+    def remove_orphans(self, container_ids: Collection[str]) -> None:
         """Releases what an earlier server kept for containers other than these."""
 
-    def prepare(self, bundle: Bundle) -> Prepared:
+    def prepare_container(self, bundle: ContainerBundle) -> PreparedContainer:
         """Creates the container's files.
 
-        Raises RuntimeFault if the container can never run, and OSError. Call `discard` after a failure, too.
+        Raises CriCallError if the container can never run, and OSError. Call `discard_container` after a failure, too.
         """
 
-    def discard(self, bundle: Bundle) -> None:
+    def discard_container(self, bundle: ContainerBundle) -> None:
         """Releases everything that the container uses, whether or not it is running, except for its directory."""
 
-    async def start(self, bundle: Bundle) -> Program:
+    async def start(self, bundle: ContainerBundle) -> RunningProgram:
         """Starts the program. Raises ProgramStartError or OSError, and leaves nothing behind then."""
 
-    def adopt(self, bundle: Bundle) -> Program | None:
+    def adopt_program(self, bundle: ContainerBundle) -> RunningProgram | None:
         """Returns the program that an earlier server started, if it is running. Raises OSError."""
 
-    def task(self, bundle: Bundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
-        """Returns the specification for an additional command in the running container. Raises RuntimeFault."""
+    def exec_spec(self, bundle: ContainerBundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
+        """Returns the specification for an additional command in the running container. Raises CriCallError."""
 
-    def terminate(self, bundle: Bundle) -> bool:
+    def terminate(self, bundle: ContainerBundle) -> bool:
         """Sends the stop signal to the program. Returns False if the program is known to ignore it."""
 
-    def kill(self, bundle: Bundle) -> None:
+    def kill(self, bundle: ContainerBundle) -> None:
         """Sends SIGKILL to all processes of the container."""
 
-    def finish(self, bundle: Bundle) -> Exit | None:
+    def collect_exit(self, bundle: ContainerBundle) -> ContainerExit | None:
         """Returns how the program ended, if that is known. Ends remaining processes of the container. Never fails."""
 
-    def update(self, bundle: Bundle, resources: LinuxContainerResources) -> None:
-        """Changes the resource limits of a running container. Raises RuntimeFault."""
+    def update_resources(self, bundle: ContainerBundle, resources: LinuxContainerResources) -> None:
+        """Changes the resource limits of a running container. Raises CriCallError."""
 
-    def usage(self, bundles: Sequence[Bundle]) -> Mapping[str, EngineUsage]:
+    def usage(self, bundles: Sequence[ContainerBundle]) -> Mapping[str, ContainerResourceUsage]:
         """Returns the resource usage of running containers by ID. Containers that have just ended may be missing."""
 
-    def written(self, bundle: Bundle) -> DiskUsage:
+    def writable_layer_usage(self, bundle: ContainerBundle) -> DiskUsage:
         """Returns the size of the container's writable layer. Blocks while it examines all files."""

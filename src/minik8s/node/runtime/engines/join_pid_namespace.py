@@ -15,7 +15,7 @@ _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE = 47, 2
 _CAPABILITY_VERSION_3 = 0x20080522
 
 
-def join(pid: int) -> None:
+def join_namespaces(pid: int) -> None:
     """Enters the namespaces and keeps the capabilities across execve. Raises OSError."""
     libc = ctypes.CDLL(None, use_errno=True)
 
@@ -37,7 +37,7 @@ def join(pid: int) -> None:
 
 if __name__ == "__main__":
     try:
-        join(int(sys.argv[1]))
+        join_namespaces(int(sys.argv[1]))
     except OSError as error:
         sys.exit(f"cannot join process {sys.argv[1]}: {error}")
     os.execv(sys.argv[2], sys.argv[2:])  # noqa: S606 (a command line that namespace.py has made)

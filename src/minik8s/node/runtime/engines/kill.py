@@ -16,10 +16,10 @@ def kill_processes(pids: Iterable[int]) -> None:
     """Sends SIGKILL to processes, except to parents outside their PID namespace, which end after their child."""
     outside = _namespace_depth(os.getpid())
     depths = {pid: depth for pid in pids if (depth := _namespace_depth(pid))}
-    parents = {_parent(pid) for pid, depth in depths.items() if depth > outside}
+    parents = {_parent_pid_or_zero(pid) for pid, depth in depths.items() if depth > outside}
     for pid, depth in depths.items():
         if depth > outside or pid not in parents:
-            _signal(pid, signal.SIGKILL)
+            _send_signal(pid, signal.SIGKILL)
 
 
 def kill_command(pid: int) -> None:
@@ -28,11 +28,11 @@ def kill_command(pid: int) -> None:
     If it only waits for a child process in a PID namespace, only the child gets the signal. The command then ends, too.
     The caller must send SIGKILL to the process group again after the end, before it reaps the command.
     """
-    _signal(pid, signal.SIGSTOP)  # it cannot start a child process any more
+    _send_signal(pid, signal.SIGSTOP)  # it cannot start a child process any more
     if children := [*_children_in_namespaces(pid)]:
         for child in children:
-            _signal(child, signal.SIGKILL)
-        _signal(pid, signal.SIGCONT)
+            _send_signal(child, signal.SIGKILL)
+        _send_signal(pid, signal.SIGCONT)
     else:
         kill_group(pid)
 
@@ -46,19 +46,23 @@ def kill_group(pid: int) -> None:
 def _children_in_namespaces(pid: int) -> Iterator[int]:
     depth = _namespace_depth(pid)
     for entry in Path("/proc").iterdir():
-        if entry.name.isdigit() and _parent(int(entry.name)) == pid and _namespace_depth(int(entry.name)) > depth:
+        if (
+            entry.name.isdigit()
+            and _parent_pid_or_zero(int(entry.name)) == pid
+            and _namespace_depth(int(entry.name)) > depth
+        ):
             yield int(entry.name)
 
 
-def parent(pid: int) -> int:
+def parent_pid(pid: int) -> int:
     """Returns the parent process of `pid`. Raises OSError if the process does not exist."""
     return int(Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()[1])
 
 
-def _parent(pid: int) -> int:
+def _parent_pid_or_zero(pid: int) -> int:
     """Returns the parent process; 0 if the process has ended."""
     with suppress(OSError):
-        return parent(pid)
+        return parent_pid(pid)
     return 0
 
 
@@ -72,6 +76,6 @@ def _namespace_depth(pid: int) -> int:
     return 0
 
 
-def _signal(pid: int, number: signal.Signals) -> None:
+def _send_signal(pid: int, number: signal.Signals) -> None:
     with suppress(ProcessLookupError, PermissionError):
         os.kill(pid, number)

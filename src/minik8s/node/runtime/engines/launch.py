@@ -8,15 +8,15 @@ from pathlib import Path
 
 from minik8s.kit.linux import system_calls
 from minik8s.node.runtime.engines import shim
-from minik8s.node.runtime.engines.command import ExecSpec
-from minik8s.node.runtime.engines.engine import Exit, ProgramStartError
-from minik8s.node.runtime.engines.pipes import PipeReader, readable
+from minik8s.node.runtime.engines.engine import ContainerExit, ProgramStartError
+from minik8s.node.runtime.engines.exec_command import ExecSpec
+from minik8s.node.runtime.engines.pipes import PipeReader, wait_readable
 
 START_TIMEOUT_S = 10.0
 
 
 class ShimmedProgram:
-    """A container's program that runs under a shim, with its output pipes. Implements `Program`."""
+    """A container's program that runs under a shim, with its output pipes. Implements `RunningProgram`."""
 
     def __init__(self, home: Path, *, has_terminal: bool) -> None:
         """Opens the pipes in the container's directory. Raises OSError."""
@@ -33,7 +33,7 @@ class ShimmedProgram:
         with contextlib.suppress(ProcessLookupError):
             fd = system_calls.pidfd_open(self.owner.pid)
             try:
-                await readable(fd)
+                await wait_readable(fd)
             finally:
                 os.close(fd)
         _reap(self.owner.pid)
@@ -45,7 +45,7 @@ class ShimmedProgram:
         self._done.close()
 
 
-def find(home: Path, *, has_terminal: bool) -> ShimmedProgram | None:
+def find_running_program(home: Path, *, has_terminal: bool) -> ShimmedProgram | None:
     """Returns the program of the container in `home` if its shim is running. Raises OSError."""
     owner = shim.read_identity(home / "shim")
     if owner is None or not owner.is_alive():
@@ -53,7 +53,7 @@ def find(home: Path, *, has_terminal: bool) -> ShimmedProgram | None:
     try:
         program = ShimmedProgram(home, has_terminal=has_terminal)
     except OSError:
-        _abandon(home, owner.pid)
+        _kill_shim_and_program(home, owner.pid)
         raise
     program.owner = owner
     return program
@@ -63,14 +63,14 @@ async def launch(home: Path, task: ExecSpec, *, has_terminal: bool) -> ShimmedPr
     """Starts a command as the program of the container in `home`. Raises ProgramStartError, OSError."""
     program = ShimmedProgram(home, has_terminal=has_terminal)
     try:
-        program.owner = await _spawn(home, task, has_terminal=has_terminal)
+        program.owner = await _spawn_shim(home, task, has_terminal=has_terminal)
     except BaseException:
         program.close()
         raise
     return program
 
 
-async def _spawn(home: Path, task: ExecSpec, *, has_terminal: bool) -> shim.ProcessIdentity:
+async def _spawn_shim(home: Path, task: ExecSpec, *, has_terminal: bool) -> shim.ProcessIdentity:
     reader, writer = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
     try:
         try:
@@ -81,9 +81,9 @@ async def _spawn(home: Path, task: ExecSpec, *, has_terminal: bool) -> shim.Proc
             os.close(writer)
         try:
             async with asyncio.timeout(START_TIMEOUT_S):
-                await readable(reader)
+                await wait_readable(reader)
         except BaseException:
-            _abandon(home, shim_pid)
+            _kill_shim_and_program(home, shim_pid)
             raise
         if not os.read(reader, 1):
             # The pipe is closed, so the shim has ended.
@@ -101,16 +101,16 @@ async def _spawn(home: Path, task: ExecSpec, *, has_terminal: bool) -> shim.Proc
     return owner
 
 
-def read_exit(home: Path) -> Exit | None:
+def read_exit(home: Path) -> ContainerExit | None:
     """Returns the exit code and time that the shim recorded; None while the program runs or if the shim was killed."""
     path = home / "exit"
     try:
-        return Exit(int(path.read_text()), path.stat().st_mtime)
+        return ContainerExit(int(path.read_text()), path.stat().st_mtime)
     except (OSError, ValueError):
         return None
 
 
-def _abandon(home: Path, shim_pid: int) -> None:
+def _kill_shim_and_program(home: Path, shim_pid: int) -> None:
     """Kills a shim that would otherwise wait forever, and its program.
 
     A program that has not started yet ends by itself, as the pipe on which it reports its start is closed.

@@ -1,10 +1,10 @@
 """The file system of a container in the engine `process`: the host's files, with the pod's volumes mounted over them.
 
-`lay_out` creates the directory `rootfs` with the same entries as the host's root directory, and a table of mounts for
-it. The commands in namespace.py apply the mounts in the container's mount namespace and make `rootfs` its root. If the
-mount point of a volume does not exist on the host, its parent directory is created in `rootfs` as well, and all entries
-of the host's directory are mounted in it. So the host's files never change, and files that programs create in such
-directories are deleted with the container.
+`prepare_rootfs` creates the directory `rootfs` with the same entries as the host's root directory, and a table of
+mounts for it. The commands in namespace.py apply the mounts in the container's mount namespace and make `rootfs` its
+root. If the mount point of a volume does not exist on the host, its parent directory is created in `rootfs` as well,
+and all entries of the host's directory are mounted in it. So the host's files never change, and files that programs
+create in such directories are deleted with the container.
 """
 
 import os
@@ -15,9 +15,9 @@ from pathlib import Path
 import msgspec
 
 from minik8s.node.runtime.engines.container_paths import ContainerPaths
-from minik8s.node.runtime.engines.engine import Bundle
-from minik8s.node.runtime.engines.oci.files import resolv_conf
-from minik8s.node.runtime.errors import invalid
+from minik8s.node.runtime.engines.engine import ContainerBundle
+from minik8s.node.runtime.engines.oci.etc_files import render_resolv_conf
+from minik8s.node.runtime.errors import invalid_argument
 
 TABLE = "mounts"  # the table of mounts in the container's directory, in the format of fstab(5)
 HOSTNAME = "hostname"  # in the same directory, if the pod has a hostname
@@ -42,34 +42,36 @@ class BindMount(msgspec.Struct, frozen=True):
     restrictions: Sequence[str] = ()  # such as nosuid
 
 
-def lay_out(bundle: Bundle, *, has_proc: bool) -> None:
+def prepare_rootfs(bundle: ContainerBundle, *, has_proc: bool) -> None:
     """Creates `rootfs` and the table of mounts. With `has_proc`, /proc shows only the container's processes.
 
-    Raises OSError, RuntimeFault.
+    Raises OSError, CriCallError.
     """
     root = bundle.home / "rootfs"
-    if text := resolv_conf(bundle.sandbox.dns_config):
+    if text := render_resolv_conf(bundle.sandbox.dns_config):
         (bundle.home / "resolv.conf").write_text(text)
     if bundle.sandbox.hostname:
         (bundle.home / HOSTNAME).write_text(bundle.sandbox.hostname + "\n")
-    mounts = _mounts(bundle)
+    mounts = _sorted_bind_mounts(bundle)
     if any(mount.target == Path("/") for mount in mounts):
-        raise invalid('mount path "/" is the container\'s root')
+        raise invalid_argument('mount path "/" is the container\'s root')
     mount_points: dict[Path, bool] = {}
     for index, mount in enumerate(mounts):
         if not mount.source.exists():
             mount.source.mkdir(parents=True)  # as in containerd
-        _make_room(mount.path, mount.source.is_dir(), mounts[:index], mount_points)
+        _add_mount_point(mount.path, mount.source.is_dir(), mounts[:index], mount_points)
     cwd = Path("/", bundle.config.working_dir)
-    if _inside(cwd, mounts) or not os.access(cwd, os.F_OK):
-        _make_room(cwd, True, mounts, mount_points)
+    if _host_path_in_mounts(cwd, mounts) or not os.access(cwd, os.F_OK):
+        _add_mount_point(cwd, True, mounts, mount_points)
     # First mount the entry that contains `rootfs` itself. Later it would contain, and so duplicate, all other mounts.
-    host = sorted(frame(Path("/"), root, mount_points), key=lambda pair: not root.is_relative_to(pair[0]))
-    lines = [_line(root, root, "bind")]
+    host = sorted(
+        mirror_host_directory(Path("/"), root, mount_points), key=lambda pair: not root.is_relative_to(pair[0])
+    )
+    lines = [_fstab_line(root, root, "bind")]
     for source, place in host:
         is_own = has_proc and source == PROC
-        lines += _processes(bundle, place) if is_own else [_line(source, place, "rbind,nofail")]
-    lines += [_line(mount.source, Path(f"{root}{mount.target}"), _options(mount)) for mount in mounts]
+        lines += _proc_mount_lines(bundle, place) if is_own else [_fstab_line(source, place, "rbind,nofail")]
+    lines += [_fstab_line(mount.source, Path(f"{root}{mount.target}"), _mount_options(mount)) for mount in mounts]
     (bundle.home / TABLE).write_bytes(b"".join(lines))
 
 
@@ -78,19 +80,19 @@ def is_laid_out(home: Path) -> bool:
     return (home / TABLE).exists()
 
 
-def place(bundle: Bundle) -> ContainerPaths:
+def container_paths(bundle: ContainerBundle) -> ContainerPaths:
     """Returns the working directory and paths of the container's programs."""
-    mounts = _mounts(bundle)
+    mounts = _sorted_bind_mounts(bundle)
 
     def outside(path: Path) -> Path:
         real = path.resolve()
         own = Path(f"{bundle.home}/rootfs{real}")
-        return _inside(path, mounts) or (real if os.access(real, os.F_OK) else own)
+        return _host_path_in_mounts(path, mounts) or (real if os.access(real, os.F_OK) else own)
 
     return ContainerPaths(Path("/", bundle.config.working_dir), {"HOME": "/"}, outside)
 
 
-def frame(source: Path, place: Path, rooms: Mapping[Path, bool]) -> Iterator[tuple[Path, Path]]:
+def mirror_host_directory(source: Path, place: Path, rooms: Mapping[Path, bool]) -> Iterator[tuple[Path, Path]]:
     """Fills `place` with the entries of the host's directory `source`, if it exists.
 
     Yields the mounts: source and target.
@@ -106,17 +108,19 @@ def frame(source: Path, place: Path, rooms: Mapping[Path, bool]) -> Iterator[tup
         entry = source / name
         here = {point: is_directory for point, is_directory in rooms.items() if point.is_relative_to(entry)}
         if here.keys() == {entry}:
-            _make(place / name, is_directory=here[entry])
+            _create_mount_point(place / name, is_directory=here[entry])
         elif entry.is_symlink():
             (place / name).symlink_to(entry.readlink())
         elif not all(os.access(point, os.F_OK) for point in here):
-            yield from frame(entry, place / name, {point: kind for point, kind in here.items() if point != entry})
+            yield from mirror_host_directory(
+                entry, place / name, {point: kind for point, kind in here.items() if point != entry}
+            )
         elif os.access(entry, os.F_OK):
-            _make(place / name, is_directory=entry.is_dir())
+            _create_mount_point(place / name, is_directory=entry.is_dir())
             yield entry, place / name
 
 
-def _mounts(bundle: Bundle) -> list[BindMount]:
+def _sorted_bind_mounts(bundle: ContainerBundle) -> list[BindMount]:
     """Returns the mounts of the container, outer ones first."""
     resolver = bundle.home / "resolv.conf"
     mounts = {RESOLV_CONF: BindMount(resolver, RESOLV_CONF, RESOLV_CONF.resolve())} if resolver.exists() else {}
@@ -127,7 +131,7 @@ def _mounts(bundle: Bundle) -> list[BindMount]:
     return sorted(mounts.values(), key=lambda mount: mount.target)
 
 
-def _inside(path: Path, mounts: Sequence[BindMount]) -> Path | None:
+def _host_path_in_mounts(path: Path, mounts: Sequence[BindMount]) -> Path | None:
     """Returns the host's path for a path within one of the container's mounts; None if it is in none."""
     seen, real = Path(os.path.normpath(path)), path.resolve()
     for mount in reversed(mounts):
@@ -137,21 +141,23 @@ def _inside(path: Path, mounts: Sequence[BindMount]) -> Path | None:
     return None
 
 
-def _make_room(path: Path, is_directory: bool, mounts: Sequence[BindMount], mount_points: dict[Path, bool]) -> None:
+def _add_mount_point(
+    path: Path, is_directory: bool, mounts: Sequence[BindMount], mount_points: dict[Path, bool]
+) -> None:
     """Adds a mount point to `mount_points`, or creates it in the mount that contains it, as runc does."""
-    if within := _inside(path, mounts):
-        _make(within, is_directory=is_directory)
+    if within := _host_path_in_mounts(path, mounts):
+        _create_mount_point(within, is_directory=is_directory)
     else:
         mount_points[path.resolve()] = is_directory
 
 
-def _make(place: Path, *, is_directory: bool) -> None:
+def _create_mount_point(place: Path, *, is_directory: bool) -> None:
     if not place.exists():
         place.parent.mkdir(parents=True, exist_ok=True)
         place.mkdir() if is_directory else place.touch()
 
 
-def _options(mount: BindMount) -> str:
+def _mount_options(mount: BindMount) -> str:
     if not mount.is_readonly and not mount.restrictions:
         return "rbind,rprivate"
     forbidden = os.statvfs(mount.source).f_flag
@@ -160,20 +166,20 @@ def _options(mount: BindMount) -> str:
     return ",".join(["rbind,rprivate", access, *restrictions])
 
 
-def _processes(bundle: Bundle, place: Path) -> Iterator[bytes]:
+def _proc_mount_lines(bundle: ContainerBundle, place: Path) -> Iterator[bytes]:
     """Yields the mounts for /proc.
 
     The paths that CRI marks as read-only could change the machine or end all its processes.
     """
     safe = "nosuid,nodev,noexec"
-    yield _line(PROC, place, safe, kind="proc")
+    yield _fstab_line(PROC, place, safe, kind="proc")
     security = bundle.config.linux.security_context
     for path in () if security.privileged else map(Path, security.readonly_paths):
         if path.is_relative_to(PROC) and path.exists():
             inside = place / path.relative_to(PROC)
-            yield _line(inside, inside, f"bind,ro,{safe}")
+            yield _fstab_line(inside, inside, f"bind,ro,{safe}")
 
 
-def _line(source: Path, place: Path, options: str, *, kind: str = "none") -> bytes:
+def _fstab_line(source: Path, place: Path, options: str, *, kind: str = "none") -> bytes:
     fields = [re.sub(rb"[\s\\]", lambda char: b"\\%03o" % char[0][0], os.fsencode(path)) for path in (source, place)]
     return b"%s %s %s %s 0 0\n" % (*fields, kind.encode(), options.encode())

@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.node.runtime.engines import join_pid_namespace, mount_namespace
-from minik8s.node.runtime.engines.engine import Bundle
+from minik8s.node.runtime.engines.engine import ContainerBundle
 from minik8s.node.runtime.engines.shim import TOOLS
 from minik8s.wire.cri.api_pb2 import ContainerConfig, Mount, PodSandboxConfig
 
@@ -36,64 +36,64 @@ _AS_USER = ("--user", "--map-current-user", "--keep-caps")
 _KINDS = {"pid": "--pid", "mnt": "--mount", "uts": "--uts", "user": "--user"}
 
 
-class Namespaces(msgspec.Struct, frozen=True):
+class NamespaceSupport(msgspec.Struct, frozen=True):
     """The Linux namespaces that this host allows for containers, and the commands that create them."""
 
     has_view: bool  # a file system view (mount_namespace.py)
     has_proc: bool  # /proc shows only the container's processes, not the host's
     is_user: bool  # needs a user namespace
 
-    def enter(self, first: int | None = None) -> list[str]:
+    def unshare_prefix(self, first: int | None = None) -> list[str]:
         """Returns a command prefix that creates the namespaces. The command's first child is process 1 in them.
 
         With `first`, a process of another container, the children join the PID namespace of that process instead.
         Further options of unshare may follow the prefix.
         """
-        words = [_tool("unshare"), *(_MOUNT if self.has_view or self.has_proc else ())]
+        words = [_tool_path("unshare"), *(_MOUNT if self.has_view or self.has_proc else ())]
         words += ["--uts"] if self.has_view else []
         if first is None:
             return [*words, "--pid", *(_AS_USER if self.is_user else ())]
         if self.is_user:  # nsenter would lose the right to mount
             return [sys.executable, "-IS", join_pid_namespace.__file__, str(first), *words]
-        return [_tool("nsenter"), f"--target={first}", "--pid", "--no-fork", "--", *words]
+        return [_tool_path("nsenter"), f"--target={first}", "--pid", "--no-fork", "--", *words]
 
-    def arrange(self, home: Path) -> str:
+    def mount_setup_script(self, home: Path) -> str:
         """Returns the shell commands that set up the mounts before the container's program starts."""
         return _VIEW if mount_namespace.is_laid_out(home) else _PROC if self.has_proc else ""
 
     @property
-    def drop(self) -> list[str]:
+    def drop_privileges_prefix(self) -> list[str]:
         """A command prefix that drops the right to mount, for the container's program."""
-        return [_tool("setpriv"), "--ambient-caps=-all", "--inh-caps=-all"] if self.is_user else []
+        return [_tool_path("setpriv"), "--ambient-caps=-all", "--inh-caps=-all"] if self.is_user else []
 
 
-def find(scratch: Path, *, has_view: bool) -> Namespaces | str:
+def detect_namespaces(scratch: Path, *, has_view: bool) -> NamespaceSupport | str:
     """Returns the namespaces that this process can create, or else the reason why not. Tests them in `scratch`.
 
     Blocks.
     """
     errors = []
     for has_proc, is_user in itertools.product((True, False), (False, True)):
-        namespaces = Namespaces(has_view, has_proc, is_user)
-        if not (error := _try(namespaces, scratch)):
+        namespaces = NamespaceSupport(has_view, has_proc, is_user)
+        if not (error := _trial_run_error(namespaces, scratch)):
             return namespaces
         errors.append(error)
     return errors[1]
 
 
-def join_program(pid: int, cwd: Path) -> list[str]:
+def nsenter_prefix(pid: int, cwd: Path) -> list[str]:
     """Returns a command prefix that enters the namespaces of the program `pid`. Raises OSError if it has ended.
 
     An earlier release may have started the program with fewer namespaces.
     """
-    own_namespaces = [option for kind, option in _KINDS.items() if not is_shared(pid, kind)]
-    words = [_tool("nsenter"), f"--target={pid}", *own_namespaces]
+    own_namespaces = [option for kind, option in _KINDS.items() if not shares_namespace(pid, kind)]
+    words = [_tool_path("nsenter"), f"--target={pid}", *own_namespaces]
     if "--user" in own_namespaces:
         words.append("--preserve-credentials")
     return [*words, f"--wd=/proc/{pid}/root{cwd}", "--"] if own_namespaces else []
 
 
-def is_shared(pid: int, kind: str) -> bool:
+def shares_namespace(pid: int, kind: str) -> bool:
     """Returns whether a process is in the same namespace of this kind as the current one.
 
     Raises OSError if it has ended.
@@ -111,11 +111,11 @@ def is_affected_by_signal(pid: int, number: signal.Signals) -> bool:
         return True
 
 
-def _tool(name: str) -> str:
+def _tool_path(name: str) -> str:
     return shutil.which(name, path=TOOLS) or name
 
 
-def _try(namespaces: Namespaces, scratch: Path) -> str:
+def _trial_run_error(namespaces: NamespaceSupport, scratch: Path) -> str:
     """Returns the reason why a test container with a volume cannot run in these namespaces; "" if it can."""
     shutil.rmtree(scratch, ignore_errors=True)
     scratch.mkdir()
@@ -123,10 +123,19 @@ def _try(namespaces: Namespaces, scratch: Path) -> str:
     sandbox = PodSandboxConfig(hostname="probe")
     try:
         if namespaces.has_view:
-            bundle = Bundle("", scratch, ContainerConfig(mounts=mounts), "", sandbox)
-            mount_namespace.lay_out(bundle, has_proc=namespaces.has_proc)
-        script = f'dir=$1; shift; {namespaces.arrange(scratch)}exec "$@"'
-        line = [*namespaces.enter(), "--fork", "/bin/sh", "-c", script, "probe", str(scratch), *namespaces.drop]
+            bundle = ContainerBundle("", scratch, ContainerConfig(mounts=mounts), "", sandbox)
+            mount_namespace.prepare_rootfs(bundle, has_proc=namespaces.has_proc)
+        script = f'dir=$1; shift; {namespaces.mount_setup_script(scratch)}exec "$@"'
+        line = [
+            *namespaces.unshare_prefix(),
+            "--fork",
+            "/bin/sh",
+            "-c",
+            script,
+            "probe",
+            str(scratch),
+            *namespaces.drop_privileges_prefix,
+        ]
         done = subprocess.run(
             [*line, "test", "-d", "/minik8s-probe/here/rootfs" if namespaces.has_view else "/"],
             env={"PATH": TOOLS},

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from minik8s.node.runtime.engines.shim import TOOLS, ProcessIdentity, read_identity
-from minik8s.node.runtime.errors import failed
+from minik8s.node.runtime.errors import operation_failed
 
 _HOLD = """\
 trap '' CHLD
@@ -26,7 +26,7 @@ exec "$@" sleep infinity </dev/null >/dev/null 2>&1
 def start(home: Path, enter: Sequence[str], drop: Sequence[str]) -> None:
     """Starts the process in new namespaces (`enter`) without the capabilities that `drop` removes. Blocks.
 
-    Raises RuntimeFault, OSError.
+    Raises CriCallError, OSError.
     """
     pipe = subprocess.PIPE
     # In its own session, and not as a child of this process, as another server may be running when it ends.
@@ -37,7 +37,7 @@ def start(home: Path, enter: Sequence[str], drop: Sequence[str]) -> None:
         assert process.stdout and process.stderr
         if not (stat := process.stdout.readline()):
             why = process.stderr.read().decode(errors="replace").strip()
-            raise failed(f"cannot create a PID namespace for the pod: {why}")
+            raise operation_failed(f"cannot create a PID namespace for the pod: {why}")
     (home / "pause").write_bytes(stat)
 
 
@@ -46,7 +46,7 @@ def was_started(home: Path) -> bool:
     return (home / "pause").exists()
 
 
-def find(home: Path) -> ProcessIdentity | None:
+def find_process(home: Path) -> ProcessIdentity | None:
     """Returns the pause process if it is running."""
     first = read_identity(home / "pause")
     return first if first and first.is_alive() else None
@@ -54,7 +54,7 @@ def find(home: Path) -> ProcessIdentity | None:
 
 def stop(home: Path) -> None:
     """Kills the pause process, and with it all processes of the namespace. Can be called twice."""
-    if first := find(home):
+    if first := find_process(home):
         with contextlib.suppress(ProcessLookupError):
             os.kill(first.pid, signal.SIGKILL)
     (home / "pause").unlink(missing_ok=True)

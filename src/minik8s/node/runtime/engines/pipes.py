@@ -24,7 +24,7 @@ class PipeReader:
             try:
                 return os.read(self._file.fileno(), READ_BYTES)
             except BlockingIOError:
-                await readable(self._file.fileno())
+                await wait_readable(self._file.fileno())
             except OSError:  # EIO: the last process has closed the terminal
                 return b""
 
@@ -51,20 +51,20 @@ class PipeWriter:
             try:
                 rest = rest[os.write(fd, rest) :]
             except BlockingIOError:
-                await _ready(fd, loop.add_writer, loop.remove_writer)
+                await _wait_ready(fd, loop.add_writer, loop.remove_writer)
 
     def close(self) -> None:
         """Closes the pipe. Do not call it during a write. Can be called twice."""
         self._file.close()
 
 
-async def readable(fd: int) -> None:
+async def wait_readable(fd: int) -> None:
     """Waits until `fd` has data or has lost its last writer. For a pidfd, waits until the process has ended."""
     loop = asyncio.get_running_loop()
-    await _ready(fd, loop.add_reader, loop.remove_reader)
+    await _wait_ready(fd, loop.add_reader, loop.remove_reader)
 
 
-async def _ready(fd: int, add: Callable[..., object], remove: Callable[[int], object]) -> None:
+async def _wait_ready(fd: int, add: Callable[..., object], remove: Callable[[int], object]) -> None:
     ready = asyncio.Event()
     add(fd, ready.set)
     try:

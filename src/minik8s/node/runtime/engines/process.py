@@ -18,20 +18,27 @@ from msgspec.structs import replace
 
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
-from minik8s.kit.rootless.ports import reached_at
+from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.engines import mount_namespace, namespace, pause, shim, signal_guard, volume_links
-from minik8s.node.runtime.engines.command import ExecSpec
 from minik8s.node.runtime.engines.container_paths import ContainerPaths
-from minik8s.node.runtime.engines.container_processes import MARK, members
-from minik8s.node.runtime.engines.engine import Bundle, EngineOptions, EngineUsage, Exit, Prepared, ProgramStartError
+from minik8s.node.runtime.engines.container_processes import MARK, list_container_processes
+from minik8s.node.runtime.engines.engine import (
+    ContainerBundle,
+    ContainerExit,
+    ContainerResourceUsage,
+    EngineOptions,
+    PreparedContainer,
+    ProgramStartError,
+)
+from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.kill import kill_processes
-from minik8s.node.runtime.engines.launch import ShimmedProgram, find, launch, read_exit
-from minik8s.node.runtime.engines.loopback import LoopbackAddresses
-from minik8s.node.runtime.engines.writable_layer import DiskUsage, since
-from minik8s.node.runtime.errors import failed, invalid, unimplemented
-from minik8s.node.runtime.images.no_images import NoImages, image_id
-from minik8s.node.runtime.state import SandboxRecord, State
+from minik8s.node.runtime.engines.launch import ShimmedProgram, find_running_program, launch, read_exit
+from minik8s.node.runtime.engines.loopback import LoopbackAddressAllocator
+from minik8s.node.runtime.engines.writable_layer import DiskUsage, usage_since
+from minik8s.node.runtime.errors import invalid_argument, operation_failed, unimplemented
+from minik8s.node.runtime.images.stub_image_service import StubImageService, image_id
+from minik8s.node.runtime.state import RuntimeStateStore, SandboxRecord
 from minik8s.wire.cri.api_pb2 import LinuxContainerResources, NamespaceMode, PodSandboxConfig, SecurityProfile
 
 log = get_logger(__name__)
@@ -49,24 +56,26 @@ class ProcessEngine:
     handlers: Sequence[str] = ("process",)
     runs = "programs"
 
-    def __init__(self, state: State, options: EngineOptions, clock: Clock) -> None:
-        self.images = NoImages(state.root, clock)
+    def __init__(self, state: RuntimeStateStore, options: EngineOptions, clock: Clock) -> None:
+        self.image_service = StubImageService(state.root, clock)
         self._state = state
-        self._addresses = LoopbackAddresses(state)
+        self._addresses = LoopbackAddressAllocator(state)
         scratch = state.root / "probe"
-        namespaces = namespace.find(scratch, has_view=True) if options.mount_namespaces is not False else "disabled"
+        namespaces = (
+            namespace.detect_namespaces(scratch, has_view=True) if options.mount_namespaces is not False else "disabled"
+        )
         if isinstance(namespaces, str) and options.mount_namespaces:
             raise StartError(f"this host does not allow mount namespaces: {namespaces}")
         self.info = {"mountNamespaces": "no: " + namespaces if isinstance(namespaces, str) else "yes"}
         if isinstance(namespaces, str):
-            namespaces = namespace.find(scratch, has_view=False)
+            namespaces = namespace.detect_namespaces(scratch, has_view=False)
         self.info["pidNamespaces"] = "no: " + namespaces if isinstance(namespaces, str) else "yes"
-        self._namespaces = namespaces if isinstance(namespaces, namespace.Namespaces) else None
+        self._namespaces = namespaces if isinstance(namespaces, namespace.NamespaceSupport) else None
         log.info("namespaces of containers", **self.info)
         self._is_guarded = False
         self.warnings: Mapping[str, str] = {}
         if isinstance(namespaces, str):
-            self._is_guarded = not (error := signal_guard.find())
+            self._is_guarded = not (error := signal_guard.unsupported_reason())
             left = f"including process 1 ({error})" if error else "except process 1"
             self.warnings = {
                 "NoPidNamespaces": f"{EXPOSED}, {left}: this host does not allow PID namespaces: {namespaces}"
@@ -75,24 +84,26 @@ class ProcessEngine:
         self._cpu: dict[str, tuple[int, int]] = {}
         """The CPU time by container: of its processes at the last measurement, and the total since its start."""
 
-    def network_fault(self) -> str:
-        return self._addresses.fault()
+    def network_error(self) -> str:
+        return self._addresses.network_error()
 
     def set_pod_cidr(self, pod_cidr: str) -> None:
         self._addresses.set_pod_cidr(pod_cidr)
 
     async def adopt_sandbox(self, record: SandboxRecord) -> bool:
         home = self._state.sandbox_directory(record.id)
-        if pause.was_started(home) and not pause.find(home):
+        if pause.was_started(home) and not pause.find_process(home):
             return False
-        self._addresses.adopt(record)
+        self._addresses.reserve_existing(record)
         return True
 
     async def start_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> Sequence[str]:
         if self._namespaces and _shares_processes(config):
             home = self._state.sandbox_directory(record.id)
-            await asyncio.to_thread(pause.start, home, self._namespaces.enter(), self._namespaces.drop)
-        return self._addresses.take(record, config)
+            await asyncio.to_thread(
+                pause.start, home, self._namespaces.unshare_prefix(), self._namespaces.drop_privileges_prefix
+            )
+        return self._addresses.allocate(record, config)
 
     async def stop_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> None:
         pause.stop(self._state.sandbox_directory(record.id))
@@ -101,33 +112,35 @@ class ProcessEngine:
     def close(self) -> None:
         pass
 
-    def open_socket(self, record: SandboxRecord) -> tuple[socket.socket, str]:
+    def open_pod_socket(self, record: SandboxRecord) -> tuple[socket.socket, str]:
         return socket.socket(), record.ip or "127.0.0.1"
 
-    def sweep(self, container_ids: Collection[str]) -> None:
+    def remove_orphans(self, container_ids: Collection[str]) -> None:
         pass
 
-    def prepare(self, bundle: Bundle) -> Prepared:
+    def prepare_container(self, bundle: ContainerBundle) -> PreparedContainer:
         check_profiles(bundle)
         check_hooks(bundle)
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
         if any(mount.image.image for mount in bundle.config.mounts):
             raise unimplemented('ImageVolumeMountFailed: the engine "process" has no images to mount')
-        self._first(bundle)
+        self._pid_namespace_target(bundle)
         if self._namespaces and self._namespaces.has_view:
-            mount_namespace.lay_out(bundle, has_proc=self._namespaces.has_proc)
+            mount_namespace.prepare_rootfs(bundle, has_proc=self._namespaces.has_proc)
         else:
-            volume_links.lay_out(bundle)
-        check(bundle)
-        return Prepared(image_id(bundle.config.image.image))
+            volume_links.link_volumes(bundle)
+        check_supported(bundle)
+        return PreparedContainer(image_id(bundle.config.image.image))
 
-    def discard(self, bundle: Bundle) -> None:
+    def discard_container(self, bundle: ContainerBundle) -> None:
         self._cpu.pop(bundle.id, None)
 
-    async def start(self, bundle: Bundle) -> ShimmedProgram:
+    async def start(self, bundle: ContainerBundle) -> ShimmedProgram:
         config = bundle.config
         try:
-            command_spec = replace(_task(bundle, [*config.command, *config.args]), is_guarded=self._is_guarded)
+            command_spec = replace(
+                _command_exec_spec(bundle, [*config.command, *config.args]), is_guarded=self._is_guarded
+            )
         except OSError as error:
             raise ProgramStartError(f'chdir "{config.working_dir}": {error.strerror}') from error
         if mount_namespace.is_laid_out(bundle.home) and not (self._namespaces and self._namespaces.has_view):
@@ -137,57 +150,59 @@ class ProcessEngine:
         if self._namespaces:
             command_spec = replace(
                 command_spec,
-                argv=[*self._namespaces.drop, *command_spec.argv],
-                enter=self._namespaces.enter(self._first(bundle)),
-                arrange=self._namespaces.arrange(bundle.home),
+                argv=[*self._namespaces.drop_privileges_prefix, *command_spec.argv],
+                enter=self._namespaces.unshare_prefix(self._pid_namespace_target(bundle)),
+                arrange=self._namespaces.mount_setup_script(bundle.home),
             )
         return await launch(bundle.home, command_spec, has_terminal=config.tty)
 
-    def adopt(self, bundle: Bundle) -> ShimmedProgram | None:
-        return find(bundle.home, has_terminal=bundle.config.tty)
+    def adopt_program(self, bundle: ContainerBundle) -> ShimmedProgram | None:
+        return find_running_program(bundle.home, has_terminal=bundle.config.tty)
 
-    def task(self, bundle: Bundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
+    def exec_spec(self, bundle: ContainerBundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
         try:
-            command_spec = replace(_task(bundle, argv), is_guarded=self._is_guarded)
-            if (program := _program(bundle)) and (enter := namespace.join_program(program.pid, command_spec.cwd)):
+            command_spec = replace(_command_exec_spec(bundle, argv), is_guarded=self._is_guarded)
+            if (program := _main_process(bundle)) and (
+                enter := namespace.nsenter_prefix(program.pid, command_spec.cwd)
+            ):
                 command_spec = replace(command_spec, cwd=bundle.home, enter=enter)
         except OSError as error:
-            raise failed(f'chdir "{bundle.config.working_dir}": {error.strerror}') from error
+            raise operation_failed(f'chdir "{bundle.config.working_dir}": {error.strerror}') from error
         return replace(command_spec, env={"TERM": "xterm", **command_spec.env}) if has_terminal else command_spec
 
-    def terminate(self, bundle: Bundle) -> bool:
+    def terminate(self, bundle: ContainerBundle) -> bool:
         # As in containerd, only the program gets the signal.
-        program = _program(bundle)
+        program = _main_process(bundle)
         if program is None or not program.is_alive():
             return True
         with contextlib.suppress(ProcessLookupError, PermissionError):
             os.kill(program.pid, signal.SIGTERM)
         return namespace.is_affected_by_signal(program.pid, signal.SIGTERM)
 
-    def kill(self, bundle: Bundle) -> None:
-        kill_processes(member.pid for member in members({str(bundle.home): _program(bundle)}))
+    def kill(self, bundle: ContainerBundle) -> None:
+        kill_processes(member.pid for member in list_container_processes({str(bundle.home): _main_process(bundle)}))
 
-    def finish(self, bundle: Bundle) -> Exit | None:
+    def collect_exit(self, bundle: ContainerBundle) -> ContainerExit | None:
         end = read_exit(bundle.home)
         self.kill(bundle)
         return end
 
-    def update(self, bundle: Bundle, resources: LinuxContainerResources) -> None:
+    def update_resources(self, bundle: ContainerBundle, resources: LinuxContainerResources) -> None:
         """Does nothing, as this engine has no limits."""
 
-    def usage(self, bundles: Sequence[Bundle]) -> Mapping[str, EngineUsage]:
-        usages: dict[str, EngineUsage] = {}
+    def usage(self, bundles: Sequence[ContainerBundle]) -> Mapping[str, ContainerResourceUsage]:
+        usages: dict[str, ContainerResourceUsage] = {}
         names = {str(bundle.home): bundle.id for bundle in bundles}
-        for member in members({str(bundle.home): _program(bundle) for bundle in bundles}):
+        for member in list_container_processes({str(bundle.home): _main_process(bundle) for bundle in bundles}):
             name, process_usage = names[member.home], member.usage()
             usages[name] = process_usage + usages[name] if name in usages else process_usage
-        return {name: replace(usage, cpu_ns=self._count(name, usage.cpu_ns)) for name, usage in usages.items()}
+        return {name: replace(usage, cpu_ns=self._total_cpu_ns(name, usage.cpu_ns)) for name, usage in usages.items()}
 
-    def written(self, bundle: Bundle) -> DiskUsage:
+    def writable_layer_usage(self, bundle: ContainerBundle) -> DiskUsage:
         """Counts only files that are deleted with the container; others belong to the machine."""
-        return since(bundle.home / "pid", bundle.home / "rootfs")
+        return usage_since(bundle.home / "pid", bundle.home / "rootfs")
 
-    def _first(self, bundle: Bundle) -> int | None:
+    def _pid_namespace_target(self, bundle: ContainerBundle) -> int | None:
         """Returns a process whose PID namespace the container joins, or None for a new namespace.
 
         Raises ProgramStartError.
@@ -201,14 +216,14 @@ class ProcessEngine:
             if first is None or not first.is_alive():
                 raise ProgramStartError(f'target container "{options.target_id}" is not running')
         elif options.pid == NamespaceMode.POD and pause.was_started(home):
-            first = pause.find(home)
+            first = pause.find_process(home)
             if first is None:
                 raise ProgramStartError("the first process of the pod's shared PID namespace has ended")
         else:
             return None
-        return None if namespace.is_shared(first.pid, "pid") else first.pid
+        return None if namespace.shares_namespace(first.pid, "pid") else first.pid
 
-    def _count(self, container_id: str, cpu_ns: int) -> int:
+    def _total_cpu_ns(self, container_id: str, cpu_ns: int) -> int:
         """Returns the total CPU time, which never decreases, even if ended processes are missing in `cpu_ns`."""
         before, total = self._cpu.get(container_id, (0, 0))
         total += max(0, cpu_ns - before)
@@ -216,8 +231,8 @@ class ProcessEngine:
         return total
 
 
-def check_profiles(bundle: Bundle) -> None:
-    """Raises RuntimeFault if the container needs a profile of the node, as this engine cannot apply any."""
+def check_profiles(bundle: ContainerBundle) -> None:
+    """Raises CriCallError if the container needs a profile of the node, as this engine cannot apply any."""
     security = bundle.config.linux.security_context
     for name, profile in {"seccomp": security.seccomp, "AppArmor": security.apparmor}.items():
         if profile.profile_type == SecurityProfile.Localhost:
@@ -227,8 +242,8 @@ def check_profiles(bundle: Bundle) -> None:
             )
 
 
-def check_hooks(bundle: Bundle) -> None:
-    """Raises RuntimeFault if the container's devices need hooks or file systems, which need an OCI runtime."""
+def check_hooks(bundle: ContainerBundle) -> None:
+    """Raises CriCallError if the container's devices need hooks or file systems, which need an OCI runtime."""
     if bundle.edits.hooks or bundle.edits.file_systems:
         what = "run hooks" if bundle.edits.hooks else f"mount a {bundle.edits.file_systems[0]['type']}"
         raise unimplemented(
@@ -236,8 +251,8 @@ def check_hooks(bundle: Bundle) -> None:
         )
 
 
-def check(bundle: Bundle) -> None:
-    """Raises RuntimeFault if this engine can never run the container.
+def check_supported(bundle: ContainerBundle) -> None:
+    """Raises CriCallError if this engine can never run the container.
 
     Call it after the container's files are created.
     """
@@ -248,11 +263,11 @@ def check(bundle: Bundle) -> None:
         if config.args:
             # As with images without an entrypoint, the first argument is the program: `kubectl run x --image=busybox --
             # sh`.
-            _task(bundle, config.args)
+            _command_exec_spec(bundle, config.args)
             return
     except (ProgramStartError, OSError):
         pass
-    raise invalid(
+    raise invalid_argument(
         f'container "{config.metadata.name}" has no command: the engine "process" runs programs of the host and '
         f'cannot run the image "{config.image.image}". Give the container a command, or use an engine that runs '
         "images: oci (runtime --engine oci), or containerd (kubelet --container-runtime-endpoint "
@@ -260,7 +275,7 @@ def check(bundle: Bundle) -> None:
     )
 
 
-def environment(bundle: Bundle, place: ContainerPaths) -> dict[str, str]:
+def container_environment(bundle: ContainerBundle, place: ContainerPaths) -> dict[str, str]:
     """Returns the complete environment of a container's processes."""
     env = {"PATH": PATH, **place.env}
     if bundle.sandbox.hostname:
@@ -270,12 +285,12 @@ def environment(bundle: Bundle, place: ContainerPaths) -> dict[str, str]:
     env |= {pair.key: pair.value.decode(errors="surrogateescape") for pair in bundle.config.envs}
     # Without root, the Service `kubernetes` is served at another port. Clients in pods take the port from here.
     if env.get(_API_PORT) == "443":
-        env[_API_PORT] = str(reached_at(env.get("KUBERNETES_SERVICE_HOST", ""), 443))
+        env[_API_PORT] = str(reachable_port(env.get("KUBERNETES_SERVICE_HOST", ""), 443))
     env[MARK] = str(bundle.home)
     return env
 
 
-def resolve(program: str, env: Mapping[str, str], place: ContainerPaths) -> str:
+def resolve_program(program: str, env: Mapping[str, str], place: ContainerPaths) -> str:
     """Returns the absolute path of a command, which is searched in PATH like in a shell. Raises ProgramStartError."""
     places = [""] if "/" in program else [each for each in env.get("PATH", PATH).split(":") if each]
     candidates = [os.path.normpath(place.cwd / each / program) for each in places]
@@ -294,19 +309,19 @@ def resolve(program: str, env: Mapping[str, str], place: ContainerPaths) -> str:
     raise ProgramStartError(f'exec: "{program}": executable file not found in $PATH')
 
 
-def _task(bundle: Bundle, command: Sequence[str]) -> ExecSpec:
+def _command_exec_spec(bundle: ContainerBundle, command: Sequence[str]) -> ExecSpec:
     """Returns the specification for a command with the container's environment and working directory.
 
     Raises ProgramStartError, OSError.
     """
-    place = (mount_namespace if mount_namespace.is_laid_out(bundle.home) else volume_links).place(bundle)
-    env = environment(bundle, place)
-    return ExecSpec([resolve(command[0], env, place), *command[1:]], place.cwd, env)
+    place = (mount_namespace if mount_namespace.is_laid_out(bundle.home) else volume_links).container_paths(bundle)
+    env = container_environment(bundle, place)
+    return ExecSpec([resolve_program(command[0], env, place), *command[1:]], place.cwd, env)
 
 
 def _shares_processes(config: PodSandboxConfig) -> bool:
     return config.linux.security_context.namespace_options.pid == NamespaceMode.POD
 
 
-def _program(bundle: Bundle) -> shim.ProcessIdentity | None:
+def _main_process(bundle: ContainerBundle) -> shim.ProcessIdentity | None:
     return shim.read_identity(bundle.home / "pid")

@@ -9,22 +9,30 @@ from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 
 from minik8s.kit.time.clock import Clock
-from minik8s.node.runtime.engines.command import ExecSpec
-from minik8s.node.runtime.engines.engine import Bundle, Engine, EngineOptions, EngineUsage, Exit, Prepared, Program
+from minik8s.node.runtime.engines.engine import (
+    ContainerBundle,
+    ContainerExit,
+    ContainerResourceUsage,
+    Engine,
+    EngineOptions,
+    PreparedContainer,
+    RunningProgram,
+)
+from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.process import PATH, ProcessEngine, check_hooks, check_profiles
 from minik8s.node.runtime.engines.rootless_images import bundle as bundles
 from minik8s.node.runtime.engines.rootless_images.engine import RootlessImageEngine
 from minik8s.node.runtime.engines.rootless_images.pod_network import PodNetworkSettings
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
-from minik8s.node.runtime.errors import RuntimeFault
-from minik8s.node.runtime.images.optional_images import OptionalImages
+from minik8s.node.runtime.errors import CriCallError
+from minik8s.node.runtime.images.optional_images import PullIfNeededImageService
 from minik8s.node.runtime.images.service import ImageService
 from minik8s.node.runtime.images.store import ImageStore
-from minik8s.node.runtime.state import SandboxRecord, State
+from minik8s.node.runtime.state import RuntimeStateStore, SandboxRecord
 from minik8s.wire.cri.api_pb2 import LinuxContainerResources, PodSandboxConfig
 
 
-def process_engine(state: State, options: EngineOptions, clock: Clock) -> Engine:
+def process_engine(state: RuntimeStateStore, options: EngineOptions, clock: Clock) -> Engine:
     """Returns the engine `process`, with support for images if there is an image directory."""
     programs = ProcessEngine(state, options, clock)
     if options.image_dir is None:
@@ -33,7 +41,7 @@ def process_engine(state: State, options: EngineOptions, clock: Clock) -> Engine
     return ProcessOrImageEngine(programs, state, store, clock)
 
 
-def is_program(command: str) -> bool:
+def is_host_program(command: str) -> bool:
     """Returns whether this machine has a program with this name or path."""
     return bool(command) and shutil.which(command, path=PATH) is not None
 
@@ -46,15 +54,17 @@ class ProcessOrImageEngine:
 
     runs = "programs.images"
 
-    def __init__(self, programs: ProcessEngine, state: State, store: ImageStore, clock: Clock) -> None:
+    def __init__(self, programs: ProcessEngine, state: RuntimeStateStore, store: ImageStore, clock: Clock) -> None:
         self.name, self.handlers = programs.name, programs.handlers
         self.info, self.warnings = programs.info, programs.warnings
-        self.images = OptionalImages(programs.images, ImageService(store, clock), is_program)
+        self.image_service = PullIfNeededImageService(
+            programs.image_service, ImageService(store, clock), is_host_program
+        )
         self._programs, self._rooted, self._store = programs, RootlessImageEngine(state, store), store
         self._pods: dict[str, PodNetworkSettings] = {}
 
-    def network_fault(self) -> str:
-        return self._programs.network_fault()
+    def network_error(self) -> str:
+        return self._programs.network_error()
 
     def set_pod_cidr(self, pod_cidr: str) -> None:
         self._programs.set_pod_cidr(pod_cidr)
@@ -62,14 +72,14 @@ class ProcessOrImageEngine:
     async def adopt_sandbox(self, record: SandboxRecord) -> bool:
         if not await self._programs.adopt_sandbox(record):
             return False
-        self._pods[record.id] = _surroundings(record.ip, PodSandboxConfig.FromString(record.config))
+        self._pods[record.id] = _pod_network_settings(record.ip, PodSandboxConfig.FromString(record.config))
         if self._rooted.has_pod(record.id):
             await self._rooted.open_pod(record.id, self._pods[record.id])
         return True
 
     async def start_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> Sequence[str]:
         addresses = await self._programs.start_sandbox(record, config)
-        self._pods[record.id] = _surroundings(next(iter(addresses), ""), config)
+        self._pods[record.id] = _pod_network_settings(next(iter(addresses), ""), config)
         return addresses
 
     async def stop_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> None:
@@ -80,72 +90,74 @@ class ProcessOrImageEngine:
     def close(self) -> None:
         self._programs.close()
 
-    def open_socket(self, record: SandboxRecord) -> tuple[socket.socket, str]:
+    def open_pod_socket(self, record: SandboxRecord) -> tuple[socket.socket, str]:
         if self._rooted.has_pod(record.id):
-            return self._rooted.open_socket(record.id), record.ip or "127.0.0.1"
-        return self._programs.open_socket(record)
+            return self._rooted.open_pod_socket(record.id), record.ip or "127.0.0.1"
+        return self._programs.open_pod_socket(record)
 
-    def sweep(self, container_ids: Collection[str]) -> None:
-        self._rooted.sweep(container_ids)
+    def remove_orphans(self, container_ids: Collection[str]) -> None:
+        self._rooted.remove_orphans(container_ids)
 
-    def prepare(self, bundle: Bundle) -> Prepared:
+    def prepare_container(self, bundle: ContainerBundle) -> PreparedContainer:
         if self._is_from_image(bundle):
             check_profiles(bundle)
             check_hooks(bundle)
-            return Prepared(self._rooted.prepare(bundle, self._pods[bundle.sandbox_id].ip))
-        return self._programs.prepare(bundle)
+            return PreparedContainer(self._rooted.prepare_container(bundle, self._pods[bundle.sandbox_id].ip))
+        return self._programs.prepare_container(bundle)
 
-    def discard(self, bundle: Bundle) -> None:
-        self._of(bundle).discard(bundle)
+    def discard_container(self, bundle: ContainerBundle) -> None:
+        self._engine_for(bundle).discard_container(bundle)
 
-    async def start(self, bundle: Bundle) -> Program:
+    async def start(self, bundle: ContainerBundle) -> RunningProgram:
         if bundles.is_laid_out(bundle.home):
             return await self._rooted.start(bundle, self._pods[bundle.sandbox_id])
         return await self._programs.start(bundle)
 
-    def adopt(self, bundle: Bundle) -> Program | None:
-        return self._of(bundle).adopt(bundle)
+    def adopt_program(self, bundle: ContainerBundle) -> RunningProgram | None:
+        return self._engine_for(bundle).adopt_program(bundle)
 
-    def task(self, bundle: Bundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
-        return self._of(bundle).task(bundle, argv, has_terminal=has_terminal)
+    def exec_spec(self, bundle: ContainerBundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
+        return self._engine_for(bundle).exec_spec(bundle, argv, has_terminal=has_terminal)
 
-    def terminate(self, bundle: Bundle) -> bool:
-        return self._of(bundle).terminate(bundle)
+    def terminate(self, bundle: ContainerBundle) -> bool:
+        return self._engine_for(bundle).terminate(bundle)
 
-    def kill(self, bundle: Bundle) -> None:
-        self._of(bundle).kill(bundle)
+    def kill(self, bundle: ContainerBundle) -> None:
+        self._engine_for(bundle).kill(bundle)
 
-    def finish(self, bundle: Bundle) -> Exit | None:
-        return self._of(bundle).finish(bundle)
+    def collect_exit(self, bundle: ContainerBundle) -> ContainerExit | None:
+        return self._engine_for(bundle).collect_exit(bundle)
 
-    def update(self, bundle: Bundle, resources: LinuxContainerResources) -> None:
+    def update_resources(self, bundle: ContainerBundle, resources: LinuxContainerResources) -> None:
         """Does nothing, as this engine has no limits."""
 
-    def usage(self, containers: Sequence[Bundle]) -> Mapping[str, EngineUsage]:
+    def usage(self, containers: Sequence[ContainerBundle]) -> Mapping[str, ContainerResourceUsage]:
         rooted = [bundle for bundle in containers if bundles.is_laid_out(bundle.home)]
         programs = [bundle for bundle in containers if not bundles.is_laid_out(bundle.home)]
         return {**self._rooted.usage(rooted), **self._programs.usage(programs)}
 
-    def written(self, bundle: Bundle) -> DiskUsage:
-        return self._of(bundle).written(bundle)
+    def writable_layer_usage(self, bundle: ContainerBundle) -> DiskUsage:
+        return self._engine_for(bundle).writable_layer_usage(bundle)
 
-    def _of(self, bundle: Bundle) -> "RootlessImageEngine | ProcessEngine":
+    def _engine_for(self, bundle: ContainerBundle) -> "RootlessImageEngine | ProcessEngine":
         return self._rooted if bundles.is_laid_out(bundle.home) else self._programs
 
-    def _is_from_image(self, bundle: Bundle) -> bool:
+    def _is_from_image(self, bundle: ContainerBundle) -> bool:
         """Returns whether the container runs from its image.
 
         Programs in its volumes count as programs of this machine.
         """
         config = bundle.config
         command = next(iter([*config.command, *config.args]), "")
-        if is_program(command) or any(Path(command).is_relative_to(mount.container_path) for mount in config.mounts):
+        if is_host_program(command) or any(
+            Path(command).is_relative_to(mount.container_path) for mount in config.mounts
+        ):
             return False
         try:
             return self._store.find(config.image.image) is not None
-        except RuntimeFault:  # not a valid image name
+        except CriCallError:  # not a valid image name
             return False
 
 
-def _surroundings(ip: str, config: PodSandboxConfig) -> PodNetworkSettings:
+def _pod_network_settings(ip: str, config: PodSandboxConfig) -> PodNetworkSettings:
     return PodNetworkSettings(ip or "127.0.0.1", tuple(config.dns_config.servers))

@@ -33,8 +33,8 @@ import msgspec
 
 from minik8s.kit.linux import system_calls
 from minik8s.node.runtime.engines import signal_guard, terminal
-from minik8s.node.runtime.engines.command import ExecSpec
-from minik8s.node.runtime.errors import failed
+from minik8s.node.runtime.engines.exec_command import ExecSpec
+from minik8s.node.runtime.errors import operation_failed
 
 TOOLS = "/usr/sbin:/usr/bin:/sbin:/bin"
 
@@ -122,7 +122,7 @@ def open_writer(home: Path, name: str) -> IO[bytes]:
     return open(home / name, "wb", 0, opener=_open_at_once)
 
 
-def tell(home: Path, name: str, what: bytes) -> None:
+def write_control_fifo(home: Path, name: str, what: bytes) -> None:
     """Writes to `eof` or `size`. Does nothing if the FIFO has no reader."""
     with contextlib.suppress(OSError), open_writer(home, name) as pipe:
         pipe.write(what)
@@ -131,17 +131,17 @@ def tell(home: Path, name: str, what: bytes) -> None:
 def spawn(home: Path, task: ExecSpec, started_fd: int, *, has_terminal: bool) -> int:
     """Starts a shim in a new session and returns its PID. It writes a line to `started_fd` when the program starts.
 
-    Raises RuntimeFault or OSError.
+    Raises CriCallError or OSError.
     """
     tools = {name.upper(): shutil.which(name, path=TOOLS) for name in ("setsid", "env")}
     if missing := [name.lower() for name, path in tools.items() if not path]:
-        raise failed(f"{', '.join(missing)} not found on the host; containers cannot start without it")
+        raise operation_failed(f"{', '.join(missing)} not found on the host; containers cannot start without it")
     own_environment = {name: path for name, path in tools.items() if path}
     own_environment |= {"PATH": TOOLS, "ENTER": shlex.join(task.enter), "ARRANGE": task.arrange}
     own_environment |= {"WATCH": _WATCH, "CHILD": _CHILD, "PYTHON": sys.executable, "TERMINAL": terminal.__file__}
     assignments = [f"{name}={value}" for name, value in task.env.items()]
     master, slave = os.openpty() if has_terminal else (-1, -1)
-    streams = _terminal(home, master, slave) if has_terminal else _pipes(home)
+    streams = _terminal_file_actions(home, master, slave) if has_terminal else _pipe_file_actions(home)
 
     def start() -> int:
         return system_calls.spawn_in_new_session(
@@ -153,14 +153,14 @@ def spawn(home: Path, task: ExecSpec, started_fd: int, *, has_terminal: bool) ->
         )
 
     try:
-        return signal_guard.start(start) if task.is_guarded else start()
+        return signal_guard.call_with_filter(start) if task.is_guarded else start()
     finally:
         if has_terminal:
             os.close(master)
             os.close(slave)
 
 
-def _pipes(home: Path) -> list[tuple[Any, ...]]:
+def _pipe_file_actions(home: Path) -> list[tuple[Any, ...]]:
     return [
         (os.POSIX_SPAWN_OPEN, 0, "/dev/null", os.O_RDONLY, 0),
         (os.POSIX_SPAWN_OPEN, 1, str(home / "out"), os.O_RDWR, 0),
@@ -168,7 +168,7 @@ def _pipes(home: Path) -> list[tuple[Any, ...]]:
     ]
 
 
-def _terminal(home: Path, master: int, slave: int) -> list[tuple[Any, ...]]:
+def _terminal_file_actions(home: Path, master: int, slave: int) -> list[tuple[Any, ...]]:
     # The shim is a session leader: without O_NOCTTY the terminal would become the shim's instead of the program's.
     place, flags = os.ttyname(slave), os.O_RDWR | os.O_NOCTTY
     pipes = {6: "out", terminal.INPUTS: "in", terminal.SIZES: "size"}

@@ -28,23 +28,23 @@ _CALL, _MACHINE, _PROCESS = 0, 4, 16
 _ALLOW, _REFUSE = 0x7FFF0000, 0x00050000 | 1  # EPERM
 
 
-def find() -> str:
+def unsupported_reason() -> str:
     """Returns the reason why the filter does not work on this machine; "" if it works."""
     machine = os.uname().machine
     if machine not in _CALLS:
         return f"no filter for {machine}"
     try:
-        start(lambda: None)
+        call_with_filter(lambda: None)
     except OSError as error:
         return str(error)
     return ""
 
 
-def start(function: Callable[[], T]) -> T:
+def call_with_filter(function: Callable[[], T]) -> T:
     """Calls `function`; processes that it starts have the filter. Raises OSError if the filter does not work."""
 
     def call() -> T:
-        kernel.filter_calls(signal_filter(os.uname().machine))
+        kernel.install_seccomp_filter(signal_filter(os.uname().machine))
         return function()
 
     return kernel.in_new_thread(call)

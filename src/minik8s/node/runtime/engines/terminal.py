@@ -1,9 +1,9 @@
 """Keeps a container's terminal open in a separate process, so that it survives a restart of the runtime server.
 
 The shim runs this file as a program, with the terminal's master side as input and the FIFO `out` as output. It copies
-the container's input from the FIFO `in`, and applies the sizes from the FIFO `size` (in the format of `window_size`).
-It ends when no process uses the terminal any more. It may only import the standard library: so it needs 9 MB, not 50 MB
-like the runtime.
+the container's input from the FIFO `in`, and applies the sizes from the FIFO `size` (in the format of
+`pack_window_size`). It ends when no process uses the terminal any more. It may only import the standard library: so it
+needs 9 MB, not 50 MB like the runtime.
 """
 
 import contextlib
@@ -17,7 +17,7 @@ INPUTS, SIZES = 7, 8  # the file descriptors of `in` and `size`
 READ_BYTES = 4096  # a multiple of the length of a size
 
 
-def window_size(*, rows: int, columns: int) -> bytes:
+def pack_window_size(*, rows: int, columns: int) -> bytes:
     """Returns a terminal size as the kernel's `struct winsize`. Raises struct.error for invalid sizes."""
     return struct.pack("HHHH", rows, columns, 0, 0)
 
@@ -27,7 +27,7 @@ def resize(terminal: int, size: bytes) -> None:
     fcntl.ioctl(terminal, termios.TIOCSWINSZ, size)
 
 
-def keep(terminal: int, output: int, inputs: int = INPUTS, sizes: int = SIZES) -> None:
+def relay_terminal(terminal: int, output: int, inputs: int = INPUTS, sizes: int = SIZES) -> None:
     """Copies input, output and sizes until the other side of the terminal is closed. Only `output` may block."""
     typed = b""
     while True:
@@ -46,9 +46,9 @@ def keep(terminal: int, output: int, inputs: int = INPUTS, sizes: int = SIZES) -
         if inputs in readable:
             typed = os.read(inputs, READ_BYTES)
         if sizes in readable:
-            resize(terminal, os.read(sizes, READ_BYTES)[-len(window_size(rows=0, columns=0)) :])
+            resize(terminal, os.read(sizes, READ_BYTES)[-len(pack_window_size(rows=0, columns=0)) :])
 
 
 if __name__ == "__main__":
     os.set_blocking(0, False)
-    keep(0, 1)
+    relay_terminal(0, 1)

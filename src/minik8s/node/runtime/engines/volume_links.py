@@ -8,26 +8,28 @@ import os
 from pathlib import Path, PurePosixPath
 
 from minik8s.node.runtime.engines.container_paths import ContainerPaths
-from minik8s.node.runtime.engines.engine import Bundle
-from minik8s.node.runtime.errors import invalid
+from minik8s.node.runtime.engines.engine import ContainerBundle
+from minik8s.node.runtime.errors import invalid_argument
 
 
-def lay_out(bundle: Bundle) -> None:
-    """Creates the container's root directory with links to its volumes. Raises OSError, RuntimeFault."""
+def link_volumes(bundle: ContainerBundle) -> None:
+    """Creates the container's root directory with links to its volumes. Raises OSError, CriCallError."""
     root = bundle.home / "rootfs"
     (root / "tmp").mkdir(parents=True, mode=0o700)
     # Outer mounts first, so that /data/sub is made inside /data.
     for mount in sorted(bundle.config.mounts, key=lambda mount: len(PurePosixPath(mount.container_path).parts)):
-        place = _below(root, mount.container_path)
+        place = _path_below_root(root, mount.container_path)
         if place == root:
-            raise invalid(f'mount path "{mount.container_path}" is the container\'s root')
+            raise invalid_argument(f'mount path "{mount.container_path}" is the container\'s root')
         if os.path.lexists(place):
-            raise invalid(f'the engine "process" cannot mount "{mount.container_path}": the path already exists')
+            raise invalid_argument(
+                f'the engine "process" cannot mount "{mount.container_path}": the path already exists'
+            )
         place.parent.mkdir(parents=True, exist_ok=True)
         place.symlink_to(mount.host_path)
 
 
-def place(bundle: Bundle) -> ContainerPaths:
+def container_paths(bundle: ContainerBundle) -> ContainerPaths:
     """Returns the working directory and paths of the container's programs. May create the directory. Raises OSError."""
     root = bundle.home / "rootfs"
     env = {"HOME": str(root), "TMPDIR": str(root / "tmp"), "CONTAINER_ROOT": str(root)}
@@ -38,7 +40,7 @@ def _working_directory(root: Path, working_dir: str) -> Path:
     """Returns `workingDir` in the container's directory, or the host's directory with this path."""
     if not working_dir:
         return root
-    inside = _below(root, working_dir)
+    inside = _path_below_root(root, working_dir)
     if inside.is_dir():
         return inside
     if working_dir.startswith("/") and os.access(working_dir, os.X_OK):
@@ -47,7 +49,7 @@ def _working_directory(root: Path, working_dir: str) -> Path:
     return inside
 
 
-def _below(root: Path, path: str) -> Path:
+def _path_below_root(root: Path, path: str) -> Path:
     """Returns a container path as a path below `root`. `..` cannot leave `root`."""
     parts = [part for part in PurePosixPath(path).parts if part not in ("/", ".", "..")]
     return root.joinpath(*parts)

@@ -17,12 +17,12 @@ class DiskUsage(msgspec.Struct, frozen=True):
         return DiskUsage(self.size_bytes + other.size_bytes, self.inodes + other.inodes)
 
 
-def below(directory: Path) -> DiskUsage:
+def directory_usage(directory: Path) -> DiskUsage:
     """Returns the disk usage of a directory. Blocks while it examines each file."""
-    return _sum(_files(directory))
+    return _total_usage(_stat_files(directory))
 
 
-def since(marker: Path, directory: Path) -> DiskUsage:
+def usage_since(marker: Path, directory: Path) -> DiskUsage:
     """Returns the disk usage of the files in a directory that changed after the file `marker` was written.
 
     Returns zero if `marker` does not exist.
@@ -31,15 +31,15 @@ def since(marker: Path, directory: Path) -> DiskUsage:
         start_ns = marker.lstat().st_ctime_ns
     except OSError:
         return DiskUsage()
-    return _sum(file for file in _files(directory) if file.st_ctime_ns > start_ns)
+    return _total_usage(file for file in _stat_files(directory) if file.st_ctime_ns > start_ns)
 
 
-def _sum(files: Iterable[os.stat_result]) -> DiskUsage:
+def _total_usage(files: Iterable[os.stat_result]) -> DiskUsage:
     sizes = {(file.st_dev, file.st_ino): file.st_blocks * 512 for file in files}  # a file may have several names
     return DiskUsage(sum(sizes.values()), len(sizes))
 
 
-def _files(directory: Path) -> Iterator[os.stat_result]:
+def _stat_files(directory: Path) -> Iterator[os.stat_result]:
     """Yields the attributes of all files. Skips deleted files and unreadable directories."""
     for place, names, files in os.walk(directory):
         for name in (*names, *files):

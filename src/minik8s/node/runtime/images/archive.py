@@ -15,9 +15,9 @@ from typing import BinaryIO, Protocol, cast
 
 import msgspec
 
-from minik8s.node.runtime.errors import RuntimeFault, failed, invalid
-from minik8s.node.runtime.images.compression import OF_ARCHIVES, Readable, unpacked
-from minik8s.node.runtime.images.layer_stream import CHUNK_BYTES, LayerEntry
+from minik8s.node.runtime.errors import CriCallError, invalid_argument, operation_failed
+from minik8s.node.runtime.images.compression import OF_ARCHIVES, DecompressedStream, decompressing_reader
+from minik8s.node.runtime.images.layer_stream import CHUNK_BYTES, CheckedTarEntry
 from minik8s.node.runtime.images.manifest import (
     CONTAINERD_NAME,
     DOCUMENT_BYTES_MAX,
@@ -38,38 +38,38 @@ class _DockerImage(msgspec.Struct, rename="pascal"):
     repo_tags: list[str] | None = None
 
 
-class _Files(Protocol):
+class _ArchiveFiles(Protocol):
     """The interface for reading files of an image archive."""
 
     def has(self, place: str) -> bool:
         """Returns whether the file exists."""
 
     def open(self, place: str) -> BinaryIO:
-        """Opens a file. Raises RuntimeFault."""
+        """Opens a file. Raises CriCallError."""
 
 
-class _Tar:
+class _TarFiles:
     """The files of an image archive in a tar file."""
 
     def __init__(self, tar: tarfile.TarFile) -> None:
         self._tar = tar
-        self._members = {_clean(member.name): member for member in tar}
+        self._members = {_normalize_path(member.name): member for member in tar}
 
     def has(self, place: str) -> bool:
         return place in self._members
 
     def open(self, place: str) -> BinaryIO:
-        member = self._members.get(_clean(place))
+        member = self._members.get(_normalize_path(place))
         try:
             file = self._tar.extractfile(member) if member else None
         except (KeyError, RecursionError, tarfile.TarError) as error:
-            raise failed(f"the archive is damaged: {place}: {error}") from error
+            raise operation_failed(f"the archive is damaged: {place}: {error}") from error
         if not file:
-            raise _missing(place)
+            raise _missing_file_error(place)
         return cast(BinaryIO, file)
 
 
-class _Folder:
+class _DirectoryFiles:
     """The files of an unpacked image archive in a directory."""
 
     def __init__(self, root: Path) -> None:
@@ -79,41 +79,41 @@ class _Folder:
         return (self._root / place).is_file()
 
     def open(self, place: str) -> BinaryIO:
-        path = (self._root / _clean(place)).resolve()
+        path = (self._root / _normalize_path(place)).resolve()
         if not path.is_relative_to(self._root) or not path.is_file():
-            raise _missing(place)
+            raise _missing_file_error(place)
         return path.open("rb")
 
 
 @contextlib.asynccontextmanager
-async def open_archive(source: Path | BinaryIO, scratch: Path) -> "AsyncIterator[Archive]":
+async def open_archive(source: Path | BinaryIO, scratch: Path) -> "AsyncIterator[ImageArchive]":
     """Opens an image archive: a directory, or a tar file or stream, compressed or not.
 
-    Streams and compressed files are first written to the directory `scratch`. Raises RuntimeFault if the source is not
+    Streams and compressed files are first written to the directory `scratch`. Raises CriCallError if the source is not
     an image archive, and OSError.
     """
     with contextlib.ExitStack() as stack:
         try:
-            archive = Archive(await _files(source, scratch, stack))
+            archive = ImageArchive(await _open_files(source, scratch, stack))
         except (tarfile.TarError, ValueError, EOFError) as error:
             name = source if isinstance(source, Path) else "standard input"
-            raise invalid(f"{name} is not an image archive: {error}") from error
+            raise invalid_argument(f"{name} is not an image archive: {error}") from error
         yield archive
 
 
-async def _files(source: Path | BinaryIO, scratch: Path, stack: contextlib.ExitStack) -> _Files:
+async def _open_files(source: Path | BinaryIO, scratch: Path, stack: contextlib.ExitStack) -> _ArchiveFiles:
     """Opens the files of an archive. `stack` closes them."""
     if isinstance(source, Path) and source.is_dir():
-        return _Folder(source)
+        return _DirectoryFiles(source)
     file = stack.enter_context(source.open("rb")) if isinstance(source, Path) else source
     if not file.seekable():
-        file = stack.enter_context(await _written(file, scratch))
-    if (data := unpacked(file, OF_ARCHIVES)) is not file:
-        file = stack.enter_context(await _written(data, scratch))
-    return _Tar(stack.enter_context(tarfile.open(fileobj=file, mode="r:", tarinfo=LayerEntry)))
+        file = stack.enter_context(await _copy_to_temp_file(file, scratch))
+    if (data := decompressing_reader(file, OF_ARCHIVES)) is not file:
+        file = stack.enter_context(await _copy_to_temp_file(data, scratch))
+    return _TarFiles(stack.enter_context(tarfile.open(fileobj=file, mode="r:", tarinfo=CheckedTarEntry)))
 
 
-async def _written(data: Readable, scratch: Path) -> BinaryIO:
+async def _copy_to_temp_file(data: DecompressedStream, scratch: Path) -> BinaryIO:
     with contextlib.ExitStack() as undo:
         file = undo.enter_context(tempfile.TemporaryFile(dir=scratch))
         while chunk := data.read(CHUNK_BYTES):
@@ -124,7 +124,7 @@ async def _written(data: Readable, scratch: Path) -> BinaryIO:
         return file
 
 
-class Archive:
+class ImageArchive:
     """An open image archive, from which an image store loads images.
 
     Layers are not checked against their digests here, but after they are unpacked.
@@ -133,31 +133,31 @@ class Archive:
     images: list[tuple[str, list[str]]]
     """(digest of the manifest or index, references) of each image. An image without a name has no references."""
 
-    def __init__(self, files: _Files) -> None:
+    def __init__(self, files: _ArchiveFiles) -> None:
         """Raises ValueError if the files have neither layout."""
         self._files = files
         self._documents: dict[str, bytes] = {}
         self._docker_layers: dict[str, str] = {}
         if files.has("index.json"):
-            self.images = _merged(self._oci_images())
+            self.images = _merge_image_tags(self._oci_images())
         elif files.has("manifest.json"):
-            self.images = _merged(self._docker_images())
+            self.images = _merge_image_tags(self._docker_images())
         else:
             raise ValueError("it has neither index.json nor manifest.json")
 
-    async def manifest(self, digest: str) -> bytes:
-        document = self._documents.get(digest) or self._read(_place(digest))
+    async def fetch_manifest(self, digest: str) -> bytes:
+        document = self._documents.get(digest) or self._read_file(_blob_path(digest))
         if digest_of(document) != digest:
-            raise failed(f"the archive is damaged: {_place(digest)} does not match its digest")
+            raise operation_failed(f"the archive is damaged: {_blob_path(digest)} does not match its digest")
         return document
 
-    async def blob(self, descriptor: Descriptor) -> BinaryIO:
-        return self._files.open(self._docker_layers.get(descriptor.digest) or _place(descriptor.digest))
+    async def open_blob(self, descriptor: Descriptor) -> BinaryIO:
+        return self._files.open(self._docker_layers.get(descriptor.digest) or _blob_path(descriptor.digest))
 
     def _oci_images(self) -> Iterator[tuple[str, list[str]]]:
-        index = read_manifest(self._read("index.json"))
+        index = read_manifest(self._read_file("index.json"))
         if not isinstance(index, Index):
-            raise failed("index.json is not an image index")
+            raise operation_failed("index.json is not an image index")
         for entry in index.manifests:
             notes = entry.annotations or {}
             name = notes.get(CONTAINERD_NAME) or notes.get(REFERENCE_NAME, "")
@@ -166,15 +166,15 @@ class Archive:
 
     def _docker_images(self) -> Iterator[tuple[str, list[str]]]:
         try:
-            images = msgspec.json.decode(self._read("manifest.json"), type=list[_DockerImage])
+            images = msgspec.json.decode(self._read_file("manifest.json"), type=list[_DockerImage])
         except msgspec.DecodeError as error:
-            raise failed(f"the archive's manifest.json is not valid: {error}") from error
+            raise operation_failed(f"the archive's manifest.json is not valid: {error}") from error
         for image in images:
-            config = self._read(image.config)
+            config = self._read_file(image.config)
             layers = []
             for place in image.layers:
                 # Docker's layout names layers by path only, so the digest of the path serves as the layer's digest.
-                descriptor = Descriptor(digest=digest_of(place.encode()), size=self._size(place))
+                descriptor = Descriptor(digest=digest_of(place.encode()), size=self._file_size(place))
                 self._docker_layers[descriptor.digest] = place
                 layers.append(descriptor)
             self._docker_layers[digest_of(config)] = image.config
@@ -182,19 +182,19 @@ class Archive:
             self._documents[digest_of(manifest)] = manifest
             yield digest_of(manifest), image.repo_tags or []
 
-    def _read(self, place: str) -> bytes:
+    def _read_file(self, place: str) -> bytes:
         with self._files.open(place) as file:
             data = file.read(DOCUMENT_BYTES_MAX + 1)
         if len(data) > DOCUMENT_BYTES_MAX:
-            raise failed(f"{place} in the archive is larger than {DOCUMENT_BYTES_MAX} bytes")
+            raise operation_failed(f"{place} in the archive is larger than {DOCUMENT_BYTES_MAX} bytes")
         return data
 
-    def _size(self, place: str) -> int:
+    def _file_size(self, place: str) -> int:
         with self._files.open(place) as file:
             return file.seek(0, 2)
 
 
-def _merged(images: Iterable[tuple[str, list[str]]]) -> list[tuple[str, list[str]]]:
+def _merge_image_tags(images: Iterable[tuple[str, list[str]]]) -> list[tuple[str, list[str]]]:
     """Joins entries of the same image: `docker save web:1 web:2` lists an image with two tags twice."""
     references: dict[str, list[str]] = {}
     for digest, names in images:
@@ -202,13 +202,13 @@ def _merged(images: Iterable[tuple[str, list[str]]]) -> list[tuple[str, list[str
     return list(references.items())
 
 
-def _place(digest: str) -> str:
+def _blob_path(digest: str) -> str:
     return f"blobs/{digest.replace(':', '/')}"
 
 
-def _clean(place: str) -> str:
+def _normalize_path(place: str) -> str:
     return place.removeprefix("./").strip("/")
 
 
-def _missing(place: str) -> RuntimeFault:
-    return failed(f"the archive is not complete: {place[:200]} is missing")
+def _missing_file_error(place: str) -> CriCallError:
+    return operation_failed(f"the archive is not complete: {place[:200]} is missing")

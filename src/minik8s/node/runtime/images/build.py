@@ -18,7 +18,7 @@ from typing import BinaryIO
 
 import msgspec
 
-from minik8s.node.runtime.errors import invalid
+from minik8s.node.runtime.errors import invalid_argument
 from minik8s.node.runtime.images.manifest import (
     CONFIG,
     CONTAINERD_NAME,
@@ -26,8 +26,8 @@ from minik8s.node.runtime.images.manifest import (
     LAYER,
     MANIFEST,
     REFERENCE_NAME,
-    architecture,
     digest_of,
+    image_architecture,
 )
 from minik8s.node.runtime.images.reference import parse_reference
 
@@ -41,14 +41,14 @@ _ACCOUNTS = {
 }
 
 
-class ImageItem(msgspec.Struct, frozen=True):
+class HostPathInImage(msgspec.Struct, frozen=True):
     """A file or directory of this machine, and its path in the image."""
 
     source: Path
     target: str  # without a leading slash; "" for the root directory
 
 
-def parse_item(text: str) -> ImageItem:
+def parse_item(text: str) -> HostPathInImage:
     """Parses `PATH[:TARGET]`, or the name of a program.
 
     By default a directory becomes the root, and a program keeps its path.
@@ -56,58 +56,62 @@ def parse_item(text: str) -> ImageItem:
     name, _, target = text.partition(":")
     source = Path(shutil.which(name) or name).absolute()
     if not name or not source.exists():
-        raise invalid(f'there is no "{name}" on this machine')
-    return ImageItem(source, (target or ("" if source.is_dir() else str(source))).strip("/"))
+        raise invalid_argument(f'there is no "{name}" on this machine')
+    return HostPathInImage(source, (target or ("" if source.is_dir() else str(source))).strip("/"))
 
 
-def build(output: Path, name: str, items: Sequence[ImageItem], command: Sequence[str] = ()) -> None:
+def build_image(output: Path, name: str, items: Sequence[HostPathInImage], command: Sequence[str] = ()) -> None:
     """Writes the archive `output` with one image, which runs `command`, or else its first program.
 
-    Raises RuntimeFault and OSError.
+    Raises CriCallError and OSError.
     """
     reference = parse_reference(name)
     if reference.digest:
-        raise invalid(f'the name of a new image must not contain a digest: "{name}"')
+        raise invalid_argument(f'the name of a new image must not contain a digest: "{name}"')
     programs = [f"/{item.target}" for item in items if item.source.is_file()]
     with tempfile.TemporaryFile(dir=output.parent) as layer:
         with tarfile.open(fileobj=layer, mode="w") as tar:
-            _fill(tar, items)
+            _add_image_files(tar, items)
         size = layer.tell()
         layer.seek(0)
         diff_id = f"sha256:{file_digest(layer, 'sha256').hexdigest()}"
-        config = _json(
-            architecture=architecture(os.uname().machine),
+        config = _encode_json(
+            architecture=image_architecture(os.uname().machine),
             os="linux",
             config={"Env": [f"PATH={_search_path(items)}"], "Cmd": list(command) or programs[:1]},
             rootfs={"type": "layers", "diff_ids": [diff_id]},
         )
-        manifest = _json(
+        manifest = _encode_json(
             schemaVersion=2,
             mediaType=MANIFEST,
-            config=_descriptor(CONFIG, config),
+            config=_blob_descriptor(CONFIG, config),
             layers=[{"mediaType": LAYER, "digest": diff_id, "size": size}],
         )
         notes = {CONTAINERD_NAME: str(reference), REFERENCE_NAME: reference.tag}
-        index = _json(
-            schemaVersion=2, mediaType=INDEX, manifests=[_descriptor(MANIFEST, manifest) | {"annotations": notes}]
+        index = _encode_json(
+            schemaVersion=2, mediaType=INDEX, manifests=[_blob_descriptor(MANIFEST, manifest) | {"annotations": notes}]
         )
-        docker = {"Config": _place(digest_of(config)), "RepoTags": [str(reference)], "Layers": [_place(diff_id)]}
+        docker = {
+            "Config": _blob_path(digest_of(config)),
+            "RepoTags": [str(reference)],
+            "Layers": [_blob_path(diff_id)],
+        }
         scratch = output.with_name(f".{output.name}")
         try:
             with tarfile.open(scratch, mode="w") as tar:
-                _add(tar, "oci-layout", _json(imageLayoutVersion="1.0.0"))
-                _add(tar, "index.json", index)
-                _add(tar, "manifest.json", msgspec.json.encode([docker]))
-                _add(tar, _place(digest_of(manifest)), manifest)
-                _add(tar, _place(digest_of(config)), config)
+                _add_tar_entry(tar, "oci-layout", _encode_json(imageLayoutVersion="1.0.0"))
+                _add_tar_entry(tar, "index.json", index)
+                _add_tar_entry(tar, "manifest.json", msgspec.json.encode([docker]))
+                _add_tar_entry(tar, _blob_path(digest_of(manifest)), manifest)
+                _add_tar_entry(tar, _blob_path(digest_of(config)), config)
                 layer.seek(0)
-                _add(tar, _place(diff_id), layer, size)
+                _add_tar_entry(tar, _blob_path(diff_id), layer, size)
             scratch.replace(output)
         finally:
             scratch.unlink(missing_ok=True)
 
 
-def _search_path(items: Sequence[ImageItem]) -> str:
+def _search_path(items: Sequence[HostPathInImage]) -> str:
     """Returns the PATH of the image: the usual directories, and those of its programs."""
     programs = [item for item in items if item.source.is_file() and os.access(item.source, os.X_OK)]
     return ":".join(
@@ -115,47 +119,47 @@ def _search_path(items: Sequence[ImageItem]) -> str:
     )
 
 
-def _fill(tar: tarfile.TarFile, items: Sequence[ImageItem]) -> None:
+def _add_image_files(tar: tarfile.TarFile, items: Sequence[HostPathInImage]) -> None:
     if all(item.target for item in items):  # otherwise a directory is the root, with its own layout
-        items = [ImageItem(item.source, _merged(item.target)) for item in items]
+        items = [HostPathInImage(item.source, _usr_merged_path(item.target)) for item in items]
         for name in _MERGED:
-            _link(tar, name, f"usr/{name}")
+            _add_link(tar, name, f"usr/{name}")
     temporary = tarfile.TarInfo("tmp")
     temporary.type, temporary.mode = tarfile.DIRTYPE, 0o1777
     tar.addfile(temporary)
     for place, content in _ACCOUNTS.items():
-        _add(tar, place, content)
+        _add_tar_entry(tar, place, content)
     libraries: set[str] = set()
     for item in items:
         if item.source.is_dir():
             tar.add(item.source, item.target or ".", filter=_owned_by_root)
             if item.target:  # a root directory contains its own libraries
-                libraries.update(_libraries(*item.source.rglob("*.so")))
+                libraries.update(_shared_libraries(*item.source.rglob("*.so")))
             continue
         tar.add(item.source.resolve(), item.target, filter=_owned_by_root)
-        libraries.update(_libraries(item.source))
-        for applet in _applets(item.source):
-            _link(tar, str(Path(item.target).with_name(applet)), Path(item.target).name)
+        libraries.update(_shared_libraries(item.source))
+        for applet in _busybox_applets(item.source):
+            _add_link(tar, str(Path(item.target).with_name(applet)), Path(item.target).name)
     for library in sorted(libraries):
         tar.add(Path(library).resolve(), library.strip("/"), filter=_owned_by_root)
 
 
-def _merged(target: str) -> str:
+def _usr_merged_path(target: str) -> str:
     return f"usr/{target}" if target.partition("/")[0] in _MERGED else target
 
 
-def _libraries(*programs: Path) -> list[str]:
+def _shared_libraries(*programs: Path) -> list[str]:
     """Returns the paths of the shared libraries and the loader of programs; none for static programs and scripts."""
-    return _LIBRARY.findall(_output_of("ldd", *map(str, programs))) if programs else []
+    return _LIBRARY.findall(_command_output("ldd", *map(str, programs))) if programs else []
 
 
-def _applets(program: Path) -> Iterator[str]:
+def _busybox_applets(program: Path) -> Iterator[str]:
     """Yields the names of the commands that busybox provides."""
     if program.name == "busybox":
-        yield from (name for name in _output_of(str(program), "--list").split() if name != "busybox")
+        yield from (name for name in _command_output(str(program), "--list").split() if name != "busybox")
 
 
-def _output_of(*command: str) -> str:
+def _command_output(*command: str) -> str:
     return subprocess.run(command, capture_output=True, text=True, timeout=_TOOL_TIMEOUT_S, check=False).stdout
 
 
@@ -165,25 +169,25 @@ def _owned_by_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
     return entry
 
 
-def _add(tar: tarfile.TarFile, place: str, content: bytes | BinaryIO, size: int = 0) -> None:
+def _add_tar_entry(tar: tarfile.TarFile, place: str, content: bytes | BinaryIO, size: int = 0) -> None:
     entry = tarfile.TarInfo(place)
     entry.size = len(content) if isinstance(content, bytes) else size
     tar.addfile(entry, io.BytesIO(content) if isinstance(content, bytes) else content)
 
 
-def _link(tar: tarfile.TarFile, place: str, target: str) -> None:
+def _add_link(tar: tarfile.TarFile, place: str, target: str) -> None:
     entry = tarfile.TarInfo(place)
     entry.type, entry.linkname = tarfile.SYMTYPE, target
     tar.addfile(entry)
 
 
-def _json(**fields: object) -> bytes:
+def _encode_json(**fields: object) -> bytes:
     return msgspec.json.encode(fields)
 
 
-def _descriptor(media_type: str, data: bytes) -> dict[str, object]:
+def _blob_descriptor(media_type: str, data: bytes) -> dict[str, object]:
     return {"mediaType": media_type, "digest": digest_of(data), "size": len(data)}
 
 
-def _place(digest: str) -> str:
+def _blob_path(digest: str) -> str:
     return f"blobs/{digest.replace(':', '/')}"

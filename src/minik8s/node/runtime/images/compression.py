@@ -15,14 +15,14 @@ from collections.abc import Callable, Mapping
 from typing import BinaryIO, Protocol, cast
 
 
-class Readable(Protocol):
+class DecompressedStream(Protocol):
     """The interface of a stream of decompressed data."""
 
     def read(self, size: int, /) -> bytes:
         """Returns the next bytes. Raises EOFError and ValueError if the data is damaged."""
 
 
-class _Unpacked:
+class _Decompressor:
     """A decompressor that raises ValueError for damaged data, whatever its library raises."""
 
     def __init__(self, file: object, *errors: type[Exception]) -> None:
@@ -36,37 +36,37 @@ class _Unpacked:
             raise ValueError(str(error)) from error
 
 
-def _gzip(packed: BinaryIO) -> Readable:
-    return _Unpacked(gzip.GzipFile(fileobj=packed), gzip.BadGzipFile, zlib.error)
+def _gzip_reader(packed: BinaryIO) -> DecompressedStream:
+    return _Decompressor(gzip.GzipFile(fileobj=packed), gzip.BadGzipFile, zlib.error)
 
 
-def _zstd(packed: BinaryIO) -> Readable:
+def _zstd_reader(packed: BinaryIO) -> DecompressedStream:
     # imported only if needed
     if sys.version_info >= (3, 14):
         from compression.zstd import ZstdError, ZstdFile
     else:
         from backports.zstd import ZstdError, ZstdFile
-    return _Unpacked(ZstdFile(packed), ZstdError)
+    return _Decompressor(ZstdFile(packed), ZstdError)
 
 
 Magic = bytes | tuple[bytes, ...]
-Unpack = Callable[[BinaryIO], Readable]
+Unpack = Callable[[BinaryIO], DecompressedStream]
 
 
-def _bzip2(packed: BinaryIO) -> Readable:
-    return _Unpacked(bz2.BZ2File(packed), OSError)
+def _bzip2_reader(packed: BinaryIO) -> DecompressedStream:
+    return _Decompressor(bz2.BZ2File(packed), OSError)
 
 
-def _xz(packed: BinaryIO) -> Readable:
-    return _Unpacked(lzma.LZMAFile(packed), lzma.LZMAError)
+def _xz_reader(packed: BinaryIO) -> DecompressedStream:
+    return _Decompressor(lzma.LZMAFile(packed), lzma.LZMAError)
 
 
 _SKIPPABLE = tuple(bytes((number, 0x2A, 0x4D, 0x18)) for number in range(0x50, 0x60))  # skippable frames with metadata
-OF_LAYERS: Mapping[Magic, Unpack] = {b"\x1f\x8b": _gzip, (b"\x28\xb5\x2f\xfd", *_SKIPPABLE): _zstd}
-OF_ARCHIVES: Mapping[Magic, Unpack] = {**OF_LAYERS, b"BZh": _bzip2, b"\xfd7zXZ\0": _xz}
+OF_LAYERS: Mapping[Magic, Unpack] = {b"\x1f\x8b": _gzip_reader, (b"\x28\xb5\x2f\xfd", *_SKIPPABLE): _zstd_reader}
+OF_ARCHIVES: Mapping[Magic, Unpack] = {**OF_LAYERS, b"BZh": _bzip2_reader, b"\xfd7zXZ\0": _xz_reader}
 
 
-def unpacked(data: BinaryIO, formats: Mapping[Magic, Unpack]) -> Readable:
+def decompressing_reader(data: BinaryIO, formats: Mapping[Magic, Unpack]) -> DecompressedStream:
     """Returns a decompressing reader for `data`, which must be at its start; `data` itself if the format is unknown."""
     start = data.read(6)
     data.seek(0)

@@ -10,21 +10,21 @@ import subprocess
 from collections.abc import Iterator, Sequence
 from typing import IO
 
-from minik8s.node.runtime.errors import failed
+from minik8s.node.runtime.errors import operation_failed
 
 _TIMEOUT_S = 60.0  # podman may have to start first
 _WORDS_CHARS_MAX = 500  # the part of an error message that is shown
 
 
-def installed() -> list[str]:
+def installed_daemons() -> list[str]:
     """Returns which of docker and podman are installed, in the order in which they are used."""
     return [name for name in ("docker", "podman") if shutil.which(name)]
 
 
-def owner(image: str, daemons: Sequence[str]) -> str:
+def daemon_with_image(image: str, daemons: Sequence[str]) -> str:
     """Returns the first of the daemons that has the image.
 
-    Raises RuntimeFault with their error messages, and OSError.
+    Raises CriCallError with their error messages, and OSError.
     """
     errors = []
     for daemon in daemons:
@@ -38,11 +38,11 @@ def owner(image: str, daemons: Sequence[str]) -> str:
             return daemon
         errors.append(f"{daemon}: {done.stderr.strip()[:_WORDS_CHARS_MAX] or f'exit code {done.returncode}'}")
     nobody = f'there is no file "{image}", and neither docker nor podman is installed'
-    raise failed("; ".join(errors) or nobody)
+    raise operation_failed("; ".join(errors) or nobody)
 
 
 @contextlib.contextmanager
-def saved(daemon: str, image: str) -> Iterator[IO[bytes]]:
+def export_image(daemon: str, image: str) -> Iterator[IO[bytes]]:
     """Yields an archive with the image, as a stream. The daemon prints errors on standard error. Raises OSError."""
     with subprocess.Popen([daemon, "save", "--", image], stdout=subprocess.PIPE) as process:
         assert process.stdout is not None

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Iterator
 from typing import BinaryIO, Self, cast
 
-from minik8s.node.runtime.images.compression import OF_LAYERS, unpacked
+from minik8s.node.runtime.images.compression import OF_LAYERS, decompressing_reader
 from minik8s.node.runtime.images.limits import ImageLimits
 
 HEADER_BYTES_MAX = 1024 * 1024  # the limit for names and attributes of an entry, as in Go's tar reader
@@ -22,11 +22,11 @@ _LONG_HEADERS = (
 _IGNORED = b"!"  # an unused entry type
 
 
-class Cancelled(Exception):
+class UnpackCancelled(Exception):
     """The caller has cancelled the unpacking of a layer."""
 
 
-class LayerEntry(tarfile.TarInfo):
+class CheckedTarEntry(tarfile.TarInfo):
     """A tar entry that rejects harmful headers, such as ones that are too large to read into memory."""
 
     @classmethod
@@ -53,7 +53,7 @@ class LayerStream:
 
     def __init__(self, packed: BinaryIO, cancelled: threading.Event, limits: ImageLimits) -> None:
         self._limits = limits
-        self._stream = unpacked(packed, OF_LAYERS)
+        self._stream = decompressing_reader(packed, OF_LAYERS)
         self._cancelled = cancelled
         self._hash = hashlib.sha256()
         self._left_bytes = limits.layer_bytes
@@ -61,10 +61,10 @@ class LayerStream:
     def entries(self) -> Iterator[tuple[tarfile.TarInfo, tarfile.TarFile]]:
         """Yields each entry with the tar file, from which its content can be read until the next entry.
 
-        Raises RuntimeFault, Cancelled, and the exceptions of tarfile and compression.py for damaged data.
+        Raises CriCallError, Cancelled, and the exceptions of tarfile and compression.py for damaged data.
         """
         try:
-            opened = tarfile.open(fileobj=cast(BinaryIO, self), mode="r|", tarinfo=LayerEntry)  # noqa: SIM115 (closed below)
+            opened = tarfile.open(fileobj=cast(BinaryIO, self), mode="r|", tarinfo=CheckedTarEntry)  # noqa: SIM115 (closed below)
         except tarfile.ReadError:
             if self._left_bytes == self._limits.layer_bytes:
                 return  # As in Go, and so in containerd, empty data is a layer without files.
@@ -76,9 +76,9 @@ class LayerStream:
                 count += 1
                 size_bytes += entry.size  # a sparse file can be larger than the tar file
                 if count > self._limits.layer_files:
-                    raise self._limits.too_many()
+                    raise self._limits.too_many_files_error()
                 if size_bytes > self._limits.layer_bytes:
-                    raise self._limits.too_large()
+                    raise self._limits.too_large_error()
                 if entry.type != _IGNORED:
                     yield entry, tar
         while self.read(CHUNK_BYTES):
@@ -87,11 +87,11 @@ class LayerStream:
     def read(self, size: int) -> bytes:
         """Returns decompressed data. tarfile calls it."""
         if self._cancelled.is_set():
-            raise Cancelled
+            raise UnpackCancelled
         data = self._stream.read(size)
         self._left_bytes -= len(data)
         if self._left_bytes < 0:
-            raise self._limits.too_large()
+            raise self._limits.too_large_error()
         self._hash.update(data)
         return data
 

@@ -3,7 +3,7 @@
 import msgspec
 
 from minik8s.api.syntax import quantity
-from minik8s.node.runtime.errors import RuntimeFault, failed
+from minik8s.node.runtime.errors import CriCallError, operation_failed
 
 
 class ImageLimits(msgspec.Struct, frozen=True):
@@ -13,13 +13,15 @@ class ImageLimits(msgspec.Struct, frozen=True):
     layer_files: int = 2_000_000
     downloads: int = 3  # parallel downloads, as in containerd
 
-    def too_large(self) -> RuntimeFault:
+    def too_large_error(self) -> CriCallError:
         """Returns the error for a layer that is too large."""
-        return failed(f"a layer is larger than {quantity.render(self.layer_bytes, 'binary')} (--image-layer-size-max)")
+        return operation_failed(
+            f"a layer is larger than {quantity.format_quantity(self.layer_bytes, 'binary')} (--image-layer-size-max)"
+        )
 
-    def too_many(self) -> RuntimeFault:
+    def too_many_files_error(self) -> CriCallError:
         """Returns the error for a layer with too many files."""
-        return failed(f"a layer has more than {self.layer_files} files (--image-layer-files-max)")
+        return operation_failed(f"a layer has more than {self.layer_files} files (--image-layer-files-max)")
 
 
 LIMITS = ImageLimits()

@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from minik8s.api.syntax.docker_auth import decode
+from minik8s.api.syntax.docker_auth import decode_auth_field
 from minik8s.api.syntax.image_names import DEFAULT_DOMAIN
 from minik8s.kit.process.log import get_logger
 
@@ -39,7 +39,7 @@ class RegistryCredentials:
 ANONYMOUS = RegistryCredentials()
 
 
-class _Entry(msgspec.Struct):
+class _AuthEntry(msgspec.Struct):
     """The credentials for one registry in a Docker configuration file."""
 
     auth: str = ""  # base64 of NAME:PASSWORD
@@ -49,22 +49,22 @@ class _Entry(msgspec.Struct):
     registry_token: str = msgspec.field(default="", name="registrytoken")
 
 
-class _Config(msgspec.Struct, rename="camel"):
+class _DockerConfig(msgspec.Struct, rename="camel"):
     """The parts of a Docker configuration file that concern registries."""
 
-    auths: dict[str, _Entry] = {}
+    auths: dict[str, _AuthEntry] = {}
     creds_store: str = ""
     cred_helpers: dict[str, str] = {}
 
 
-class _Answer(msgspec.Struct, rename="pascal"):
+class _HelperOutput(msgspec.Struct, rename="pascal"):
     """The output of a credential helper."""
 
     username: str = ""
     secret: str = ""
 
 
-class Logins:
+class DockerCredentialStore:
     """The registry credentials in Docker configuration files.
 
     The files are read for each pull, as users may log in while the cluster is running. Unreadable files are ignored, as
@@ -74,17 +74,17 @@ class Logins:
     def __init__(self, files: Sequence[Path] = ()) -> None:
         self._files = files
 
-    async def find(self, name: str) -> RegistryCredentials:
+    async def find_credentials(self, name: str) -> RegistryCredentials:
         """Returns the credentials for a repository (with its registry); ANONYMOUS if there are none."""
         nobody = ANONYMOUS
         for file in self._files:
-            config = _read(file)
-            key = _matching(config.auths, name)
-            if helper := config.cred_helpers.get(_matching(config.cred_helpers, name), config.creds_store):
+            config = _read_config(file)
+            key = _longest_matching_key(config.auths, name)
+            if helper := config.cred_helpers.get(_longest_matching_key(config.cred_helpers, name), config.creds_store):
                 # The helper uses the address given to `docker login`, which the file contains without a password.
-                credentials = await asyncio.to_thread(_run_helper, helper, key or _address(name))
+                credentials = await asyncio.to_thread(_run_credential_helper, helper, key or _server_address(name))
             else:
-                credentials = _decoded(config.auths[key]) if key else ANONYMOUS
+                credentials = _decode_credentials(config.auths[key]) if key else ANONYMOUS
             if credentials.error:
                 nobody = credentials
             elif credentials != nobody:
@@ -98,17 +98,17 @@ def host_of(address: str) -> str:
     return DEFAULT_DOMAIN if host in _DOCKER_HUB_HOSTS else host
 
 
-def _read(file: Path) -> _Config:
+def _read_config(file: Path) -> _DockerConfig:
     try:
-        return msgspec.json.decode(file.read_bytes(), type=_Config)
+        return msgspec.json.decode(file.read_bytes(), type=_DockerConfig)
     except FileNotFoundError:
-        return _Config()
+        return _DockerConfig()
     except (OSError, msgspec.DecodeError) as error:
         log.warning("registry logins cannot be read", file=str(file), error=str(error))
-        return _Config()
+        return _DockerConfig()
 
 
-def _matching(entries: Iterable[str], name: str) -> str:
+def _longest_matching_key(entries: Iterable[str], name: str) -> str:
     """Returns the key with the longest path that matches the repository; "" if there is none."""
     host, _, path = name.partition("/")
     fitting = [("", "")]
@@ -121,16 +121,16 @@ def _matching(entries: Iterable[str], name: str) -> str:
     return max(fitting)[1]
 
 
-def _address(name: str) -> str:
+def _server_address(name: str) -> str:
     host = name.partition("/")[0]
     return _DOCKER_HUB if host == DEFAULT_DOMAIN else host
 
 
-def _decoded(entry: _Entry) -> RegistryCredentials:
+def _decode_credentials(entry: _AuthEntry) -> RegistryCredentials:
     username, password = entry.username, entry.password
     if entry.auth:
         try:
-            username, password = decode(entry.auth)
+            username, password = decode_auth_field(entry.auth)
         except ValueError as error:
             return RegistryCredentials(error=f"the registry's login cannot be read: it is {error}")
     if entry.identity_token:
@@ -138,7 +138,7 @@ def _decoded(entry: _Entry) -> RegistryCredentials:
     return RegistryCredentials(username, password, registry_token=entry.registry_token)
 
 
-def _run_helper(helper: str, address: str) -> RegistryCredentials:
+def _run_credential_helper(helper: str, address: str) -> RegistryCredentials:
     program = f"docker-credential-{helper}"
     try:
         done = subprocess.run(
@@ -148,7 +148,7 @@ def _run_helper(helper: str, address: str) -> RegistryCredentials:
             message = (done.stdout or done.stderr).decode(errors="replace").strip()[:200]
             is_unknown = "credentials not found" in message  # the message of all helpers
             return ANONYMOUS if is_unknown else RegistryCredentials(error=f"{program}: {message or done.returncode}")
-        answer = msgspec.json.decode(done.stdout, type=_Answer)
+        answer = msgspec.json.decode(done.stdout, type=_HelperOutput)
     except FileNotFoundError:
         return RegistryCredentials(error=f"{program}: executable file not found in $PATH")
     except (OSError, subprocess.TimeoutExpired, msgspec.DecodeError) as error:

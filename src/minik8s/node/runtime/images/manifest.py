@@ -1,7 +1,7 @@
 """Parses and validates image manifests, indexes and configurations, and selects the image for this machine's platform.
 
 OCI and Docker schema 2 documents only differ in their media types. The documents are untrusted. Pure. Functions raise
-RuntimeFault.
+CriCallError.
 """
 
 import hashlib
@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from minik8s.node.runtime.errors import RuntimeFault, failed
+from minik8s.node.runtime.errors import CriCallError, operation_failed
 from minik8s.node.runtime.images.image import ImageConfig
 
 DOCUMENT_BYTES_MAX = 4 * 1024 * 1024  # the limit for manifests and configurations, as in registries
@@ -60,7 +60,7 @@ class Platform(msgspec.Struct, frozen=True):
     os: str = ""
     variant: str = ""
 
-    def normal(self) -> tuple[str, str]:
+    def normalize(self) -> tuple[str, str]:
         """Returns the architecture and variant with normalized names."""
         name = self.architecture.lower()
         architecture, variant = _ARCHITECTURES.get(name, (name, self.variant.lower()))
@@ -92,7 +92,7 @@ class Manifest(msgspec.Struct, frozen=True):
     layers: list[Descriptor]
 
 
-class _Run(msgspec.Struct, frozen=True, rename="pascal"):
+class _ContainerConfig(msgspec.Struct, frozen=True, rename="pascal"):
     """The `config` section of an image configuration: what the container runs."""
 
     env: list[str] | None = None
@@ -112,11 +112,11 @@ class _RootFs(msgspec.Struct, frozen=True):
     diff_ids: list[str]
 
 
-class _Configuration(Platform, frozen=True, kw_only=True):
+class _ImageConfigFile(Platform, frozen=True, kw_only=True):
     """An image configuration: the platform, the layers and what the container runs."""
 
     rootfs: _RootFs
-    config: _Run | None = None
+    config: _ContainerConfig | None = None
 
 
 def digest_of(data: bytes) -> str:
@@ -126,31 +126,31 @@ def digest_of(data: bytes) -> str:
 
 def read_manifest(data: bytes) -> Manifest | Index:
     """Parses a manifest or an index. The fields tell them apart, as Docker's archives contain no media type."""
-    kind = _decode(data, dict[str, msgspec.Raw], "manifest")
+    kind = _decode_document(data, dict[str, msgspec.Raw], "manifest")
     if "manifests" in kind:
-        index = _decode(data, Index, "image index")
-        _check(index.manifests)
+        index = _decode_document(data, Index, "image index")
+        _check_descriptors(index.manifests)
         return index
     if "fsLayers" in kind:
-        raise failed("the image has a schema 1 manifest, which is no longer supported: push it again")
-    manifest = _decode(data, Manifest, "manifest")
-    _check([manifest.config, *manifest.layers])
+        raise operation_failed("the image has a schema 1 manifest, which is no longer supported: push it again")
+    manifest = _decode_document(data, Manifest, "manifest")
+    _check_descriptors([manifest.config, *manifest.layers])
     if manifest.config.size > DOCUMENT_BYTES_MAX:
-        raise failed(f"the image's configuration is larger than {DOCUMENT_BYTES_MAX} bytes")
+        raise operation_failed(f"the image's configuration is larger than {DOCUMENT_BYTES_MAX} bytes")
     return manifest
 
 
-def choose(index: Index, machine: str) -> Descriptor:
-    """Selects the entry for this machine, or else one without a platform. Raises RuntimeFault NOT_FOUND."""
+def select_for_platform(index: Index, machine: str) -> Descriptor:
+    """Selects the entry for this machine, or else one without a platform. Raises CriCallError NOT_FOUND."""
     offered = {
-        entry.platform.normal() if entry.platform else None: entry
+        entry.platform.normalize() if entry.platform else None: entry
         for entry in reversed(index.manifests)  # the first of equal entries applies
         if not entry.platform or entry.platform.os.lower() in ("", "linux")
     }
-    for platform in (*_platforms(machine), None):
+    for platform in (*_supported_platforms(machine), None):
         if platform in offered:
             return offered[platform]
-    raise _no_match(machine)
+    raise _no_platform_error(machine)
 
 
 def read_config(data: bytes, machine: str = "") -> tuple[ImageConfig, list[str]]:
@@ -158,15 +158,15 @@ def read_config(data: bytes, machine: str = "") -> tuple[ImageConfig, list[str]]
 
     `machine` is the required platform, or empty: an image that the user selected by digest may be for an emulator.
     """
-    document = _decode(data, _Configuration, "configuration")
-    if machine and document.normal() not in _platforms(machine):
-        raise _no_match(machine)
+    document = _decode_document(data, _ImageConfigFile, "configuration")
+    if machine and document.normalize() not in _supported_platforms(machine):
+        raise _no_platform_error(machine)
     diff_ids = document.rootfs.diff_ids
     if len(diff_ids) > LAYERS_MAX:
-        raise failed(f"the image has more than {LAYERS_MAX} layers")
+        raise operation_failed(f"the image has more than {LAYERS_MAX} layers")
     if not all(map(DIGEST.fullmatch, diff_ids)):
-        raise failed("the image's configuration is not valid: diff_ids must be sha256 digests")
-    run = document.config or _Run()
+        raise operation_failed("the image's configuration is not valid: diff_ids must be sha256 digests")
+    run = document.config or _ContainerConfig()
     config = ImageConfig(
         env=tuple(run.env or ()),
         entrypoint=tuple(run.entrypoint or ()),
@@ -189,30 +189,30 @@ def chain_ids(diff_ids: Iterable[str]) -> list[str]:
     return chain
 
 
-def architecture(machine: str) -> str:
+def image_architecture(machine: str) -> str:
     """Returns the architecture of this machine as images name it."""
-    return _platforms(machine)[0][0]
+    return _supported_platforms(machine)[0][0]
 
 
-def _platforms(machine: str) -> tuple[tuple[str, str], ...]:
+def _supported_platforms(machine: str) -> tuple[tuple[str, str], ...]:
     # ppc64le, s390x and riscv64 have the same names in uname and images
     return _PLATFORMS.get(machine, ((machine, ""),))
 
 
-def _check(descriptors: list[Descriptor]) -> None:
+def _check_descriptors(descriptors: list[Descriptor]) -> None:
     for descriptor in descriptors:
         if not DIGEST.fullmatch(descriptor.digest):
-            raise failed(f'the image\'s manifest is not valid: unsupported digest "{descriptor.digest[:80]}"')
+            raise operation_failed(f'the image\'s manifest is not valid: unsupported digest "{descriptor.digest[:80]}"')
         if descriptor.size < 0:
-            raise failed("the image's manifest is not valid: a negative size")
+            raise operation_failed("the image's manifest is not valid: a negative size")
 
 
-def _decode(data: bytes, kind: type[T], what: str) -> T:
+def _decode_document(data: bytes, kind: type[T], what: str) -> T:
     try:
         return msgspec.json.decode(data, type=kind)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise failed(f"the image's {what} is not valid: {error}") from error
+        raise operation_failed(f"the image's {what} is not valid: {error}") from error
 
 
-def _no_match(machine: str) -> RuntimeFault:
-    return RuntimeFault("NOT_FOUND", f"no match for platform in manifest: linux/{architecture(machine)}")
+def _no_platform_error(machine: str) -> CriCallError:
+    return CriCallError("NOT_FOUND", f"no match for platform in manifest: linux/{image_architecture(machine)}")

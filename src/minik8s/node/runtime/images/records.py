@@ -19,7 +19,7 @@ from typing import TypeVar
 import msgspec
 
 from minik8s.kit.process import format_versions
-from minik8s.node.runtime.images.content import ImageContent, hexadecimal, relative, write
+from minik8s.node.runtime.images.content_store import ContentStore, digest_hex, relative_link_target, write_atomically
 from minik8s.node.runtime.images.image import Image, ImageConfig
 
 FORMAT = 1
@@ -57,89 +57,89 @@ class ImageRecords:
             pool = (root / "shared").resolve()
         elif (root / "layers").exists():
             pool = None
-        self.content = ImageContent(pool or root)
+        self.content = ContentStore(pool or root)
         for place in dict.fromkeys((root, self.content.root)):
             with contextlib.suppress(FileNotFoundError):
-                format_versions.check(place, int((place / "format").read_text()), FORMAT)
+                format_versions.check_format_version(place, int((place / "format").read_text()), FORMAT)
 
     @contextlib.contextmanager
-    def adding(self) -> Iterator[None]:
+    def prevent_collection(self) -> Iterator[None]:
         """Prevents garbage collection within the context, so that layers without an image are kept."""
         for name in _DIRECTORIES:
             (self._root / name).mkdir(parents=True, exist_ok=True, mode=0o700)
         if self.content.root != self._root:
             with contextlib.suppress(FileExistsError):
-                (self._root / "shared").symlink_to(relative(self.content.root, self._root))
-        with self.content.adding(self._root):
+                (self._root / "shared").symlink_to(relative_link_target(self.content.root, self._root))
+        with self.content.prevent_collection(self._root):
             yield
 
     def save(
         self, image_id: str, *, size_bytes: int, layers: list[str], config: ImageConfig, documents: list[str]
     ) -> None:
-        _write(self._image_path(image_id), _ImageRecord(size_bytes, layers, config, documents))
+        _write_record(self._image_path(image_id), _ImageRecord(size_bytes, layers, config, documents))
 
-    def name(self, reference: str, image_id: str) -> None:
+    def assign_name(self, reference: str, image_id: str) -> None:
         """Assigns a name to this image, and removes it from any other."""
-        _write(self._name_path(reference), _NameRecord(reference, image_id))
+        _write_record(self._name_path(reference), _NameRecord(reference, image_id))
 
     def find(self, image_id: str) -> Image | None:
-        return next(iter(self._images([image_id])), None)
+        return next(iter(self._load_images([image_id])), None)
 
-    def named(self, reference: str) -> Image | None:
-        record = _read(self._name_path(reference), _NameRecord)
+    def find_by_name(self, reference: str) -> Image | None:
+        record = _read_record(self._name_path(reference), _NameRecord)
         return self.find(record.image) if record else None
 
     def images(self) -> list[Image]:
-        return list(self._images(f"sha256:{path.stem}" for path in sorted((self._root / "images").glob("*.json"))))
+        return list(self._load_images(f"sha256:{path.stem}" for path in sorted((self._root / "images").glob("*.json"))))
 
-    def forget(self, image_id: str) -> None:
-        for path, name in self._names():
+    def remove_image(self, image_id: str) -> None:
+        for path, name in self._load_name_records():
             if name.image == image_id:
                 path.unlink(missing_ok=True)
         self._image_path(image_id).unlink(missing_ok=True)
 
-    def hold(self, holder: str, image: Image) -> None:
-        """Keeps the image's layers for `holder`. Call it within `adding`, as the layers could be deleted otherwise."""
-        _write(self._root / "holds" / holder, [layer.name for layer in image.layers])
+    def hold_layers(self, holder: str, image: Image) -> None:
+        """Keeps the image's layers for `holder`. Call it within `prevent_collection`, or they could be deleted."""
+        _write_record(self._root / "holds" / holder, [layer.name for layer in image.layers])
 
-    def release(self, holder: str) -> None:
+    def release_layers(self, holder: str) -> None:
         (self._root / "holds" / holder).unlink(missing_ok=True)
 
     def holders(self) -> set[str]:
         return {path.name for path in (self._root / "holds").glob("[!.]*")}
 
-    def collect(self) -> None:
+    def collect_garbage(self) -> None:
         """Deletes the content that no store needs, unless a newer release uses one of the stores."""
-        with self.content.collecting() as may:
+        with self.content.try_collection_lock() as may:
             if not may:
                 return
             try:
-                needed = set().union(*(ImageRecords(store).needed() for store in self.content.stores()))
+                needed = set().union(*(ImageRecords(store).needed_content() for store in self.content.linked_stores()))
             except format_versions.NewerFormat:
                 return
-            surplus = self.content.put_aside(needed)
+            surplus = self.content.move_unneeded_away(needed)
         for path in surplus:
             shutil.rmtree(path, ignore_errors=True)
 
-    def needed(self) -> set[str]:
+    def needed_content(self) -> set[str]:
         """Returns the file names of the content that this store's images and containers need."""
         names: set[str] = set()
         for path in (self._root / "images").glob("*.json"):
-            if record := _read(path, _ImageRecord):
-                names.update(map(hexadecimal, (*record.layers, *record.documents)))
+            if record := _read_record(path, _ImageRecord):
+                names.update(map(digest_hex, (*record.layers, *record.documents)))
         for holder in self.holders():
-            names.update(_read(self._root / "holds" / holder, list[str]) or ())
+            names.update(_read_record(self._root / "holds" / holder, list[str]) or ())
         return names
 
-    def layers(self) -> list[Path]:
+    def needed_layers(self) -> list[Path]:
         """Returns the paths of the layers that this store needs."""
-        return [path for name in self.needed() if (path := self.content.layer(name)).exists()]
+        return [path for name in self.needed_content() if (path := self.content.layer_path(name)).exists()]
 
-    def _images(self, image_ids: Iterable[str]) -> Iterator[Image]:
-        names = [name for _, name in self._names()]
+    def _load_images(self, image_ids: Iterable[str]) -> Iterator[Image]:
+        names = [name for _, name in self._load_name_records()]
         for image_id in image_ids:
-            record = _read(self._image_path(image_id), _ImageRecord)
-            layers = tuple(map(self.content.layer, record.layers)) if record else ()
+            record = _read_record(self._image_path(image_id), _ImageRecord)
+            layers = tuple(map(self.content.layer_path, record.layers)) if record else ()
             if record and all(layer.exists() for layer in layers):
                 references = sorted(name.reference for name in names if name.image == image_id)
                 yield Image(
@@ -151,24 +151,24 @@ class ImageRecords:
                     layers=layers,
                 )
 
-    def _names(self) -> Iterator[tuple[Path, _NameRecord]]:
+    def _load_name_records(self) -> Iterator[tuple[Path, _NameRecord]]:
         for path in (self._root / "names").glob("*.json"):
-            if record := _read(path, _NameRecord):
+            if record := _read_record(path, _NameRecord):
                 yield path, record
 
     def _image_path(self, image_id: str) -> Path:
-        return self._root / "images" / f"{hexadecimal(image_id)}.json"
+        return self._root / "images" / f"{digest_hex(image_id)}.json"
 
     def _name_path(self, reference: str) -> Path:
         # References can be longer than file names.
         return self._root / "names" / f"{hashlib.sha256(reference.encode()).hexdigest()}.json"
 
 
-def _write(path: Path, record: object) -> None:
-    write(path, msgspec.json.encode(record))
+def _write_record(path: Path, record: object) -> None:
+    write_atomically(path, msgspec.json.encode(record))
 
 
-def _read(path: Path, kind: type[T]) -> T | None:
+def _read_record(path: Path, kind: type[T]) -> T | None:
     """Reads a record; None if it does not exist, or was damaged by a loss of power."""
     try:
         return msgspec.json.decode(path.read_bytes(), type=kind)

@@ -4,20 +4,20 @@ import re
 
 from minik8s.api.syntax import image_names
 from minik8s.api.syntax.image_names import ImageReference
-from minik8s.node.runtime.errors import invalid
+from minik8s.node.runtime.errors import invalid_argument
 
 _ID = re.compile(r"(?:sha256:)?([a-f0-9]{64})")
 _ID_PREFIX = re.compile(r"(?:sha256:)?([a-f0-9]{1,64})")
 
 
 def parse_reference(text: str) -> ImageReference:
-    """Returns the complete reference. Raises RuntimeFault with the messages of containerd."""
+    """Returns the complete reference. Raises CriCallError with the messages of containerd."""
     if not text:
-        raise invalid("image name is empty")
+        raise invalid_argument("image name is empty")
     try:
         return image_names.parse(text)
     except ValueError as error:
-        raise invalid(f'failed to parse image reference "{text[:200]}": {error}') from error
+        raise invalid_argument(f'failed to parse image reference "{text[:200]}": {error}') from error
 
 
 def parse_id(text: str) -> str:

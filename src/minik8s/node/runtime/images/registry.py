@@ -14,16 +14,16 @@ import msgspec
 
 from minik8s.api.syntax.image_names import ImageReference
 from minik8s.kit.net import retry_after
-from minik8s.kit.net.connection_errors import message_of
-from minik8s.kit.net.http_client import BodyTooLarge, open_session, read_start, read_whole
+from minik8s.kit.net.connection_errors import go_error_message
+from minik8s.kit.net.http_client import BodyTooLarge, open_session, read_body_prefix, read_whole_body
 from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
-from minik8s.node.runtime.errors import failed
-from minik8s.node.runtime.images import challenges
-from minik8s.node.runtime.images.challenges import Challenge
+from minik8s.node.runtime.errors import operation_failed
+from minik8s.node.runtime.images import auth_challenges
+from minik8s.node.runtime.images.auth_challenges import AuthChallenge
 from minik8s.node.runtime.images.logins import RegistryCredentials
 from minik8s.node.runtime.images.manifest import DIGEST, DOCUMENT_BYTES_MAX, INDEXES, MANIFESTS, Descriptor
 from minik8s.node.runtime.images.registry_hosts import RegistryHost, is_loopback
-from minik8s.node.runtime.images.registry_requests import RegistryRequests
+from minik8s.node.runtime.images.registry_requests import RegistryHttpSession
 
 CONNECT_TIMEOUT_S = 30.0
 SILENCE_TIMEOUT_S = 60.0  # without any data; a slow registry is accepted
@@ -65,24 +65,24 @@ class TooManyRequests(RegistryError):
     """The registry has asked its clients to slow down (status 429)."""
 
 
-class _Token(msgspec.Struct):
+class _TokenResponse(msgspec.Struct):
     """The response of a registry's token server."""
 
     token: str = ""
     access_token: str = ""
 
 
-class _Refusal(msgspec.Struct):
+class _ErrorEntry(msgspec.Struct):
     """An error in a registry's response."""
 
     code: str = ""
     message: str = ""
 
 
-class _Refusals(msgspec.Struct):
+class _ErrorResponse(msgspec.Struct):
     """The body of a registry's error response."""
 
-    errors: list[_Refusal] = []
+    errors: list[_ErrorEntry] = []
 
 
 class RegistryClient:
@@ -91,14 +91,16 @@ class RegistryClient:
     Methods make a single attempt, and raise RegistryError.
     """
 
-    def __init__(self, requests: RegistryRequests, host: RegistryHost, reference: ImageReference, login: Login) -> None:
+    def __init__(
+        self, requests: RegistryHttpSession, host: RegistryHost, reference: ImageReference, login: Login
+    ) -> None:
         self.host = host
         self._requests = requests
         self._reference = reference
         self._login = login
         self._authorization = ""
 
-    async def digest(self, tag: str) -> str:
+    async def resolve_tag(self, tag: str) -> str:
         """Returns the digest of a tag; "" if the server only returns it with the manifest itself."""
         try:
             async with self._request("HEAD", f"manifests/{tag}", _ACCEPTED) as response:
@@ -109,15 +111,15 @@ class RegistryClient:
                 raise
             return ""  # Some servers do not support HEAD, and responses to HEAD contain no reason.
 
-    async def document(self, reference: str) -> bytes:
+    async def fetch_manifest(self, reference: str) -> bytes:
         """Returns the manifest for a tag or digest."""
         async with self._request("GET", f"manifests/{reference}", _ACCEPTED) as response:
             try:
-                return await read_whole(response, DOCUMENT_BYTES_MAX)
+                return await read_whole_body(response, DOCUMENT_BYTES_MAX)
             except BodyTooLarge as error:
-                raise failed(f"the image's manifest is larger than {DOCUMENT_BYTES_MAX} bytes") from error
+                raise operation_failed(f"the image's manifest is larger than {DOCUMENT_BYTES_MAX} bytes") from error
 
-    async def append(self, blob: Descriptor, file: BinaryIO, update: Callable[[bytes], None]) -> None:
+    async def download_blob(self, blob: Descriptor, file: BinaryIO, update: Callable[[bytes], None]) -> None:
         """Downloads the missing part of a blob to `file`, and passes each chunk to `update`."""
         had = file.tell()
         if 0 < had == blob.size:
@@ -127,7 +129,7 @@ class RegistryClient:
             async for received in response.content.iter_chunked(_CHUNK_BYTES):
                 chunk, skip = received[skip:], max(0, skip - len(received))
                 if file.tell() + len(chunk) > blob.size:
-                    raise failed(f"the registry sent more than the {blob.size} bytes of {blob.digest}")
+                    raise operation_failed(f"the registry sent more than the {blob.size} bytes of {blob.digest}")
                 file.write(chunk)
                 update(chunk)
         if file.tell() < blob.size:
@@ -142,21 +144,21 @@ class RegistryClient:
         # As in containerd, the parameter `ns` lets one mirror serve several registries.
         query = {} if self.host.is_own else {"ns": self._reference.domain}
         headers = {**self.host.headers, **headers}
-        with _http_errors(f'{method.title()} "{url}"'):
+        with _convert_http_errors(f'{method.title()} "{url}"'):
             for is_known in (False, True):
                 sent = {**headers, "Authorization": self._authorization} if self._authorization else headers
                 async with self._requests.get(url, method=method, headers=sent, query=query) as response:
                     if response.status == HTTPStatus.UNAUTHORIZED:
-                        requested_schemes = challenges.parse(response.headers.getall("WWW-Authenticate", []))
+                        requested_schemes = auth_challenges.parse(response.headers.getall("WWW-Authenticate", []))
                         if is_known:
-                            raise _denied(requested_schemes)
-                        self._authorization = await self._authorize(requested_schemes)
+                            raise _denied_error(requested_schemes)
+                        self._authorization = await self._authorization_header(requested_schemes)
                         continue
-                    await self._check(response, url)
+                    await self._check_response(response, url)
                     yield response
                     return
 
-    async def _check(self, response: aiohttp.ClientResponse, url: str) -> None:
+    async def _check_response(self, response: aiohttp.ClientResponse, url: str) -> None:
         status = response.status
         if status in (HTTPStatus.OK, HTTPStatus.PARTIAL_CONTENT):
             return
@@ -164,28 +166,30 @@ class RegistryClient:
             raise RegistryError(f"{self._reference}: not found", code="NOT_FOUND", weight=MISSING)
         if status == HTTPStatus.BAD_REQUEST and url.startswith("http://") and is_loopback(url):
             # TLS servers send this status to plain HTTP requests.
-            raise RegistryError(await _status(response, url), weight=UNANSWERED, is_gone=True)
+            raise RegistryError(await _error_message(response, url), weight=UNANSWERED, is_gone=True)
         kind = TooManyRequests if status == HTTPStatus.TOO_MANY_REQUESTS else RegistryError
-        raise kind(await _status(response, url), weight=REFUSED, wait_s=_wait_s(response))
+        raise kind(await _error_message(response, url), weight=REFUSED, wait_s=_retry_delay_s(response))
 
-    async def _authorize(self, offered: Sequence[Challenge]) -> str:
+    async def _authorization_header(self, offered: Sequence[AuthChallenge]) -> str:
         """Returns the Authorization header that the registry requires."""
         credentials = await self._login()
         if credentials.registry_token:
             return f"Bearer {credentials.registry_token}"
         for challenge in offered:
             if challenge.scheme == "bearer":
-                return f"Bearer {await self._token(challenge.parameters, credentials)}"
+                return f"Bearer {await self._fetch_token(challenge.parameters, credentials)}"
             if challenge.scheme == "basic" and credentials.username:
-                return _basic(credentials)
-        raise _denied(offered, credentials.error or "authorization failed: no basic auth credentials")
+                return _basic_auth_header(credentials)
+        raise _denied_error(offered, credentials.error or "authorization failed: no basic auth credentials")
 
-    async def _token(self, challenge: Mapping[str, str], credentials: RegistryCredentials) -> str:
+    async def _fetch_token(self, challenge: Mapping[str, str], credentials: RegistryCredentials) -> str:
         realm = challenge.get("realm", "")
         if not realm.startswith("https://") and not (
             self.host.url.startswith("http://") and realm.startswith("http://")
         ):
-            raise failed(f'{self.host.url}: refusing to request a token from the insecure address "{realm[:200]}"')
+            raise operation_failed(
+                f'{self.host.url}: refusing to request a token from the insecure address "{realm[:200]}"'
+            )
         query = {"scope": challenge.get("scope") or f"repository:{self._reference.path}:pull"}
         if service := challenge.get("service"):
             query["service"] = service
@@ -193,19 +197,19 @@ class RegistryClient:
             grant = {"grant_type": "refresh_token", "refresh_token": credentials.identity_token, "client_id": "minik8s"}
             request = self._requests.post(realm, query | grant)
         else:
-            headers = {"Authorization": _basic(credentials)} if credentials.username else {}
+            headers = {"Authorization": _basic_auth_header(credentials)} if credentials.username else {}
             request = self._requests.get(realm, headers=headers, query=query)
         async with request as response:
             if response.status != HTTPStatus.OK:
                 kind = "oauth" if credentials.identity_token or credentials.username else "anonymous"
-                message = f"failed to authorize: failed to fetch {kind} token: {await _status(response, realm)}"
+                message = f"failed to authorize: failed to fetch {kind} token: {await _error_message(response, realm)}"
                 if credentials.error:
                     message = f"{message}: {credentials.error}"
-                raise AccessDenied(message, wait_s=_wait_s(response))
+                raise AccessDenied(message, wait_s=_retry_delay_s(response))
             try:
-                answer = msgspec.json.decode(await read_whole(response, _TOKEN_BYTES_MAX), type=_Token)
+                answer = msgspec.json.decode(await read_whole_body(response, _TOKEN_BYTES_MAX), type=_TokenResponse)
             except (msgspec.DecodeError, BodyTooLarge) as error:
-                raise failed(f"{realm}: not a token: {error}") from error
+                raise operation_failed(f"{realm}: not a token: {error}") from error
         return answer.token or answer.access_token
 
 
@@ -216,51 +220,51 @@ _ACCEPTED = {"Accept": ", ".join((*MANIFESTS, *INDEXES))}
 async def connect(
     host: RegistryHost, reference: ImageReference, login: Login, proxies: ProxySettings = NO_PROXIES
 ) -> AsyncIterator[RegistryClient]:
-    """Yields a client for a repository on one server. Raises RuntimeFault."""
+    """Yields a client for a repository on one server. Raises CriCallError."""
     timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_S, sock_read=SILENCE_TIMEOUT_S)
     async with open_session(
         timeout=timeout,
         auto_decompress=False,  # digests refer to the stored data
         headers={"Accept-Encoding": "identity", "User-Agent": "minik8s"},
     ) as session:
-        yield RegistryClient(RegistryRequests(session, host.trust(), proxies), host, reference, login)
+        yield RegistryClient(RegistryHttpSession(session, host.tls_context(), proxies), host, reference, login)
 
 
 @contextlib.contextmanager
-def _http_errors(request: str) -> Iterator[None]:
+def _convert_http_errors(request: str) -> Iterator[None]:
     """Converts HTTP errors to RegistryError."""
     try:
         yield
     except (aiohttp.ClientError, TimeoutError, ValueError) as error:
         # A server that cannot be reached is not retried here, but by the kubelet.
         is_gone = isinstance(error, aiohttp.ClientConnectorError | aiohttp.InvalidURL) or type(error) is ValueError
-        message = f"failed to do request: {request}: {message_of(error)}"
+        message = f"failed to do request: {request}: {go_error_message(error)}"
         raise RegistryError(message, weight=UNANSWERED, wait_s=None if is_gone else 0, is_gone=is_gone) from error
 
 
-def _denied(offered: Sequence[Challenge], reason: str = "") -> RegistryError:
+def _denied_error(offered: Sequence[AuthChallenge], reason: str = "") -> RegistryError:
     """Returns an error with `reason`, or with the error that the registry reports."""
     error = next((error for each in offered if (error := each.parameters.get("error"))), "")
     reason = reason or (f"server message: {error}: authorization failed" if error else "authorization failed")
     return AccessDenied(f"{_DENIED}: {reason}")
 
 
-async def _status(response: aiohttp.ClientResponse, url: str) -> str:
+async def _error_message(response: aiohttp.ClientResponse, url: str) -> str:
     """Returns the message for an unexpected response, with the registry's own error."""
     message = f"unexpected status from {response.method} request to {url}: {response.status} {response.reason}"
     with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError):
-        refusals = msgspec.json.decode(await read_start(response, _ANSWER_BYTES_MAX), type=_Refusals)
+        refusals = msgspec.json.decode(await read_body_prefix(response, _ANSWER_BYTES_MAX), type=_ErrorResponse)
         message = ": ".join((message, *(f"{each.code.lower()}: {each.message}" for each in refusals.errors[:1])))
     return message
 
 
-def _wait_s(response: aiohttp.ClientResponse) -> float | None:
+def _retry_delay_s(response: aiohttp.ClientResponse) -> float | None:
     """Returns the time until a retry, or None if a retry cannot succeed."""
     if response.status not in (408, 429) and response.status < 500:
         return None
-    wait_s = retry_after.wait_s(response.headers.get("Retry-After"), response.headers.get("Date")) or 0.0
+    wait_s = retry_after.parse_retry_after_s(response.headers.get("Retry-After"), response.headers.get("Date")) or 0.0
     return wait_s if wait_s <= PATIENCE_S else None
 
 
-def _basic(credentials: RegistryCredentials) -> str:
+def _basic_auth_header(credentials: RegistryCredentials) -> str:
     return f"Basic {base64.b64encode(f'{credentials.username}:{credentials.password}'.encode()).decode()}"

@@ -1,7 +1,7 @@
 """Finds the servers for a registry's images: the registry itself and its mirrors, with their TLS settings.
 
 Reads the configuration directories of containerd and Docker. Each registry has a directory with either hosts.toml or
-only certificates. Functions raise RuntimeFault.
+only certificates. Functions raise CriCallError.
 
     certs.d/registry.example:5000/hosts.toml    containerd's; also registry.example_5000_, and _default for all others
     certs.d/registry.example:5000/ca.crt        Docker's; also client.cert with client.key
@@ -18,13 +18,13 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.api.syntax.image_names import DEFAULT_DOMAIN
-from minik8s.kit.crypto.tls import machine_trust, trusting
+from minik8s.kit.crypto.tls import context_trusting_ca, system_trust_context
 from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
-from minik8s.node.runtime.errors import failed, invalid
+from minik8s.node.runtime.errors import invalid_argument, operation_failed
 from minik8s.node.runtime.images.logins import host_of
 
 
-class Registries(msgspec.Struct, frozen=True):
+class RegistriesConfig(msgspec.Struct, frozen=True):
     """The user's configuration for registries: mirrors, certificates, credentials and proxies."""
 
     mirrors: Mapping[str, Sequence[str]] = msgspec.field(default_factory=dict)  # by registry: URLs that are tried first
@@ -33,7 +33,7 @@ class Registries(msgspec.Struct, frozen=True):
     proxies: ProxySettings = NO_PROXIES
 
 
-NO_SETTINGS = Registries()
+NO_SETTINGS = RegistriesConfig()
 
 
 class RegistryHost(msgspec.Struct, frozen=True):
@@ -49,25 +49,27 @@ class RegistryHost(msgspec.Struct, frozen=True):
     clients: tuple[tuple[Path, Path | None], ...] = ()  # client certificates and their keys
     is_checked: bool = True
 
-    def trust(self) -> ssl.SSLContext:
-        """Returns the TLS context for connections to this server. Raises RuntimeFault."""
+    def tls_context(self) -> ssl.SSLContext:
+        """Returns the TLS context for connections to this server. Raises CriCallError."""
         if self.is_checked and not self.authorities and not self.clients:
-            return machine_trust()
+            return system_trust_context()
         try:
-            context = trusting()
+            context = context_trusting_ca()
             for authority in self.authorities:
                 context.load_verify_locations(authority)
             for certificate, key in self.clients:
                 context.load_cert_chain(certificate, key)
         except (OSError, ssl.SSLError) as error:
             files = ", ".join(map(str, (*self.authorities, *(file for pair in self.clients for file in pair if file))))
-            raise failed(f"certificates for {self.url} cannot be used: {error.strerror or error}: {files}") from error
+            raise operation_failed(
+                f"certificates for {self.url} cannot be used: {error.strerror or error}: {files}"
+            ) from error
         if not self.is_checked:
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         return context
 
 
-class _Settings(msgspec.Struct):
+class _HostSettings(msgspec.Struct):
     """The settings for one host in hosts.toml."""
 
     capabilities: list[str] = []
@@ -78,24 +80,24 @@ class _Settings(msgspec.Struct):
     override_path: bool = False
 
 
-class _File(_Settings):
+class _HostsToml(_HostSettings):
     """The content of a hosts.toml file."""
 
     server: str = ""
-    host: dict[str, _Settings] = {}
+    host: dict[str, _HostSettings] = {}
 
 
-def hosts(domain: str, mirrors: Iterable[str] = (), directories: Iterable[Path] = ()) -> list[RegistryHost]:
+def hosts_for_domain(domain: str, mirrors: Iterable[str] = (), directories: Iterable[Path] = ()) -> list[RegistryHost]:
     """Returns the servers for images of `domain`, in the order in which to try them.
 
     `mirrors` are URLs, `directories` are configuration directories.
     """
     servers = [RegistryHost(f"{url.rstrip('/')}/v2", is_own=host_of(url) == domain) for url in mirrors]
     for directory in directories:
-        for name in (_without_colon(domain), domain, "_default"):
+        for name in (_domain_directory_name(domain), domain, "_default"):
             if _has_settings(directory / name):
-                return [*servers, *_configured(domain, directory / name)]
-    return [*servers, *_own(domain)]
+                return [*servers, *_configured_hosts(domain, directory / name)]
+    return [*servers, *_default_hosts(domain)]
 
 
 def parse_mirrors(flags: Iterable[str]) -> dict[str, list[str]]:
@@ -104,7 +106,9 @@ def parse_mirrors(flags: Iterable[str]) -> dict[str, list[str]]:
     for flag in flags:
         domain, _, url = flag.partition("=")
         if not domain or not _is_url(url):
-            raise invalid(f'invalid mirror "{flag}": must be REGISTRY=URL, for example docker.io=http://127.0.0.1:5000')
+            raise invalid_argument(
+                f'invalid mirror "{flag}": must be REGISTRY=URL, for example docker.io=http://127.0.0.1:5000'
+            )
         mirrors.setdefault(domain, []).append(url)
     return mirrors
 
@@ -132,7 +136,7 @@ def _has_settings(directory: Path) -> bool:
         return False  # only root can read them
 
 
-def _own(domain: str) -> list[RegistryHost]:
+def _default_hosts(domain: str) -> list[RegistryHost]:
     """Returns the registry without settings. As in containerd, loopback allows plain HTTP and any certificate."""
     if domain == DEFAULT_DOMAIN:
         return [RegistryHost("https://registry-1.docker.io/v2", is_own=True)]
@@ -142,35 +146,35 @@ def _own(domain: str) -> list[RegistryHost]:
     return [RegistryHost(f"http://{domain}/v2", is_own=True), replace(secure, is_checked=False)]
 
 
-def _configured(domain: str, directory: Path) -> list[RegistryHost]:
+def _configured_hosts(domain: str, directory: Path) -> list[RegistryHost]:
     path = directory / "hosts.toml"
     try:
         if not path.exists():
-            return _with_certificates(domain, directory)
-        file = msgspec.convert(tomllib.loads(path.read_text()), _File)
-        mirrors = [_host(url, settings, directory, domain) for url, settings in file.host.items()]
+            return _hosts_with_certificates(domain, directory)
+        file = msgspec.convert(tomllib.loads(path.read_text()), _HostsToml)
+        mirrors = [_host_from_settings(url, settings, directory, domain) for url, settings in file.host.items()]
         if file.server:
-            return [*mirrors, _host(file.server, file, directory, domain)]
-        own = _host(domain, file, directory, domain)
+            return [*mirrors, _host_from_settings(file.server, file, directory, domain)]
+        own = _host_from_settings(domain, file, directory, domain)
         if own.authorities or own.clients or not own.is_checked:
-            return [*mirrors, replace(own, url=_own(domain)[-1].url)]
-        return [*mirrors, *(replace(own, url=host.url, is_checked=host.is_checked) for host in _own(domain))]
+            return [*mirrors, replace(own, url=_default_hosts(domain)[-1].url)]
+        return [*mirrors, *(replace(own, url=host.url, is_checked=host.is_checked) for host in _default_hosts(domain))]
     except (OSError, ValueError, msgspec.ValidationError) as error:
-        raise invalid(f"the settings of registry {domain} cannot be used: {path}: {error}") from error
+        raise invalid_argument(f"the settings of registry {domain} cannot be used: {path}: {error}") from error
 
 
-def _with_certificates(domain: str, directory: Path) -> list[RegistryHost]:
+def _hosts_with_certificates(domain: str, directory: Path) -> list[RegistryHost]:
     files = sorted(directory.iterdir())
     authorities = tuple(file for file in files if file.suffix == ".crt")
     clients = tuple(
         (file, key if (key := file.with_suffix(".key")).exists() else None) for file in files if file.suffix == ".cert"
     )
     if not authorities and not clients:
-        return _own(domain)
-    return [RegistryHost(_own(domain)[-1].url, is_own=True, authorities=authorities, clients=clients)]
+        return _default_hosts(domain)
+    return [RegistryHost(_default_hosts(domain)[-1].url, is_own=True, authorities=authorities, clients=clients)]
 
 
-def _host(url: str, settings: _Settings, directory: Path, domain: str) -> RegistryHost:
+def _host_from_settings(url: str, settings: _HostSettings, directory: Path, domain: str) -> RegistryHost:
     if "://" not in url:
         url = f"https://{url}"
     url = url.rstrip("/")
@@ -186,12 +190,12 @@ def _host(url: str, settings: _Settings, directory: Path, domain: str) -> Regist
         pulls="pull" in can,
         headers={key: each if isinstance(each, str) else ", ".join(each) for key, each in settings.header.items()},
         authorities=tuple(directory / each for each in authorities),
-        clients=tuple(_pair(each, directory) for each in clients),
+        clients=tuple(_client_cert_and_key(each, directory) for each in clients),
         is_checked=not settings.skip_verify,
     )
 
 
-def _pair(client: str | Sequence[str], directory: Path) -> tuple[Path, Path | None]:
+def _client_cert_and_key(client: str | Sequence[str], directory: Path) -> tuple[Path, Path | None]:
     if isinstance(client, str):
         return directory / client, None
     if len(client) != 2:
@@ -199,6 +203,6 @@ def _pair(client: str | Sequence[str], directory: Path) -> tuple[Path, Path | No
     return directory / client[0], directory / client[1]
 
 
-def _without_colon(domain: str) -> str:
+def _domain_directory_name(domain: str) -> str:
     host, colon, port = domain.rpartition(":")
     return f"{host}_{port}_" if colon else domain

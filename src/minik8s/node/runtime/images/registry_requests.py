@@ -14,7 +14,7 @@ _REDIRECTS = frozenset({301, 302, 303, 307, 308})
 _REDIRECTS_MAX = 10  # the limit of Go's clients
 
 
-class RegistryRequests:
+class RegistryHttpSession:
     """Sends HTTP requests to an image registry, with its TLS and proxy settings."""
 
     def __init__(self, session: aiohttp.ClientSession, tls: ssl.SSLContext, proxies: ProxySettings) -> None:

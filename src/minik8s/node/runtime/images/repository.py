@@ -15,8 +15,8 @@ from typing import BinaryIO, TypeVar
 from minik8s.api.syntax.image_names import ImageReference
 from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
 from minik8s.kit.process.log import get_logger
-from minik8s.node.runtime.errors import RuntimeFault, failed
-from minik8s.node.runtime.images.logins import ANONYMOUS, Logins, RegistryCredentials
+from minik8s.node.runtime.errors import CriCallError, operation_failed
+from minik8s.node.runtime.images.logins import ANONYMOUS, DockerCredentialStore, RegistryCredentials
 from minik8s.node.runtime.images.manifest import Descriptor, digest_of
 from minik8s.node.runtime.images.progress import PullProgress
 from minik8s.node.runtime.images.registry import RegistryClient, RegistryError, connect
@@ -29,10 +29,10 @@ WAITS_S = (0.5, 1.0, 2.0, 4.0)  # delays between attempts
 T = TypeVar("T")
 
 
-class Repository:
+class RepositoryDownloader:
     """Downloads the manifests and layers of one image from its registry or a mirror.
 
-    It is a LayerSource. Methods raise RuntimeFault.
+    It is a LayerSource. Methods raise CriCallError.
     """
 
     def __init__(
@@ -45,7 +45,7 @@ class Repository:
         self._gone: dict[RegistryClient, RegistryError] = {}
         self._read: dict[str, bytes] = {}  # documents that were downloaded to find their digest
 
-    async def resolve(self) -> str:
+    async def resolve_digest(self) -> str:
         """Returns the current digest of the reference.
 
         Contacts the registry even for digests, to check that access is allowed.
@@ -53,9 +53,9 @@ class Repository:
 
         async def ask(registry: RegistryClient) -> str:
             reference = self._reference.digest or self._reference.tag
-            if digest := await registry.digest(reference):
+            if digest := await registry.resolve_tag(reference):
                 return digest
-            document = await registry.document(reference)
+            document = await registry.fetch_manifest(reference)
             self._read[digest_of(document)] = document
             return digest_of(document)
 
@@ -63,19 +63,21 @@ class Repository:
             digest = await self._try_registries(
                 ask, lambda host: host.pulls and (host.resolves or bool(self._reference.digest))
             )
-        except RuntimeFault as error:
+        except CriCallError as error:
             message = f'failed to resolve reference "{self._reference}": {error.message}'
-            raise RuntimeFault(error.code, message) from error
+            raise CriCallError(error.code, message) from error
         return self._reference.digest or digest
 
-    async def manifest(self, digest: str) -> bytes:
+    async def fetch_manifest(self, digest: str) -> bytes:
         """Returns the manifest with this digest."""
-        data = self._read.get(digest) or await self._try_registries(lambda registry: registry.document(digest))
+        data = self._read.get(digest) or await self._try_registries(lambda registry: registry.fetch_manifest(digest))
         if digest != digest_of(data):
-            raise failed(f"unexpected commit digest {digest_of(data)}, expected {digest}: failed precondition")
+            raise operation_failed(
+                f"unexpected commit digest {digest_of(data)}, expected {digest}: failed precondition"
+            )
         return data
 
-    async def blob(self, descriptor: Descriptor) -> BinaryIO:
+    async def open_blob(self, descriptor: Descriptor) -> BinaryIO:
         """Returns an unnamed temporary file with the verified blob, at its start. Closing the file deletes it."""
         hasher = hashlib.sha256()
 
@@ -85,10 +87,12 @@ class Repository:
 
         with contextlib.ExitStack() as undo:
             file = undo.enter_context(tempfile.TemporaryFile(dir=self._scratch))
-            await self._try_registries(lambda registry: registry.append(descriptor, file, update))
+            await self._try_registries(lambda registry: registry.download_blob(descriptor, file, update))
             digest = f"sha256:{hasher.hexdigest()}"
             if digest != descriptor.digest:
-                raise failed(f"unexpected commit digest {digest}, expected {descriptor.digest}: failed precondition")
+                raise operation_failed(
+                    f"unexpected commit digest {digest}, expected {descriptor.digest}: failed precondition"
+                )
             file.seek(0)
             undo.pop_all()
             return file
@@ -127,7 +131,7 @@ class Repository:
                 break
             await asyncio.sleep(max(wait_s, min(asked_s for _, asked_s in later)))
             registries = [registry for registry, _ in later]
-        raise RuntimeFault(worst.code, str(worst)) from worst
+        raise CriCallError(worst.code, str(worst)) from worst
 
 
 @contextlib.asynccontextmanager
@@ -135,11 +139,11 @@ async def open_repository(
     reference: ImageReference,
     hosts: Sequence[RegistryHost],
     credentials: RegistryCredentials,
-    logins: Logins,
+    logins: DockerCredentialStore,
     scratch: Path,
     progress: PullProgress,
     proxies: ProxySettings = NO_PROXIES,
-) -> AsyncIterator[Repository]:
+) -> AsyncIterator[RepositoryDownloader]:
     """Opens a repository. `credentials` are only sent to the registry itself, never to a mirror.
 
     Without credentials, `logins` are searched for the registry and for each mirror.
@@ -148,11 +152,11 @@ async def open_repository(
     def login(host: RegistryHost) -> Callable[[], Awaitable[RegistryCredentials]]:
         async def find() -> RegistryCredentials:
             if host.is_own:
-                return credentials if credentials != ANONYMOUS else await logins.find(reference.name)
-            return await logins.find(f"{host.url.partition('//')[2].partition('/')[0]}/{reference.path}")
+                return credentials if credentials != ANONYMOUS else await logins.find_credentials(reference.name)
+            return await logins.find_credentials(f"{host.url.partition('//')[2].partition('/')[0]}/{reference.path}")
 
         return find
 
     async with contextlib.AsyncExitStack() as stack:
         registries = [await stack.enter_async_context(connect(host, reference, login(host), proxies)) for host in hosts]
-        yield Repository(registries, reference, scratch, progress)
+        yield RepositoryDownloader(registries, reference, scratch, progress)

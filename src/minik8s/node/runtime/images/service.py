@@ -9,10 +9,10 @@ import threading
 from concurrent.futures import Future
 from pathlib import Path
 
-from minik8s.api.syntax.docker_auth import decode
+from minik8s.api.syntax.docker_auth import decode_auth_field
 from minik8s.kit.linux import kernel
 from minik8s.kit.time.clock import Clock
-from minik8s.node.runtime.errors import invalid
+from minik8s.node.runtime.errors import invalid_argument
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.logins import RegistryCredentials, host_of
 from minik8s.node.runtime.images.progress import PullProgress
@@ -38,7 +38,7 @@ class ImageService:
         progress = self._pulls[name] = PullProgress()
         try:
             if self._network:
-                image = await self._pull_from(self._network, name, credentials, progress)
+                image = await self._pull_in_namespace(self._network, name, credentials, progress)
             else:
                 image = await self._store.pull(name, credentials, progress)
         finally:
@@ -46,12 +46,12 @@ class ImageService:
                 del self._pulls[name]
         return cri.PullImageResponse(image_ref=image.id)
 
-    async def _pull_from(
+    async def _pull_in_namespace(
         self, network: Path, name: str, credentials: RegistryCredentials, progress: PullProgress
     ) -> Image:
         if not self._elsewhere:
             # A separate store object, as asyncio locks belong to one event loop.
-            self._elsewhere = self._store.elsewhere(), _loop_in(network)
+            self._elsewhere = self._store.copy_for_other_loop(), _start_loop_in_namespace(network)
         store, loop = self._elsewhere
         pull = store.pull(name, credentials, progress)
         return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(pull, loop))
@@ -60,36 +60,36 @@ class ImageService:
         image = self._store.find(request.image.image)
         progress = self._pulls.get(request.image.image) if request.verbose else None
         info = {"progress": str(progress)} if progress else {}
-        return cri.ImageStatusResponse(image=_message(image) if image else None, info=info)
+        return cri.ImageStatusResponse(image=_cri_image(image) if image else None, info=info)
 
     def list_images(self, request: cri.ListImagesRequest) -> cri.ListImagesResponse:
         if image_name := request.filter.image.image:
             image = self._store.find(image_name)
-            return cri.ListImagesResponse(images=[_message(image)] if image else [])
-        return cri.ListImagesResponse(images=map(_message, self._store.list()))
+            return cri.ListImagesResponse(images=[_cri_image(image)] if image else [])
+        return cri.ListImagesResponse(images=map(_cri_image, self._store.list()))
 
     async def remove_image(self, request: cri.RemoveImageRequest) -> cri.RemoveImageResponse:
         await self._store.remove(request.image.image)
         return cri.RemoveImageResponse()
 
     async def image_fs_info(self, request: cri.ImageFsInfoRequest) -> cri.ImageFsInfoResponse:
-        used_bytes, inodes = await self._store.usage()
+        used_bytes, inodes = await self._store.disk_usage()
         usage = cri.FilesystemUsage(
             timestamp=round(self._clock.now_s() * 1e9),
-            fs_id=cri.FilesystemIdentifier(mountpoint=str(self._store.place)),
+            fs_id=cri.FilesystemIdentifier(mountpoint=str(self._store.content_directory)),
             used_bytes=cri.UInt64Value(value=used_bytes),
             inodes_used=cri.UInt64Value(value=inodes),
         )
         return cri.ImageFsInfoResponse(image_filesystems=[usage])
 
 
-def _loop_in(network: Path) -> asyncio.AbstractEventLoop:
+def _start_loop_in_namespace(network: Path) -> asyncio.AbstractEventLoop:
     """Starts an event loop in that network namespace, in a thread that runs until the process ends. Raises OSError."""
     loop, entered = asyncio.new_event_loop(), Future[None]()
 
     def run() -> None:
         try:
-            kernel.enter(network)
+            kernel.enter_namespace(network)
         except OSError as error:
             entered.set_exception(error)
             return
@@ -102,19 +102,19 @@ def _loop_in(network: Path) -> asyncio.AbstractEventLoop:
 
 
 def credentials_for(domain: str, auth: cri.AuthConfig) -> RegistryCredentials:
-    """Returns the credentials in `auth` if they are for this registry. Raises RuntimeFault."""
+    """Returns the credentials in `auth` if they are for this registry. Raises CriCallError."""
     if auth.server_address and host_of(auth.server_address) != host_of(domain):
         return RegistryCredentials()
     username, password = auth.username, auth.password
     if auth.auth and not username and not auth.identity_token:
         try:
-            username, password = decode(auth.auth)
+            username, password = decode_auth_field(auth.auth)
         except ValueError as error:
-            raise invalid(f"the registry's credentials (auth) are {error}") from error
+            raise invalid_argument(f"the registry's credentials (auth) are {error}") from error
     return RegistryCredentials(username, password, auth.identity_token, auth.registry_token)
 
 
-def _message(image: Image) -> cri.Image:
+def _cri_image(image: Image) -> cri.Image:
     user = image.config.user.partition(":")[0]
     is_uid = user.isascii() and user.isdecimal() and len(user) <= 10
     return cri.Image(

@@ -16,26 +16,26 @@ from functools import partial
 from pathlib import Path
 from typing import BinaryIO
 
-from minik8s.node.runtime.errors import RuntimeFault, failed, invalid, not_found
-from minik8s.node.runtime.id_prefixes import complete
+from minik8s.node.runtime.errors import CriCallError, invalid_argument, not_found, operation_failed
+from minik8s.node.runtime.id_prefixes import expand_prefix
 from minik8s.node.runtime.images.archive import open_archive
 from minik8s.node.runtime.images.image import Image
-from minik8s.node.runtime.images.layers import LayerFetcher, LayerSource
+from minik8s.node.runtime.images.layer_fetcher import LayerFetcher, LayerSource
 from minik8s.node.runtime.images.limits import LIMITS, ImageLimits
-from minik8s.node.runtime.images.logins import ANONYMOUS, Logins, RegistryCredentials
+from minik8s.node.runtime.images.logins import ANONYMOUS, DockerCredentialStore, RegistryCredentials
 from minik8s.node.runtime.images.manifest import (
     DOCUMENT_BYTES_MAX,
     Descriptor,
     Index,
-    choose,
     digest_of,
     read_config,
     read_manifest,
+    select_for_platform,
 )
 from minik8s.node.runtime.images.progress import PullProgress
 from minik8s.node.runtime.images.records import ImageRecords
 from minik8s.node.runtime.images.reference import parse_id, parse_id_prefix, parse_reference
-from minik8s.node.runtime.images.registry_hosts import NO_SETTINGS, Registries, hosts
+from minik8s.node.runtime.images.registry_hosts import NO_SETTINGS, RegistriesConfig, hosts_for_domain
 from minik8s.node.runtime.images.repository import open_repository
 
 INDEXES_MAX = 4  # nested indexes
@@ -44,13 +44,13 @@ INDEXES_MAX = 4  # nested indexes
 class ImageStore:
     """Pulls, loads, finds and removes the images of one node, and keeps the layers that containers use.
 
-    Methods raise RuntimeFault and OSError. Those that are not coroutines may block briefly.
+    Methods raise CriCallError and OSError. Those that are not coroutines may block briefly.
     """
 
     def __init__(
         self,
         root: Path,
-        registries: Registries = NO_SETTINGS,
+        registries: RegistriesConfig = NO_SETTINGS,
         pool: Path | None = None,
         limits: ImageLimits = LIMITS,
     ) -> None:
@@ -64,12 +64,12 @@ class ImageStore:
         self._layers = LayerFetcher(self._content, limits)
         self._cleaner = ThreadPoolExecutor(1, "collect")  # runs one collection at a time
 
-    def elsewhere(self) -> "ImageStore":
+    def copy_for_other_loop(self) -> "ImageStore":
         """Returns an object for the same store that can be used in another event loop."""
-        return ImageStore(self.root, self.registries, self.place, self.limits)
+        return ImageStore(self.root, self.registries, self.content_directory, self.limits)
 
     @property
-    def place(self) -> Path:
+    def content_directory(self) -> Path:
         """The directory whose disk the images fill."""
         return self._content.root
 
@@ -80,52 +80,54 @@ class ImageStore:
         progress = progress or PullProgress()
         reference = parse_reference(name)
         settings = self.registries
-        servers = hosts(reference.domain, settings.mirrors.get(reference.domain, ()), settings.directories)
+        servers = hosts_for_domain(reference.domain, settings.mirrors.get(reference.domain, ()), settings.directories)
         try:
-            async with self._adding() as scratch:
-                logins = Logins(settings.logins)
+            async with self._scratch_directory() as scratch:
+                logins = DockerCredentialStore(settings.logins)
                 async with open_repository(
                     reference, servers, credentials, logins, scratch, progress, settings.proxies
                 ) as repository:
-                    digest = await repository.resolve()
-                    image_id = await self._add(repository, digest, scratch, progress)
-                return self._name(image_id, sorted({str(reference), f"{reference.name}@{digest}"}))
-        except RuntimeFault as error:
+                    digest = await repository.resolve_digest()
+                    image_id = await self._add_image(repository, digest, scratch, progress)
+                return self._assign_names(image_id, sorted({str(reference), f"{reference.name}@{digest}"}))
+        except CriCallError as error:
             message = f'failed to pull and unpack image "{reference}": {error.message}'
-            raise RuntimeFault(error.code, message) from error
+            raise CriCallError(error.code, message) from error
 
     async def load(self, source: Path | BinaryIO, name: str = "") -> builtins.list[Image]:
         """Loads all images of an archive. `name` is for an archive with one image without a name."""
         images = []
-        async with self._adding() as scratch, open_archive(source, scratch) as archive:
+        async with self._scratch_directory() as scratch, open_archive(source, scratch) as archive:
             if not archive.images:
-                raise invalid("there is no image in the archive")
+                raise invalid_argument("there is no image in the archive")
             if name and len(archive.images) > 1:
-                raise invalid(f"the archive has {len(archive.images)} images, but only one can be named {name}")
+                raise invalid_argument(
+                    f"the archive has {len(archive.images)} images, but only one can be named {name}"
+                )
             new_images = [
                 (digest, [str(parse_reference(each)) for each in ([name] if name else names)])
                 for digest, names in archive.images
             ]
             if not all(references for _, references in new_images):
-                raise invalid("the archive contains no name for its image: specify one with --tag")
+                raise invalid_argument("the archive contains no name for its image: specify one with --tag")
             for digest, references in new_images:
-                image_id = await self._add(archive, digest, scratch, PullProgress())
-                images.append(self._name(image_id, references))
+                image_id = await self._add_image(archive, digest, scratch, PullProgress())
+                images.append(self._assign_names(image_id, references))
         return images
 
     def find(self, name: str) -> Image | None:
         """Finds an image by reference ("busybox:1", with Docker's defaults) or by ID ("sha256:…", or its first hex
         digits).
 
-        Raises RuntimeFault if several IDs begin with these digits.
+        Raises CriCallError if several IDs begin with these digits.
         """
         if image_id := parse_id(name):
             return self._records.find(image_id)
         # Names take precedence: `cafe` may be a name or an ID.
-        image = self._records.named(str(parse_reference(name)))
+        image = self._records.find_by_name(str(parse_reference(name)))
         if image or not (prefix := parse_id_prefix(name)):
             return image
-        complete_id = complete(prefix, [each.id for each in self._records.images()])
+        complete_id = expand_prefix(prefix, [each.id for each in self._records.images()])
         return self._records.find(complete_id) if complete_id else None
 
     def list(self) -> "list[Image]":
@@ -134,103 +136,109 @@ class ImageStore:
     async def remove(self, name: str) -> None:
         """Removes an image and all its names. Layers are deleted when no other image or container needs them."""
         if image := self.find(name):
-            self._records.forget(image.id)
-            await self.collect()
+            self._records.remove_image(image.id)
+            await self.collect_garbage()
 
-    def hold(self, name: str, holder: str) -> Image:
-        """Returns an image and keeps its layers until `release(holder)`. `holder` is a container ID.
+    def hold_image(self, name: str, holder: str) -> Image:
+        """Returns an image and keeps its layers until `release_image(holder)`. `holder` is a container ID.
 
         Holds survive restarts.
         """
-        with self._records.adding():
+        with self._records.prevent_collection():
             image = self.find(name)
             if not image:
                 raise not_found("image", name)
-            self._records.hold(holder, image)
+            self._records.hold_layers(holder, image)
             return image
 
-    def release(self, holder: str) -> None:
+    def release_image(self, holder: str) -> None:
         """Releases the layers of a container. Unused layers are deleted in the background."""
-        self._records.release(holder)
-        self._cleaner.submit(self._records.collect)
+        self._records.release_layers(holder)
+        self._cleaner.submit(self._records.collect_garbage)
 
     def holders(self) -> set[str]:
         """Returns all holders, so that holds of deleted containers can be released after a crash."""
         return self._records.holders()
 
-    async def collect(self) -> None:
+    async def collect_garbage(self) -> None:
         """Deletes content that no image or container needs, and remains of crashes."""
-        await asyncio.get_running_loop().run_in_executor(self._cleaner, self._records.collect)
+        await asyncio.get_running_loop().run_in_executor(self._cleaner, self._records.collect_garbage)
 
-    async def usage(self) -> tuple[int, int]:
+    async def disk_usage(self) -> tuple[int, int]:
         """Returns the disk usage (bytes, inodes) of the layers that this store's images and containers need."""
-        return await asyncio.to_thread(_usage, self._records.layers())
+        return await asyncio.to_thread(_measure_disk_usage, self._records.needed_layers())
 
     @contextlib.asynccontextmanager
-    async def _adding(self) -> AsyncIterator[Path]:
+    async def _scratch_directory(self) -> AsyncIterator[Path]:
         """Yields a directory for unfinished work. Deletes it afterwards, and collects garbage."""
         try:
-            with self._records.adding():
-                scratch = self._content.scratch()
+            with self._records.prevent_collection():
+                scratch = self._content.make_scratch_directory()
                 try:
                     yield scratch
                 finally:
                     await asyncio.to_thread(shutil.rmtree, scratch, ignore_errors=True)
         finally:
-            await self.collect()
+            await self.collect_garbage()
 
-    def _name(self, image_id: str, references: Sequence[str]) -> Image:
+    def _assign_names(self, image_id: str, references: Sequence[str]) -> Image:
         for reference in references:
-            self._records.name(reference, image_id)
+            self._records.assign_name(reference, image_id)
         image = self._records.find(image_id)
         assert image, "it was saved just now"
         return image
 
-    async def _add(self, source: LayerSource, digest: str, scratch: Path, progress: PullProgress) -> str:
+    async def _add_image(self, source: LayerSource, digest: str, scratch: Path, progress: PullProgress) -> str:
         """Adds the image with this manifest or index. Returns the image ID."""
         documents = [digest]
-        manifest = read_manifest(await self._document(digest, partial(source.manifest, digest)))
+        manifest = read_manifest(await self._load_document(digest, partial(source.fetch_manifest, digest)))
         machine = ""
         while isinstance(manifest, Index):
             if len(documents) > INDEXES_MAX:
-                raise failed(f"the image has more than {INDEXES_MAX} nested indexes")
-            chosen = choose(manifest, self._machine)
+                raise operation_failed(f"the image has more than {INDEXES_MAX} nested indexes")
+            chosen = select_for_platform(manifest, self._machine)
             machine = "" if chosen.platform else self._machine
             documents.append(chosen.digest)
-            manifest = read_manifest(await self._document(chosen.digest, partial(source.manifest, chosen.digest)))
+            manifest = read_manifest(
+                await self._load_document(chosen.digest, partial(source.fetch_manifest, chosen.digest))
+            )
         image_id = manifest.config.digest
-        config, diff_ids = read_config(await self._document(image_id, partial(_read, source, manifest.config)), machine)
+        config, diff_ids = read_config(
+            await self._load_document(image_id, partial(_read_config_blob, source, manifest.config)), machine
+        )
         if len(diff_ids) != len(manifest.layers):
-            raise failed(f"the image has {len(manifest.layers)} layers, but its configuration has {len(diff_ids)}")
-        layers = await self._layers.add(source, manifest.layers, diff_ids, scratch, progress)
+            raise operation_failed(
+                f"the image has {len(manifest.layers)} layers, but its configuration has {len(diff_ids)}"
+            )
+        layers = await self._layers.fetch_layers(source, manifest.layers, diff_ids, scratch, progress)
         size_bytes = manifest.config.size + sum(blob.size for blob in manifest.layers)
         documents.append(image_id)
         self._records.save(image_id, size_bytes=size_bytes, layers=layers, config=config, documents=documents)
         return image_id
 
-    async def _document(self, digest: str, fetch: Callable[[], Awaitable[bytes]]) -> bytes:
+    async def _load_document(self, digest: str, fetch: Callable[[], Awaitable[bytes]]) -> bytes:
         """Returns a document, from the store if possible.
 
         Only one process downloads it, as registries limit manifest requests.
         """
-        if document := self._content.document(digest):
+        if document := self._content.read_document(digest):
             return document
-        async with self._content.making(digest):
-            if document := self._content.document(digest):
+        async with self._content.lock_digest(digest):
+            if document := self._content.read_document(digest):
                 return document
             document = await fetch()
             if digest_of(document) != digest:
-                raise failed("the image's configuration does not match its digest")
-            self._content.keep(document)
+                raise operation_failed("the image's configuration does not match its digest")
+            self._content.save_document(document)
             return document
 
 
-async def _read(source: LayerSource, config: Descriptor) -> bytes:
-    with await source.blob(config) as file:
+async def _read_config_blob(source: LayerSource, config: Descriptor) -> bytes:
+    with await source.open_blob(config) as file:
         return file.read(DOCUMENT_BYTES_MAX)
 
 
-def _usage(roots: Iterable[Path]) -> tuple[int, int]:
+def _measure_disk_usage(roots: Iterable[Path]) -> tuple[int, int]:
     inodes: dict[int, int] = {}
     for directory, _, names in itertools.chain.from_iterable(map(os.walk, roots)):
         for path in (Path(directory), *(Path(directory, name) for name in names)):

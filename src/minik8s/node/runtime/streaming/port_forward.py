@@ -9,9 +9,9 @@ import socket
 from collections.abc import Callable
 from contextlib import suppress
 
-from minik8s.kit.net.bytestream import end_output, send
+from minik8s.kit.net.bytestream import half_close, write_and_drain
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.spdy.connection import Connection
+from minik8s.kit.spdy.connection import SpdyConnection
 from minik8s.kit.spdy.stream import SpdyStream
 
 log = get_logger(__name__)
@@ -22,7 +22,7 @@ HALF_CLOSED_S = 60.0  # without data after one side has finished; upstream close
 READ_BYTES = 64 * 1024
 
 
-class PortForward:
+class PortForwardSession:
     """A port-forward session of one client, with all its connections."""
 
     protocols = ("portforward.k8s.io",)
@@ -33,29 +33,29 @@ class PortForward:
         self._awaited: dict[str, asyncio.Future[SpdyStream]] = {}
         """The requests whose second stream is still missing."""
 
-    async def serve(self, connection: Connection, protocol: str) -> None:
+    async def serve(self, connection: SpdyConnection, protocol: str) -> None:
         """Runs until the client disconnects."""
         async with asyncio.TaskGroup() as group:
             forwarding = set()
-            while stream := await connection.accept():
-                if not _is_valid(stream):
+            while stream := await connection.accept_stream():
+                if not _has_valid_headers(stream):
                     await stream.reset()
-                elif (second := self._awaited.pop(_request(stream), None)) and not second.done():
+                elif (second := self._awaited.pop(_request_id(stream), None)) and not second.done():
                     second.set_result(stream)
                 else:
-                    second = self._awaited[_request(stream)] = asyncio.get_running_loop().create_future()
-                    task = group.create_task(self._serve_pair(stream, second))
+                    second = self._awaited[_request_id(stream)] = asyncio.get_running_loop().create_future()
+                    task = group.create_task(self._serve_stream_pair(stream, second))
                     forwarding.add(task)
                     task.add_done_callback(forwarding.discard)
             for task in forwarding:
                 task.cancel()
 
-    async def _serve_pair(self, first: SpdyStream, awaited: asyncio.Future[SpdyStream]) -> None:
+    async def _serve_stream_pair(self, first: SpdyStream, awaited: asyncio.Future[SpdyStream]) -> None:
         try:
             async with asyncio.timeout(PAIR_TIMEOUT_S):
                 second = await awaited
         except TimeoutError:
-            request = _request(first)
+            request = _request_id(first)
             log.warning("timed out waiting for streams", request=request)
             if self._awaited.get(request) is awaited:
                 del self._awaited[request]
@@ -63,11 +63,11 @@ class PortForward:
             return
         streams = {stream.headers["streamtype"]: stream for stream in (first, second)}
         if len(streams) == 2:
-            await self._forward(streams["data"], streams["error"])
+            await self._forward_connection(streams["data"], streams["error"])
         for stream in (first, second):
             await stream.reset()
 
-    async def _forward(self, data: SpdyStream, error: SpdyStream) -> None:
+    async def _forward_connection(self, data: SpdyStream, error: SpdyStream) -> None:
         port = int(data.headers["port"])
         with suppress(ConnectionError):
             address = ""
@@ -79,9 +79,9 @@ class PortForward:
                 text = f"dial tcp4 {address}:{port}: connect: {reason}"
                 await error.write(f"error forwarding port {port} to pod {self._sandbox_id}, uid : {text}".encode())
             else:
-                await _Relay(data, error, reader, writer).run()
-            await data.finish()
-            await error.finish()
+                await _PortRelay(data, error, reader, writer).run()
+            await data.half_close()
+            await error.half_close()
 
 
 async def _connect(pod: socket.socket, address: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
@@ -96,7 +96,7 @@ async def _connect(pod: socket.socket, address: str, port: int) -> tuple[asyncio
         raise
 
 
-class _Relay:
+class _PortRelay:
     """Copies data between a client and a pod's port. Each side can finish before the other."""
 
     def __init__(
@@ -112,7 +112,7 @@ class _Relay:
         """Runs until both sides have finished, one side has failed, or the second side sends no more data."""
         try:
             async with asyncio.TaskGroup() as group:
-                both = {group.create_task(self._to_pod()), group.create_task(self._to_client())}
+                both = {group.create_task(self._copy_to_pod()), group.create_task(self._copy_to_client())}
                 finished, rest = await asyncio.wait(both, return_when=asyncio.FIRST_COMPLETED)
                 self._is_active = all(task.result() for task in finished)
                 while rest and self._is_active:
@@ -123,37 +123,37 @@ class _Relay:
         finally:
             self._writer.close()
 
-    async def _to_pod(self) -> bool:
+    async def _copy_to_pod(self) -> bool:
         """Copies data to the pod. Returns False if the connection broke."""
         try:
             while chunk := await self._data.read():
                 self._is_active = True
-                await send(self._writer, chunk)
-            end_output(self._writer)
+                await write_and_drain(self._writer, chunk)
+            half_close(self._writer)
         except OSError:
             return False
         return True
 
-    async def _to_client(self) -> bool:
+    async def _copy_to_client(self) -> bool:
         """Copies data to the client. Returns False if the connection broke."""
         try:
             while chunk := await self._reader.read(READ_BYTES):
                 self._is_active = True
                 await self._data.write(chunk)
-            await self._data.finish()
-            await self._error.finish()  # kubectl before 1.32 waits until both streams have ended
+            await self._data.half_close()
+            await self._error.half_close()  # kubectl before 1.32 waits until both streams have ended
         except OSError:
             return False
         return True
 
 
-def _is_valid(stream: SpdyStream) -> bool:
+def _has_valid_headers(stream: SpdyStream) -> bool:
     port = stream.headers.get("port", "")
     has_port = port.isascii() and port.isdigit() and len(port) <= 5 and 0 < int(port) < 1 << 16
     return has_port and stream.headers.get("streamtype") in ("data", "error")
 
 
-def _request(stream: SpdyStream) -> str:
+def _request_id(stream: SpdyStream) -> str:
     """Returns the ID of a connection. Old clients do not send it: they open the stream `error`, then `data`."""
     opened_first = stream.id - (2 if stream.headers["streamtype"] == "data" else 0)
     return stream.headers.get("requestid") or str(opened_first)

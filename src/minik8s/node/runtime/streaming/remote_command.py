@@ -14,11 +14,11 @@ import msgspec
 
 from minik8s.api.errors import StatusError
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.spdy.connection import Connection
+from minik8s.kit.spdy.connection import SpdyConnection
 from minik8s.kit.spdy.stream import SpdyStream, StreamReset
-from minik8s.node.runtime.container_output import OutputListener
+from minik8s.node.runtime.container_output import AttachedClientBuffer
 from minik8s.node.runtime.engines.pipes import PipeReader, PipeWriter
-from minik8s.node.runtime.engines.terminal import window_size
+from minik8s.node.runtime.engines.terminal import pack_window_size
 from minik8s.wire.cri.api_pb2 import AttachRequest, ExecRequest
 
 log = get_logger(__name__)
@@ -38,7 +38,9 @@ SUCCESS = {"metadata": {}, "status": "Success"}
 Streams = dict[str, SpdyStream]
 
 
-async def accept(connection: Connection, protocol: str, request: ExecRequest | AttachRequest) -> Streams | None:
+async def accept_streams(
+    connection: SpdyConnection, protocol: str, request: ExecRequest | AttachRequest
+) -> Streams | None:
     """Waits for the client's streams and returns them by type; None if they are not opened in time."""
     expected = {"error"} | {name for name in ("stdin", "stdout", "stderr") if getattr(request, name)}
     if request.tty and protocol in (V5, V4, V3):
@@ -47,7 +49,7 @@ async def accept(connection: Connection, protocol: str, request: ExecRequest | A
     try:
         async with asyncio.timeout(STREAMS_TIMEOUT_S):
             while expected - set(streams):
-                stream = await connection.accept()
+                stream = await connection.accept_stream()
                 if stream is None:
                     return None
                 streams[stream.headers.get("streamtype", "")] = stream
@@ -57,13 +59,13 @@ async def accept(connection: Connection, protocol: str, request: ExecRequest | A
     return streams
 
 
-async def wait_until_disconnected(connection: Connection) -> None:
+async def wait_until_disconnected(connection: SpdyConnection) -> None:
     """Waits until the client has disconnected."""
-    while stream := await connection.accept():
+    while stream := await connection.accept_stream():
         await stream.reset()
 
 
-async def report(streams: Streams, protocol: str, failure: StatusError | None) -> None:
+async def send_result(streams: Streams, protocol: str, failure: StatusError | None) -> None:
     """Sends the result to the client, if it is still connected."""
     text = b""
     if protocol in (V5, V4):
@@ -73,10 +75,10 @@ async def report(streams: Streams, protocol: str, failure: StatusError | None) -
     with contextlib.suppress(ConnectionError):
         await streams["error"].write(text)
         for name in streams.keys() - {"stdin"}:
-            await streams[name].finish()
+            await streams[name].half_close()
 
 
-async def feed(stream: SpdyStream, sink: PipeWriter | None) -> None:
+async def copy_stdin(stream: SpdyStream, sink: PipeWriter | None) -> None:
     """Copies the client's input to `sink`, and closes `sink` at the end. Drops input that the program does not read."""
     try:
         while data := await stream.read():
@@ -93,7 +95,7 @@ async def feed(stream: SpdyStream, sink: PipeWriter | None) -> None:
             sink.close()
 
 
-async def copy(source: PipeReader | OutputListener, stream: SpdyStream | None) -> None:
+async def copy_output(source: PipeReader | AttachedClientBuffer, stream: SpdyStream | None) -> None:
     """Copies output to the client until it ends. Drops output that the client did not request."""
     with contextlib.suppress(ConnectionError):
         while data := await source.read():
@@ -101,7 +103,7 @@ async def copy(source: PipeReader | OutputListener, stream: SpdyStream | None) -
                 await stream.write(data)
 
 
-async def sizes(stream: SpdyStream) -> AsyncIterator[bytes]:
+async def terminal_sizes(stream: SpdyStream) -> AsyncIterator[bytes]:
     """Yields the sizes of the client's terminal in the kernel's format.
 
     As upstream, invalid data ends the iteration.
@@ -112,7 +114,7 @@ async def sizes(stream: SpdyStream) -> AsyncIterator[bytes]:
             *events, text = (text + data).split(b"}")
             for event in events:
                 size = msgspec.json.decode(event + b"}", type=_TerminalSize)
-                yield window_size(rows=size.Height, columns=size.Width)
+                yield pack_window_size(rows=size.Height, columns=size.Width)
             if len(text) > RESIZE_BYTES_MAX:
                 return
 

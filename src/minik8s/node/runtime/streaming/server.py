@@ -11,24 +11,24 @@ from typing import Protocol
 from aiohttp import web
 
 from minik8s.kit.net import upgrade
-from minik8s.kit.spdy.connection import Connection
+from minik8s.kit.spdy.connection import SpdyConnection
 from minik8s.kit.spdy.limits import SpdyLimits
 from minik8s.kit.time.clock import Clock
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 
 OFFERS_MAX = 1000  # unused URLs; as upstream
 OFFER_S = 60.0
 VERSION = "X-Stream-Protocol-Version"
 
 
-class Session(Protocol):
+class StreamingSession(Protocol):
     """The interface of an exec, attach or port-forward session, which a URL identifies."""
 
     @property
     def protocols(self) -> Sequence[str]:
         """The supported protocol versions within SPDY, the preferred one first."""
 
-    async def serve(self, connection: Connection, protocol: str) -> None:
+    async def serve(self, connection: SpdyConnection, protocol: str) -> None:
         """Runs until the session is complete or the client disconnects.
 
         `protocol` is "" for clients without versions.
@@ -42,14 +42,14 @@ class StreamServer:
         self._clock = clock
         self._rng = rng
         self._limits = SpdyLimits(idle_s=idle_s)
-        self._offers: dict[str, tuple[float, Session]] = {}
+        self._offers: dict[str, tuple[float, StreamingSession]] = {}
         """The expiry time and the session of each path, the oldest first."""
         self._address = ""
 
     async def start(self) -> web.AppRunner:
         """Listens on a loopback port. The caller stops the returned runner. Raises OSError."""
         app = web.Application()
-        app.router.add_route("*", "/{path:.*}", self._serve)
+        app.router.add_route("*", "/{path:.*}", self._serve_session)
         runner = web.AppRunner(app, access_log=None, shutdown_timeout=0.5)
         await runner.setup()
         await web.TCPSite(runner, "127.0.0.1", 0).start()
@@ -57,20 +57,20 @@ class StreamServer:
         self._address = f"{host}:{port}"
         return runner
 
-    def offer(self, call: str, session: Session) -> str:
-        """Returns a URL for the session. Raises RuntimeFault if there are too many unused URLs."""
+    def register_session(self, call: str, session: StreamingSession) -> str:
+        """Returns a URL for the session. Raises CriCallError if there are too many unused URLs."""
         now_s = self._clock.monotonic_s()
         for path, (until_s, _) in list(self._offers.items()):
             if until_s > now_s:
                 break
             del self._offers[path]
         if len(self._offers) >= OFFERS_MAX:
-            raise RuntimeFault("RESOURCE_EXHAUSTED", "maximum number of in-flight requests exceeded")
+            raise CriCallError("RESOURCE_EXHAUSTED", "maximum number of in-flight requests exceeded")
         path = f"/{call}/{self._rng.getrandbits(128):032x}"
         self._offers[path] = (now_s + OFFER_S, session)
         return f"http://{self._address}{path}"
 
-    async def _serve(self, request: web.Request) -> web.Response:
+    async def _serve_session(self, request: web.Request) -> web.Response:
         until_s, session = self._offers.pop(request.path, (0.0, None))
         if session is None or until_s <= self._clock.monotonic_s():
             return web.Response(status=404, text="404 page not found\n")
@@ -83,10 +83,10 @@ class StreamServer:
             text = f"client supports [{' '.join(offered_protocols)}], server accepts [{accepted}]"
             return web.Response(status=403, text=f"unable to upgrade: unable to negotiate protocol: {text}\n")
         try:
-            link = await upgrade.accept(request, "SPDY/3.1", [(VERSION, protocol)] if protocol else [])
+            link = await upgrade.accept_upgrade(request, "SPDY/3.1", [(VERSION, protocol)] if protocol else [])
         except ConnectionError:  # the client has disconnected
             return web.Response(status=101)
-        connection = Connection(link, is_client=False, limits=self._limits)
+        connection = SpdyConnection(link, is_client=False, limits=self._limits)
         async with asyncio.TaskGroup() as group:
             group.create_task(connection.run())
             try:

@@ -27,7 +27,7 @@ async def install(api, kind, *webhooks, name="hooks"):
     handler = api.as_user(ADMIN)
     made = await handler.call(Request("create", "admissionregistration.k8s.io", "v1", plural, body=body))
     await api.reader.list(
-        api.find("admissionregistration.k8s.io", "v1", plural),
+        api.find_resource("admissionregistration.k8s.io", "v1", plural),
         Request("list", "admissionregistration.k8s.io", "v1", plural),
     )
     return made

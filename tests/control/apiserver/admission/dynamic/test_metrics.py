@@ -2,7 +2,7 @@
 
 from prometheus_client import CollectorRegistry, generate_latest
 
-from minik8s.control.apiserver.admission.dynamic.metrics import HookMetrics
+from minik8s.control.apiserver.admission.dynamic.metrics import WebhookMetrics
 from tests.control.apiserver.admission.dynamic.hooks import CONFIG_MAP, CONFIG_MAPS, fails_within, install
 from tests.control.apiserver.admission.dynamic.webhook_server import saying, webhook_server
 from tests.control.apiserver.harness import local_core, scenario
@@ -13,7 +13,7 @@ from tests.control.apiserver.writes.client import Client, refused
 async def test_calls_are_counted_under_upstreams_names(tmp_path):
     registry = CollectorRegistry()
     async with local_core() as core, webhook_server(tmp_path) as server:
-        core.hook_observers.append(HookMetrics(registry).called)
+        core.hook_observers.append(WebhookMetrics(registry).record_call)
         client = Client(core.api)
         server.handlers |= {"/no": saying(allowed=False), "/yes": saying(), "/broken": fails_within}
         hooks = [{"clientConfig": server.config(path), "rules": [CONFIG_MAPS]} for path in ("/yes", "/broken")]

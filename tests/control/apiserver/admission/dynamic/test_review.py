@@ -84,13 +84,15 @@ async def test_proxied_requests_are_reviewed(api, client, server):
     await install(api, "validating", {"clientConfig": server.config("/x"), "rules": [rule]})
     request = Request("get", "", "v1", "services", "default", "https:web:443", "proxy")
     options = {"kind": "ServiceProxyOptions", "apiVersion": "v1", "path": "/healthz"}
-    error = await refused(api.as_user(ADMIN).connect(request, options))
+    error = await refused(api.as_user(ADMIN).admit_connect(request, options))
     assert "denied the request" in error.message
     (asked,) = server.asked("/x")
     assert (asked["operation"], asked["subResource"], asked["object"]) == ("CONNECT", "proxy", options)
     assert asked["kind"] == {"group": "", "version": "v1", "kind": "ServiceProxyOptions"}
     assert "options" not in asked
-    await api.as_user(ADMIN).connect(replace(request, resource="pods", name="a"), options | {"kind": "PodProxyOptions"})
+    await api.as_user(ADMIN).admit_connect(
+        replace(request, resource="pods", name="a"), options | {"kind": "PodProxyOptions"}
+    )
 
 
 @world
@@ -132,8 +134,8 @@ async def test_dry_runs_reach_only_webhooks_without_side_effects_and_are_marked(
 )
 def test_any_webhook_response_is_parsed_or_rejected(body):
     try:
-        said = review.read(body, "u", "v1", is_mutating=True)
+        said = review.decode_review_response(body, "u", "v1", is_mutating=True)
     except review.InvalidResponse:
         return
-    assert review.denial("x.example.com", said.status).code >= 400
+    assert review.webhook_denial_error("x.example.com", said.status).code >= 400
     assert said.patch is None or isinstance(said.patch, list)

@@ -21,7 +21,7 @@ async def put(api, plural, document):
     """Create an object of a policy's kinds, and wait until the cache has it."""
     body = json.dumps(document).encode()
     made = await api.as_user(ADMIN).call(Request("create", GROUP, "v1", plural, body=body))
-    await api.reader.list(api.find(GROUP, "v1", plural), Request("list", GROUP, "v1", plural))
+    await api.reader.list(api.find_resource(GROUP, "v1", plural), Request("list", GROUP, "v1", plural))
     return made
 
 
@@ -268,7 +268,7 @@ async def test_authorizer_variable_checks_the_requesting_user(api, client):
     ):
         body = json.dumps(document).encode()
         await api.as_user(ADMIN).call(Request("create", group, "v1", plural, "default", body=body))
-        await api.reader.list(api.find(group, "v1", plural), Request("list", group, "v1", plural))
+        await api.reader.list(api.find_resource(group, "v1", plural), Request("list", group, "v1", plural))
     ann = Client(api, User("ann", ("system:authenticated",)))
     error = await refused(ann.create("configmaps", CONFIG_MAP | {"metadata": {"name": "z"}}))
     assert "denied request: no:" in error.message

@@ -37,7 +37,7 @@ async def test_a_webhook_may_refuse(api, client, server):
     ],
 )
 def test_denial_messages_match_upstream(status, code, message):
-    error = review.denial("w.example.com", status)
+    error = review.webhook_denial_error("w.example.com", status)
     assert error.code == code
     assert error.message.endswith(message)
     assert error.status()["status"] == "Failure"
@@ -224,7 +224,7 @@ async def _relax(api, kind):
             content_type="application/json-patch+json",
         )
     )
-    resource = api.find("admissionregistration.k8s.io", "v1", plural)
+    resource = api.find_resource("admissionregistration.k8s.io", "v1", plural)
     await api.reader.list(resource, Request("list", "admissionregistration.k8s.io", "v1", plural))
 
 

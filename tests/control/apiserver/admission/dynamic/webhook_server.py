@@ -55,7 +55,7 @@ def saying(**said):
 @contextlib.asynccontextmanager
 async def webhook_server(directory, hosts=("127.0.0.1",)):
     """A running server with certificates made in `directory`."""
-    authority = tls.Authority(directory)
+    authority = tls.CertificateAuthority(directory)
     identity = authority.issue("webhook", user="webhook", hosts=hosts)
     bundle = base64.b64encode(identity.ca_file.read_bytes()).decode()
     server = WebhookServer(bundle, 0)

@@ -16,15 +16,19 @@ import pytest
 
 from minik8s.api.core_v1 import Service
 from minik8s.api.discovery_v1 import EndpointSlice
-from minik8s.kit.crypto.tls import Authority
+from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.node.ingress.gateway.kinds import GATEWAYS, HTTPROUTES
-from minik8s.node.ingress.gateway.nginx.configuration import NginxConfiguration, configuration, unsupported
+from minik8s.node.ingress.gateway.nginx.configuration import (
+    NginxConfiguration,
+    render_configuration,
+    unsupported_feature,
+)
 from minik8s.node.ingress.gateway.nginx.process import NginxProcess
 from minik8s.node.ingress.gateway.proxy import GatewayProxy
-from minik8s.node.ingress.gateway.table import PortRoutes
+from minik8s.node.ingress.gateway.routing_table import PortRoutes
 from minik8s.node.ingress.reverse_proxy.backends import Endpoint, IngressBackends
-from minik8s.node.ingress.reverse_proxy.server import listen_at, serving
-from minik8s.node.ingress.reverse_proxy.upstream import Upstream
+from minik8s.node.ingress.reverse_proxy.server import listening_socket, serve_on_sockets
+from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 from tests.control.apiserver.harness import scenario
 from tests.node.ingress.factories import service_document, slice_document
 from tests.node.ingress.gateway.cluster import ask as ask_gateway
@@ -134,11 +138,11 @@ async def nginx_serving(
 ) -> AsyncIterator[Callable[[PortRoutes], Awaitable[None]]]:
     """Serves the only port of a World with nginx. Yields what changes its routes."""
     [(_, routes)] = world.table.items()
-    with listen_at((IP, port)) as listening:
+    with listening_socket((IP, port)) as listening:
         async with contextlib.aclosing(NginxProcess(NGINX or "")) as nginx:
 
             async def serve(routes: PortRoutes) -> None:
-                await nginx.serve(configuration({(IP, port): routes}, certificates or {}), [listening])
+                await nginx.serve(render_configuration({(IP, port): routes}, certificates or {}), [listening])
 
             await serve(routes)
             yield serve
@@ -147,14 +151,17 @@ async def nginx_serving(
 @scenario
 @with_nginx
 async def test_nginx_answers_as_the_built_in_proxy() -> None:
-    async with worlds(gateway("front", listener()), *ROUTES) as world, contextlib.aclosing(Upstream()) as upstream:
+    async with (
+        worlds(gateway("front", listener()), *ROUTES) as world,
+        contextlib.aclosing(UpstreamClient()) as upstream,
+    ):
         [(address, _)] = world.table.items()
         proxy, ports = GatewayProxy(lambda: world.table, upstream), (free_port(IP), free_port(IP))
         sent = {"X-Gone": "1", "X-Forwarded-For": "1.2.3.4", "Proxy": "x", "X_Under": "1", "X-Kept": "1"}
         sent |= {"X_Gone": "1", "X-Real_IP": "1.2.3.4"}
         async with (
             nginx_serving(world, ports[0]),
-            serving(lambda client: proxy.serve(address, client), {listen_at((IP, ports[1])): None}),
+            serve_on_sockets(lambda client: proxy.serve(address, client), {listening_socket((IP, ports[1])): None}),
         ):
             answers = {}
             for request in REQUESTS:
@@ -195,7 +202,7 @@ async def test_a_new_configuration_costs_no_request() -> None:
 @scenario
 @with_nginx
 async def test_each_https_listener_has_its_certificate(tmp_path: Path) -> None:
-    authority, certificates = Authority(tmp_path, "ca"), {}
+    authority, certificates = CertificateAuthority(tmp_path, "ca"), {}
     for name in ("a", "b"):
         pair = authority.issue(name, user=name, hosts=["a.example", "b.example"] if name == "a" else ["b.example"])
         certificates[f"default/{name}"] = pair.cert_file.read_bytes() + pair.key_file.read_bytes()
@@ -289,7 +296,7 @@ async def is_answered(address: str) -> bool:
 @scenario
 @with_nginx
 async def test_a_configuration_that_nginx_refuses_is_an_error() -> None:
-    with listen_at((IP, free_port(IP))) as listening:
+    with listening_socket((IP, free_port(IP))) as listening:
         async with contextlib.aclosing(NginxProcess(NGINX or "")) as nginx:
             with pytest.raises(OSError, match="unknown directive"):
                 await nginx.serve(NginxConfiguration("daemon off;\nnonsense;"), [listening])
@@ -328,7 +335,7 @@ async def test_a_configuration_that_nginx_refuses_is_an_error() -> None:
 )
 def test_what_nginx_does_not_support_is_named(objects: list[Any], missing: str) -> None:
     [(address, routes)] = World(gateway("front", listener()), *objects).table.items()
-    found = unsupported(address, routes)
+    found = unsupported_feature(address, routes)
     assert re.search(missing, found) if missing else found == ""
 
 
@@ -342,7 +349,9 @@ def test_weights_of_backends_become_weights_of_their_endpoints() -> None:
         ],
     )
     split = rule(to=[{"name": "one", "weight": 1}, {"name": "three", "weight": 2}])
-    text = configuration(World(gateway("front", listener()), route("r", split), services=services).table, {}).text
+    text = render_configuration(
+        World(gateway("front", listener()), route("r", split), services=services).table, {}
+    ).text
     assert re.findall(r"server (\S+):8080 weight=(\d+)", text) == [
         ("10.0.0.1", "3"),
         *((endpoint.ip, "2") for endpoint in many),

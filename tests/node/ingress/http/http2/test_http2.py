@@ -10,7 +10,7 @@ from h2.settings import SettingCodes
 
 from minik8s.kit.rpc import frames
 from minik8s.kit.rpc.frame_reader import FrameReader
-from minik8s.kit.rpc.header_cache import HeaderDecoder, literal
+from minik8s.kit.rpc.header_cache import HeaderDecoder, encode_literal_field
 from minik8s.node.ingress.http.connection import BackendAddress
 from minik8s.node.ingress.http.http2.client import Http2Client
 from minik8s.node.ingress.reverse_proxy.backends import Endpoint
@@ -23,7 +23,7 @@ POST = GET | {":method": "POST"}
 
 
 def block(fields: dict[str, str]) -> bytes:
-    return b"".join(literal(name.encode(), value.encode()) for name, value in fields.items())
+    return b"".join(encode_literal_field(name.encode(), value.encode()) for name, value in fields.items())
 
 
 class Client:
@@ -31,14 +31,14 @@ class Client:
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._writer, self._received, self._decoder = writer, received(reader), HeaderDecoder(dict)
-        writer.write(frames.PREFACE + frames.settings({}))
+        writer.write(frames.PREFACE + frames.encode_settings({}))
 
     def send(self, stream_id: int, fields: dict[str, str], *, is_last: bool = True) -> None:
         flags = frames.END_STREAM if is_last else 0
-        self._writer.write(frames.header_frames(flags, stream_id, block(fields)))
+        self._writer.write(frames.encode_header_frames(flags, stream_id, block(fields)))
 
     def data(self, stream_id: int, data: bytes, *, is_last: bool = True) -> None:
-        self._writer.write(frames.frame(frames.DATA, frames.END_STREAM if is_last else 0, stream_id, data))
+        self._writer.write(frames.encode_frame(frames.DATA, frames.END_STREAM if is_last else 0, stream_id, data))
 
     async def response(self, stream_id: int) -> str:
         """The status of a response; `reset N` if the stream was reset instead, `closed N` if the connection was."""
@@ -160,7 +160,9 @@ async def test_pings_and_goaway_of_a_client_end_no_request():
     async with program("a") as a, forwarding(a) as port, connection(port) as (reader, writer):
         client = Client(reader, writer)
         client.send(1, POST, is_last=False)
-        writer.write(10 * frames.frame(frames.PING, 0, 0, bytes(8)) + frames.goaway(0, frames.ErrorCode.NO_ERROR))
+        writer.write(
+            10 * frames.encode_frame(frames.PING, 0, 0, bytes(8)) + frames.encode_goaway(0, frames.ErrorCode.NO_ERROR)
+        )
         client.data(1, b"x")
         assert await client.response(1) == "200"
 
@@ -168,7 +170,11 @@ async def test_pings_and_goaway_of_a_client_end_no_request():
 @scenario
 async def test_a_smaller_header_table_is_confirmed():
     async with program("a") as a, forwarding(a) as port, connection(port) as (reader, writer):
-        writer.write(frames.PREFACE + frames.settings({1: 0}) + frames.header_frames(frames.END_STREAM, 1, block(GET)))
+        writer.write(
+            frames.PREFACE
+            + frames.encode_settings({1: 0})
+            + frames.encode_header_frames(frames.END_STREAM, 1, block(GET))
+        )
         first = await anext(payload async for kind, _, _, payload in received(reader) if kind == frames.HEADERS)
     assert first[0] == 0x20  # RFC 7541 §6.3
 
@@ -178,7 +184,7 @@ def h2_backend(respond: Callable[[int], bytes]) -> AbstractAsyncContextManager[E
 
     async def handle(reader, writer):
         await reader.readexactly(len(frames.PREFACE))
-        writer.write(frames.settings({}))
+        writer.write(frames.encode_settings({}))
         async for kind, _, stream_id, _ in received(reader):
             if kind == frames.HEADERS:
                 writer.write(respond(stream_id))
@@ -187,15 +193,15 @@ def h2_backend(respond: Callable[[int], bytes]) -> AbstractAsyncContextManager[E
 
 
 def response(stream_id: int, **fields: str) -> bytes:
-    headers = frames.header_frames(0, stream_id, block({":status": "200", **fields}))
-    return headers + frames.frame(frames.DATA, frames.END_STREAM, stream_id, b"ok")
+    headers = frames.encode_header_frames(0, stream_id, block({":status": "200", **fields}))
+    return headers + frames.encode_frame(frames.DATA, frames.END_STREAM, stream_id, b"ok")
 
 
 @pytest.mark.parametrize("is_early", [True, False], ids=["before the response", "for the next request"])
 @scenario
 async def test_goaway_of_a_backend_costs_no_request(is_early: bool):
     def respond(stream_id: int) -> bytes:
-        goaway = frames.goaway(1, frames.ErrorCode.NO_ERROR)
+        goaway = frames.encode_goaway(1, frames.ErrorCode.NO_ERROR)
         return goaway if stream_id > 1 else (goaway if is_early else b"") + response(1)
 
     async with h2_backend(respond) as endpoint, forwarding(endpoint, protocol="H2C") as port:
@@ -218,14 +224,16 @@ async def test_a_backend_without_a_valid_response_is_reported(respond: Callable[
 @scenario
 async def test_a_request_opens_another_connection_if_the_one_that_has_just_opened_is_full():
     async def handle(reader, writer):
-        writer.write(frames.settings({SettingCodes.MAX_CONCURRENT_STREAMS: 1}))
+        writer.write(frames.encode_settings({SettingCodes.MAX_CONCURRENT_STREAMS: 1}))
         await reader.read()
 
     async with backend(handle) as endpoint:
         address = BackendAddress(endpoint.ip, endpoint.port, None, "", None)
         with contextlib.closing(Http2Client()) as client:
             first = asyncio.create_task(client.connect(address, 60))
-            while not client.reuse(address) and not first.done():  # Takes the only stream before `first` resumes.
+            while (
+                not client.reuse_connection(address) and not first.done()
+            ):  # Takes the only stream before `first` resumes.
                 await asyncio.sleep(0)
             assert await client.connect(address, 60) is not await first
-            assert client.reuse(address) is None
+            assert client.reuse_connection(address) is None

@@ -14,7 +14,7 @@ from minik8s.control.apiserver.request.users import User
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.disks.server import serving
 from minik8s.node.kubelet.volumes.csi.csi_node import NODE_IDS, CsiNodeWriter, DriverInfo
-from minik8s.node.kubelet.volumes.csi.registry import CsiDrivers, newest
+from minik8s.node.kubelet.volumes.csi.registry import CsiDriverRegistry, newest_common_version
 from minik8s.wire.csi import csi_pb2 as csi
 from minik8s.wire.csi import registration_pb2 as registration
 from tests.clocks import HandClock
@@ -57,13 +57,13 @@ def test_a_driver_is_in_the_csinode_while_its_socket_is_there(tmp_path):
             await admin.create(NODES, {"metadata": {"name": "n1", "labels": {"zone": "a"}}})
             node = Client(api.as_user(User("system:node:n1", ("system:nodes",))), field_manager="kubelet")
             rng = random.Random(1)
-            registry = CsiDrivers(tmp_path, CsiNodeWriter(node, "n1", rng), SystemClock(), rng)
+            registry = CsiDriverRegistry(tmp_path, CsiNodeWriter(node, "n1", rng), SystemClock(), rng)
 
             place = {"segments": {"example.com/rack": "r1"}}
             registrar, driver = Registrar(), Driver(accessible_topology=place)
             async with serving(tmp_path / "folder/a.sock", services(registrar, driver)):
-                await registry.look()
-                await registry.look()  # nothing new
+                await registry.scan_plugin_sockets()
+                await registry.scan_plugin_sockets()  # nothing new
                 assert registrar.responses == ["registered"] and [*registry.drivers] == [NAME]
                 csinode = await admin.get(CSINODES, "n1")
                 [entry] = csinode.spec.drivers
@@ -72,7 +72,7 @@ def test_a_driver_is_in_the_csinode_while_its_socket_is_there(tmp_path):
                 found = await admin.get(NODES, "n1")
                 assert found.metadata.labels["example.com/rack"] == "r1"
                 assert json.loads(found.metadata.annotations[NODE_IDS]) == {NAME: "n-1"}
-            await registry.look()
+            await registry.scan_plugin_sockets()
             assert (await admin.get(CSINODES, "n1")).spec.drivers == [] and not registry.drivers
             assert NODE_IDS not in ((await admin.get(NODES, "n1")).metadata.annotations or {})
 
@@ -83,9 +83,9 @@ def test_a_driver_is_in_the_csinode_while_its_socket_is_there(tmp_path):
                 (Registrar(), Driver(accessible_topology={"segments": {"zone": "b"}}), "topology value collision"),
             ):
                 async with serving(tmp_path / "b.sock", services(registrar, driver)):
-                    await registry.look()
+                    await registry.scan_plugin_sockets()
                     assert len(registrar.responses) == 1 and why in registrar.responses[0]
-                await registry.look()
+                await registry.scan_plugin_sockets()
             assert (await admin.get(CSINODES, "n1")).spec.drivers == []
 
     asyncio.run(main())
@@ -99,17 +99,19 @@ def test_a_driver_is_asked_again_how_many_volumes_it_can_attach(tmp_path):
             admin = Client(api.as_user(ADMIN), field_manager="test")
             await admin.create(NODES, {"metadata": {"name": "n1"}})
             rng = random.Random(1)
-            registry = CsiDrivers(tmp_path, CsiNodeWriter(admin, "n1", rng), clock, rng, about={NAME: about}.get)
+            registry = CsiDriverRegistry(tmp_path, CsiNodeWriter(admin, "n1", rng), clock, rng, about={NAME: about}.get)
             async with serving(tmp_path / "a.sock", services(Registrar(), driver)):
-                await registry.look()
+                await registry.scan_plugin_sockets()
                 driver.info["max_volumes_per_node"] = 8
                 for later_s, count in ((9, 7), (1, 8)):
                     clock.at_s += later_s
-                    await registry.look()
+                    await registry.scan_plugin_sockets()
                     csinode = await admin.get(CSINODES, "n1")
                     assert csinode.spec.drivers[0].allocatable.count == count
-            await registry.look()
-            await registry.update(NAME)  # A pod that waits for a volume asks for it, and the driver has just left.
+            await registry.scan_plugin_sockets()
+            await registry.refresh_node_info(
+                NAME
+            )  # A pod that waits for a volume asks for it, and the driver has just left.
             assert (await admin.get(CSINODES, "n1")).spec.drivers == []
 
     asyncio.run(main())
@@ -122,8 +124,8 @@ def test_a_new_node_of_an_old_name_gets_a_csinode_with_its_drivers():
             announcer = CsiNodeWriter(admin, "n1", random.Random(1))
             for count in (3, 4):
                 made = await admin.create(NODES, {"metadata": {"name": "n1"}})
-                announcer.follow("ADDED", None, made)
-                await announcer.add(NAME, DriverInfo("n-1", count))
+                announcer.on_node_changed("ADDED", None, made)
+                await announcer.add_driver(NAME, DriverInfo("n-1", count))
                 csinode = await admin.get(CSINODES, "n1")
                 assert csinode.metadata.ownerReferences[0].uid == made.metadata.uid
                 assert csinode.spec.drivers[0].allocatable.count == count
@@ -138,7 +140,7 @@ def test_a_new_node_of_an_old_name_gets_a_csinode_with_its_drivers():
 )
 def test_newest_common_csi_version_is_chosen(versions, found):
     if found:
-        assert newest(versions) == found
+        assert newest_common_version(versions) == found
     else:
         with pytest.raises(ValueError, match="None of the versions"):
-            newest(versions)
+            newest_common_version(versions)

@@ -16,12 +16,12 @@ from minik8s.client.client import Client
 from minik8s.client.csi_connection import CsiConnectionError
 from minik8s.kit.linux import kernel
 from minik8s.node.kubelet.pod_eviction.eviction_manager import tree_on_disk
-from minik8s.node.kubelet.spec.fields import Addresses
+from minik8s.node.kubelet.spec.downward_api import NodeFieldValues
 from minik8s.node.kubelet.volumes import csi_paths, volumes
 from minik8s.node.kubelet.volumes.csi import sources
-from minik8s.node.kubelet.volumes.csi.errors import DriverFault
+from minik8s.node.kubelet.volumes.csi.errors import CsiDriverError
 from minik8s.node.kubelet.volumes.csi.registry import DriverNotRegistered
-from minik8s.node.kubelet.volumes.csi.volumes import ClaimWithVolume, DriverVolumes
+from minik8s.node.kubelet.volumes.csi.volumes import ClaimWithVolume, CsiVolumeMounter
 from minik8s.node.kubelet.volumes.tokens import TokenManager
 from minik8s.wire.csi import csi_pb2 as csi
 from tests.api.storage import claim, held, volume
@@ -30,7 +30,7 @@ from tests.node.kubelet.factories import make_pod
 from tests.node.kubelet.volumes.csi.driver import ABILITIES, ALL, Crash, StrictDriver
 
 NAME = "disks.example.com"
-ADDRESSES = Addresses(pod_ip="127.9.0.2", host_ip="10.0.0.1", allocatable={})
+ADDRESSES = NodeFieldValues(pod_ip="127.9.0.2", host_ip="10.0.0.1", allocatable={})
 BLOCK = {"volumeMode": "Block"}
 
 
@@ -83,7 +83,7 @@ class Drivers(dict):
         super().__init__(*drivers)
         self.updated: list[str] = []
 
-    async def update(self, name):
+    async def refresh_node_info(self, name):
         self.updated.append(name)
 
     def get(self, name):
@@ -103,7 +103,7 @@ class Node:
         client = Client(self.api, field_manager="kubelet")
         self.drivers = Drivers({NAME: self.driver})
         clock = HandClock()
-        self.volumes = DriverVolumes(
+        self.volumes = CsiVolumeMounter(
             client,
             self.drivers,
             TokenManager(client, clock),
@@ -178,17 +178,17 @@ def test_crash_at_any_call_is_recovered(tmp_path, victim, is_done, abilities, mo
             while True:
                 try:
                     return await step()
-                except DriverFault as error:
+                except CsiDriverError as error:
                     assert error.is_passing
                 except Crash:
                     node.start()
-                    assert await node.volumes.load() <= {"u1"}
+                    assert await node.volumes.load_records() <= {"u1"}
 
         await insist(lambda: node.volumes.set_up(pod, {"v": behind(size="2Gi", **mode)}))
         assert [*driver.published.values()] == ["h-pv-1"]
         assert driver.sizes.get("h-pv-1") == (2 << 30 if abilities else None)
         await insist(lambda: node.volumes.release("u1"))
-        while not await insist(node.volumes.unstage):
+        while not await insist(node.volumes.unstage_unused):
             pass
         assert (driver.staged, driver.published, node.files()) == ({}, {}, [])
 
@@ -212,7 +212,7 @@ def test_volumes_of_a_pod_deleted_while_the_kubelet_was_down_are_released(root, 
         node = Node(root, StrictDriver(tmp_path / "data"))
         await node.volumes.set_up(user(), {"v": behind()})
         node.start()
-        assert await node.volumes.load() == {"u1"}
+        assert await node.volumes.load_records() == {"u1"}
         await node.volumes.release("u1")
         assert not node.driver.staged and not node.files()
 
@@ -229,7 +229,7 @@ def test_files_that_a_driver_has_left_are_not_deleted(root, tmp_path):
         mount.unlink()
         mount.mkdir()
         (mount / "precious").touch()
-        with pytest.raises(DriverFault, match="not empty"):
+        with pytest.raises(CsiDriverError, match="not empty"):
             await node.volumes.release("u1")
         assert (mount / "precious").exists()
 
@@ -254,11 +254,11 @@ def test_a_pod_ends_though_a_driver_cannot_unstage_its_volume_yet(root, tmp_path
         await node.volumes.release("u1")
         if is_restarted:
             node.start()
-            assert not await node.volumes.load()
+            assert not await node.volumes.load_records()
         assert len(node.api.node["status"]["volumesInUse"]) == 1
-        assert not await node.volumes.unstage()
+        assert not await node.volumes.unstage_unused()
         await node.volumes.set_up(user("u2"), {"v": found})
-        assert await node.volumes.unstage()
+        assert await node.volumes.unstage_unused()
         assert driver.staged and len(driver.made(csi.NodeStageVolumeRequest)) == 2
         await node.volumes.release("u2")
         assert (driver.staged, driver.published, node.files()) == ({}, {}, [])
@@ -296,7 +296,7 @@ def test_a_volume_is_unstaged_unless_the_driver_has_refused_to_stage_it(root, tm
         node = Node(
             root, StrictDriver(tmp_path / "data", dies_at=2, is_done=False, death=CsiConnectionError(code, "no"))
         )
-        with pytest.raises(DriverFault, match="MountDevice"):
+        with pytest.raises(CsiDriverError, match="MountDevice"):
             await node.volumes.set_up(user(), {"v": behind(**mode)})
         await node.volumes.release("u1")
         assert [call for call in calls(node.driver) if call == "UnstageVolume"] == ends
@@ -310,7 +310,7 @@ def test_attachable_volume_is_awaited_and_reported_in_use(root, tmp_path):
         api = Api(attachRequired=True)
         api.is_attaching = False
         node = Node(root, StrictDriver(tmp_path / "data"), api)
-        with pytest.raises(DriverFault, match="not attached according to node status") as raised:
+        with pytest.raises(CsiDriverError, match="not attached according to node status") as raised:
             await node.volumes.set_up(user(), {"v": behind()})
         assert raised.value.is_passing and raised.value.is_expected and calls(node.driver) == []
         assert api.node["status"]["volumesInUse"] == [f"kubernetes.io/csi/{NAME}^h-pv-1"]
@@ -338,7 +338,7 @@ def test_a_pod_whose_volume_finds_no_room_on_the_node_is_rejected(root, tmp_path
             "status": {"attached": False, "attachError": {"errorCode": code, "message": "full"}},
         }
         node = Node(root, StrictDriver(tmp_path / "data"), api)
-        with pytest.raises(DriverFault) as raised:
+        with pytest.raises(CsiDriverError) as raised:
             await node.volumes.set_up(user(), {"v": behind()})
         reason = raised.value.verdict and raised.value.verdict.reason
         assert reason == ("VolumeAttachmentLimitExceeded" if is_rejected else None)
@@ -352,7 +352,7 @@ def test_a_volume_whose_driver_needs_no_attachment_any_more_can_be_detached(root
         api = Api(attachRequired=True)
         api.is_attaching = False
         node = Node(root, StrictDriver(tmp_path / "data"), api)
-        with pytest.raises(DriverFault, match="not attached"):
+        with pytest.raises(CsiDriverError, match="not attached"):
             await node.volumes.set_up(user(), {"v": behind()})
         assert api.node["status"]["volumesInUse"] == [f"kubernetes.io/csi/{NAME}^h-pv-1"]
         api.objects["csidrivers", NAME]["spec"]["attachRequired"] = False
@@ -375,7 +375,7 @@ def test_volume_leaves_volumes_in_use_after_an_api_outage(root, tmp_path, is_kil
         api.is_away = False
         if is_killed:
             node.start()
-            assert not await node.volumes.load()
+            assert not await node.volumes.load_records()
         else:
             await node.volumes.release("u1")
         assert api.node["status"]["volumesInUse"] == []
@@ -388,7 +388,7 @@ def test_a_volume_for_one_pod_is_given_to_the_next_when_the_first_has_ended(root
     async def main():
         node, found = Node(root, StrictDriver(tmp_path / "data")), behind(accessModes=["ReadWriteOncePod"], **mode)
         await node.volumes.set_up(user("u1"), {"v": found})
-        with pytest.raises(DriverFault, match="is already in use by another pod") as raised:
+        with pytest.raises(CsiDriverError, match="is already in use by another pod") as raised:
             await node.volumes.set_up(user("u2"), {"v": found})
         assert raised.value.is_passing
         await node.volumes.release("u1")
@@ -410,7 +410,7 @@ def test_a_volume_that_has_grown_is_expanded_under_the_pod(root, tmp_path):
         assert node.driver.sizes == {"h-pv-1": 3 << 30}
         [status] = node.api.claims
         assert status == {"capacity": {"storage": "3Gi"}, "conditions": None, "allocatedResourceStatuses": None}
-        assert await node.volumes.stats() == {
+        assert await node.volumes.volume_stats() == {
             "u1": [
                 {
                     "name": "v",
@@ -468,7 +468,7 @@ def test_a_claim_that_cannot_grow_on_its_node_may_ask_for_less(root, tmp_path, c
         driver.NodeExpandVolume = refuse
         node = Node(root, driver)
         for _ in range(2):
-            with pytest.raises(DriverFault, match="NodeExpandVolume"):
+            with pytest.raises(CsiDriverError, match="NodeExpandVolume"):
                 await node.volumes.set_up(user(), {"v": pending("3Gi", asked, "NodeResizeInProgress")}, is_refresh=True)
         assert [one.get("allocatedResourceStatuses", {}).get("storage") for one in node.api.claims] == states
         conditions = [condition for one in node.api.claims for condition in one["conditions"]]
@@ -515,7 +515,7 @@ def test_driver_gets_the_pod_info_that_its_csidriver_requests(root, tmp_path):
             "csi.storage.k8s.io/serviceAccount.name": "",
             "csi.storage.k8s.io/ephemeral": "true",
         }
-        with pytest.raises(DriverFault, match='volume mode "Persistent" not supported by driver'):
+        with pytest.raises(CsiDriverError, match='volume mode "Persistent" not supported by driver'):
             await node.volumes.set_up(user("u2"), {"v": behind()})
         await node.volumes.release("u1")
         assert node.files() == []
@@ -564,11 +564,11 @@ def test_missing_driver_is_awaited_and_driver_errors_are_quoted(root, tmp_path):
             root, StrictDriver(tmp_path / "data", dies_at=2, death=CsiConnectionError("INVALID_ARGUMENT", "no"))
         )
         said = 'MountVolume.MountDevice failed for volume "pv-1" : rpc error: code = InvalidArgument desc = no'
-        with pytest.raises(DriverFault, match=said) as raised:
+        with pytest.raises(CsiDriverError, match=said) as raised:
             await node.volumes.set_up(user(), {"v": behind()})
         assert not raised.value.is_passing
         elsewhere = behind(csi={"driver": "gone.example.com"})
-        with pytest.raises(DriverFault, match="not found in the list of registered CSI drivers") as raised:
+        with pytest.raises(CsiDriverError, match="not found in the list of registered CSI drivers") as raised:
             await node.volumes.set_up(user(), {"v": elsewhere})
         assert raised.value.is_passing
 
@@ -583,7 +583,7 @@ def test_container_sees_the_files_of_the_driver(root, tmp_path):
         await node.volumes.set_up(pod, {"v": found})
         home = root / "pods/u1"
         volumes.set_up(home, pod, {}, {}, ADDRESSES, {"v": found.volume})
-        [mount] = volumes.mounts(home, pod, pod.spec.containers[0], {})
+        [mount] = volumes.container_mounts(home, pod, pod.spec.containers[0], {})
         assert mount.host_path == f"{home}/volumes/kubernetes.io~csi/pv-1/mount"
 
     asyncio.run(main())
@@ -603,7 +603,7 @@ def test_a_volume_of_one_pod_is_mounted_with_its_label_if_the_driver_can(driver,
     mounted = {"name": "c", "volumeMounts": [{"name": "v", "mountPath": "/data"}]}
     security = {"seLinuxOptions": {"level": "s0:c1,c2"}, "seLinuxChangePolicy": policy}
     pod = user(containers=[mounted], securityContext=security)
-    source = sources.source(pod, pod.spec.volumes[0], behind(accessModes=[mode]).volume)
+    source = sources.csi_volume_source(pod, pod.spec.volumes[0], behind(accessModes=[mode]).volume)
     assert sources.selinux_label(pod, "v", source, about) == label
 
 

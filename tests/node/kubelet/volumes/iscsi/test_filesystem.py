@@ -30,7 +30,7 @@ def mounted(tmp_path, monkeypatch):
         monkeypatch.setenv("BLKID", blkid)
         monkeypatch.setenv("HANGS", hangs)
         monkeypatch.setenv("FSCK", str(fsck))
-        filesystem.mount(str(disk), tmp_path / "place", "xfs", options, timeout_s=timeout_s)
+        filesystem.format_and_mount(str(disk), tmp_path / "place", "xfs", options, timeout_s=timeout_s)
         return [line.split()[0] for line in notes.read_text().splitlines()]
 
     return mount

@@ -9,8 +9,8 @@ import pytest
 
 from minik8s.api.core_v1 import Volume
 from minik8s.node.kubelet.volumes import volumes
-from minik8s.node.kubelet.volumes.csi.errors import DriverFault
-from minik8s.node.kubelet.volumes.iscsi.iscsi import Iscsi
+from minik8s.node.kubelet.volumes.csi.errors import CsiDriverError
+from minik8s.node.kubelet.volumes.iscsi.iscsi import IscsiPlugin
 from tests.api.storage import claim, held, volume
 from tests.node.kubelet.volumes.csi.test_volumes import ClaimWithVolume, Node, user
 
@@ -54,7 +54,7 @@ def machine(tmp_path, monkeypatch):
     for name, value in {"NOTES": notes, "SYS": tmp_path / "sys", "IQN": IQN}.items():
         monkeypatch.setenv(name, str(value))
     root = tmp_path / "kubelet"
-    node = Node(root, None, servers=Iscsi(root, tmp_path / "net", sysfs=tmp_path / "sys"))
+    node = Node(root, None, servers=IscsiPlugin(root, tmp_path / "net", sysfs=tmp_path / "sys"))
     node.api.objects["secrets", "chap"] = {"data": {"node.session.auth.password": "c2VjcmV0"}}
 
     def run():
@@ -92,7 +92,7 @@ def test_disk_is_attached_for_its_first_pod_and_detached_after_its_last(machine,
         await node.volumes.set_up(other, {})
         assert [line.split(" /")[0] for line in run()] == ["mount --bind", "mount -o remount,bind,ro"]
         node.start()  # A kubelet that was killed finds what it has to do.
-        await node.volumes.load()
+        await node.volumes.load_records()
         await node.volumes.release("u1")
         assert not Path(os.environ["NOTES"]).exists()
         await node.volumes.release("u2")
@@ -126,13 +126,13 @@ def test_chap_credentials_are_passed_to_iscsiadm(machine):
 
 def test_a_missing_program_is_named_with_its_package(machine, monkeypatch):
     monkeypatch.setenv("PATH", "/none")
-    with pytest.raises(DriverFault, match="there is no iscsiadm on the node: apt-get install open-iscsi"):
+    with pytest.raises(CsiDriverError, match="there is no iscsiadm on the node: apt-get install open-iscsi"):
         asyncio.run(machine[0].volumes.set_up(inline(), {}))
 
 
 @pytest.mark.parametrize("lie", [{"targetPortal": "../../cron.d/x"}, {"iscsiInterface": "../x"}, {"iqn": f"{IQN}/.."}])
 def test_no_name_leads_iscsiadm_to_other_files(machine, lie):
     node, _ = machine
-    with pytest.raises(DriverFault, match="is not the name of an iSCSI server"):
+    with pytest.raises(CsiDriverError, match="is not the name of an iSCSI server"):
         asyncio.run(node.volumes.set_up(inline(**lie), {}))
     assert not Path(os.environ["NOTES"]).exists()

@@ -2,8 +2,8 @@
 
 import pytest
 
-from minik8s.node.runtime.engines.fake.behaviour import FakeBehaviour, assign
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.engines.fake.behaviour import FakeBehaviour, behaviour_from_annotations
+from minik8s.node.runtime.errors import CriCallError
 
 ONCE = {"minik8s.io/restart-policy": "OnFailure"}
 
@@ -35,11 +35,11 @@ def annotated(**annotations: str) -> dict[str, str]:
     ],
 )
 def test_container_follows_the_annotations_of_its_pod(of_container, of_pod, attempt, expected):
-    assert assign("c", attempt, of_container, of_pod) == expected
+    assert behaviour_from_annotations("c", attempt, of_container, of_pod) == expected
 
 
 def test_containers_without_annotations_have_default_metrics():
-    assert assign("c", 0, {}, annotated(cpu="900m")).memory_bytes > 0
+    assert behaviour_from_annotations("c", 0, {}, annotated(cpu="900m")).memory_bytes > 0
 
 
 @pytest.mark.parametrize(
@@ -52,8 +52,8 @@ def test_containers_without_annotations_have_default_metrics():
     ],
 )
 def test_non_numeric_annotation_is_rejected_by_name(annotation, value, most):
-    with pytest.raises(RuntimeFault) as caught:
-        assign("c", 0, {}, annotated(**{annotation: value}))
+    with pytest.raises(CriCallError) as caught:
+        behaviour_from_annotations("c", 0, {}, annotated(**{annotation: value}))
     name = annotation.replace("_", "-")
     assert (
         caught.value.message == f'annotation fake.minik8s.io/{name}: "{value}" is not a whole number from 0 to {most}'

@@ -10,9 +10,9 @@ from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.runtime.engines.engine import EngineOptions, ProgramStartError
 from minik8s.node.runtime.engines.fake.engine import FakeEngine
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.service import RuntimeService
-from minik8s.node.runtime.state import State
+from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.node.runtime.streaming.server import StreamServer
 from minik8s.wire.cri import api_pb2 as cri
 from tests.node.runtime.process import container_config
@@ -27,14 +27,14 @@ class Runtime:
         self._group = group
         self._tasks: list[asyncio.Task[None]] = []
         clock, rng = SystemClock(), random.Random(1)
-        state = State(home / "root")
+        state = RuntimeStateStore(home / "root")
         engine = FakeEngine(state, EngineOptions(), clock)
         engine.set_pod_cidr("127.77.1.0/24")
         streams = StreamServer(clock=clock, rng=rng, idle_s=60)
         self.service = RuntimeService(engine, state, streams, clock=clock, rng=rng)
 
     async def open(self) -> "Runtime":
-        await self.service.open(lambda task: self._tasks.append(self._group.create_task(task)))
+        await self.service.restore_state(lambda task: self._tasks.append(self._group.create_task(task)))
         return self
 
     def die(self) -> None:
@@ -97,11 +97,11 @@ def test_container_exits_as_annotated(tmp_path):
 def test_containers_use_the_cluster_time(tmp_path):
     async def scenario(runtime: Runtime, group):
         container = await runtime.launch({"fake.minik8s.io/exit-after-seconds": "3600"})
-        cluster_timers.move(86400)
+        cluster_timers.set_clock_offset(86400)
         try:
             await until(lambda: runtime.status(container).state == cri.ContainerState.CONTAINER_EXITED, within_s=10)
         finally:
-            cluster_timers.move(0)
+            cluster_timers.set_clock_offset(0)
 
     run(tmp_path, scenario)
 
@@ -141,8 +141,8 @@ def test_containers_outlive_their_runtime(tmp_path):
 
 
 def test_images_of_registries_that_cannot_exist_cannot_be_pulled(tmp_path):
-    images = FakeEngine(State(tmp_path), EngineOptions(), SystemClock()).images
+    images = FakeEngine(RuntimeStateStore(tmp_path), EngineOptions(), SystemClock()).image_service
     for name in ("postgres:16", "registry.example:5000/a/b@sha256:0", "invalid"):
         assert images.pull_image(cri.PullImageRequest(image=cri.ImageSpec(image=name))).image_ref
-    with pytest.raises(RuntimeFault, match=r"lookup registry\.invalid: no such host"):
+    with pytest.raises(CriCallError, match=r"lookup registry\.invalid: no such host"):
         images.pull_image(cri.PullImageRequest(image=cri.ImageSpec(image="registry.invalid:5000/web:2")))

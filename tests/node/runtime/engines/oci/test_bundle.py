@@ -5,8 +5,8 @@ import os
 
 import pytest
 
-from minik8s.node.runtime.cdi import DeviceNode, OciEdits
-from minik8s.node.runtime.engines.engine import Bundle
+from minik8s.node.runtime.cdi import DeviceNode, OciContainerEdits
+from minik8s.node.runtime.engines.engine import ContainerBundle
 from minik8s.node.runtime.engines.oci import cgroup
 from minik8s.node.runtime.engines.oci.bundle import cgroup_path, make_bundle, signal_number
 from minik8s.node.runtime.engines.oci.sandbox import OciSandbox
@@ -34,7 +34,7 @@ def test_account_files_of_an_image_are_read_up_to_a_size_limit(tmp_path):
     pod, config = cri.PodSandboxConfig(), cri.ContainerConfig()
     for part in (pod, config):
         part.linux.security_context.namespace_options.pid = cri.NamespaceMode.CONTAINER
-    bundle = Bundle("c1", home, config, "s1", pod)
+    bundle = ContainerBundle("c1", home, config, "s1", pod)
     make_bundle(bundle, image, OciSandbox("s1", tmp_path, pod), HostFeatures("x86_64", (), 0), target="")
     assert json.loads((home / "config.json").read_text())["process"]["user"]["uid"] == 1000
 
@@ -44,7 +44,9 @@ def test_the_oci_runtime_gets_the_hooks_and_nodes_of_devices(tmp_path):
     for part in (pod, config):
         part.linux.security_context.namespace_options.pid = cri.NamespaceMode.CONTAINER
     hooks = {"createContainer": [{"path": "/bin/links"}]}
-    bundle = Bundle("c1", tmp_path, config, "s1", pod, edits=OciEdits(hooks, [DeviceNode("/dev/new", "b", 1, 7)]))
+    bundle = ContainerBundle(
+        "c1", tmp_path, config, "s1", pod, edits=OciContainerEdits(hooks, [DeviceNode("/dev/new", "b", 1, 7)])
+    )
     image = Image("", (), (), 0, ImageConfig(user="5:6"), ())
     make_bundle(bundle, image, OciSandbox("s1", tmp_path, pod), HostFeatures("x86_64", (), 0), target="")
     document = json.loads((tmp_path / "config.json").read_text())
@@ -73,7 +75,7 @@ def test_total_cpu_weight_matches_the_machine_cpus(tmp_path, monkeypatch, marker
     if not marker:
         (tmp_path / "cgroup.controllers").touch()
     monkeypatch.setattr(cgroup, "ROOT", tmp_path)
-    cgroup.create_weighted("/pods", 4)
+    cgroup.create_weighted_cgroup("/pods", 4)
     assert (tmp_path / file).read_text() == weight
 
 
@@ -83,7 +85,7 @@ def test_swap_limit_is_omitted_if_cgroup_v1_does_not_account_it(tmp_path, monkey
     for name in files:
         (tmp_path / "memory" / name).touch()
     monkeypatch.setattr(cgroup, "ROOT", tmp_path)
-    assert cgroup.missing() == ({"swap"} if not files else set())
+    assert cgroup.missing_controllers() == ({"swap"} if not files else set())
 
 
 @pytest.mark.parametrize(
@@ -96,4 +98,4 @@ def test_swap_limit_is_omitted_if_cgroup_v1_does_not_account_it(tmp_path, monkey
     ],
 )
 def test_pod_cgroup_may_have_a_systemd_or_cgroupfs_name(parent, path):
-    assert cgroup.expand(parent) == path
+    assert cgroup.expand_slice_path(parent) == path

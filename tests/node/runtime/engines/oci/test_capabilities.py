@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.node.runtime.engines.oci.capabilities import from_mask, granted
+from minik8s.node.runtime.engines.oci.capabilities import from_mask, granted_capabilities
 from minik8s.wire.cri.api_pb2 import Capability
 
 HOST = ["CAP_CHOWN", "CAP_NET_ADMIN", "CAP_SYS_ADMIN"]
@@ -18,11 +18,11 @@ HOST = ["CAP_CHOWN", "CAP_NET_ADMIN", "CAP_SYS_ADMIN"]
     ],
 )
 def test_all_is_applied_before_named_capabilities(add, drop, expected):
-    assert granted(Capability(add_capabilities=add, drop_capabilities=drop), HOST) == expected
+    assert granted_capabilities(Capability(add_capabilities=add, drop_capabilities=drop), HOST) == expected
 
 
 def test_default_capabilities_are_those_of_docker():
-    usual = granted(Capability(), HOST)
+    usual = granted_capabilities(Capability(), HOST)
     assert len(usual) == 14
     assert "CAP_SYS_ADMIN" not in usual
     assert set(usual) == set(from_mask(0xA80425FB))

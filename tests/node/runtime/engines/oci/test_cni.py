@@ -5,11 +5,13 @@ import json
 import pytest
 
 from minik8s.node.runtime.engines.oci import cni
-from minik8s.node.runtime.engines.oci.cni import Attachment, CniError
+from minik8s.node.runtime.engines.oci.cni import CniError, PodAttachment
 from minik8s.node.runtime.engines.oci.sandbox import OciSandbox
 from minik8s.wire.cri import api_pb2 as cri
 
-POD = Attachment("c1", "/run/ns", {"IgnoreUnknown": "1", "K8S_POD_NAME": "web"}, {"portMappings": [{"hostPort": 80}]})
+POD = PodAttachment(
+    "c1", "/run/ns", {"IgnoreUnknown": "1", "K8S_POD_NAME": "web"}, {"portMappings": [{"hostPort": 80}]}
+)
 
 
 def test_plugins_are_called_in_order_and_taken_down_in_reverse():
@@ -17,7 +19,7 @@ def test_plugins_are_called_in_order_and_taken_down_in_reverse():
         '{"cniVersion": "1.0.0", "name": "n", "plugins": ['
         '{"type": "bridge", "ipam": {}}, {"type": "portmap", "capabilities": {"portMappings": true, "dns": false}}]}'
     )
-    added = dict(cni.requests(network, "ADD", POD))
+    added = dict(cni.plugin_requests(network, "ADD", POD))
     assert added == {
         "bridge": {"type": "bridge", "ipam": {}, "name": "n", "cniVersion": "1.0.0"},
         "portmap": {
@@ -28,7 +30,7 @@ def test_plugins_are_called_in_order_and_taken_down_in_reverse():
         },
     }
     assert list(added) == ["bridge", "portmap"]
-    assert [plugin for plugin, _ in cni.requests(network, "DEL", POD)] == ["portmap", "bridge"]
+    assert [plugin for plugin, _ in cni.plugin_requests(network, "DEL", POD)] == ["portmap", "bridge"]
 
 
 def test_a_single_plugin_is_a_list_of_one():
@@ -44,9 +46,9 @@ def test_the_newest_version_that_both_know_counts():
 
 def test_annotations_limit_the_traffic_of_a_pod(tmp_path):
     pod = cri.PodSandboxConfig(annotations={"kubernetes.io/ingress-bandwidth": "1M"})
-    attachment = OciSandbox("s1", tmp_path, pod)._attachment()
+    attachment = OciSandbox("s1", tmp_path, pod)._network_attachment()
     network = cni.parse('{"name": "n", "type": "bandwidth", "capabilities": {"bandwidth": true}}')
-    ((_, document),) = cni.requests(network, "ADD", attachment)
+    ((_, document),) = cni.plugin_requests(network, "ADD", attachment)
     assert document["runtimeConfig"] == {"bandwidth": {"ingressRate": 1000000, "ingressBurst": 4294967295}}
 
 
@@ -54,8 +56,8 @@ def test_annotations_limit_the_traffic_of_a_pod(tmp_path):
 def test_invalid_bandwidth_fails_network_setup_but_not_teardown(tmp_path, text):
     sandbox = OciSandbox("s1", tmp_path, cri.PodSandboxConfig(annotations={"kubernetes.io/egress-bandwidth": text}))
     with pytest.raises(CniError, match=r"annotation kubernetes\.io/egress-bandwidth: "):
-        sandbox._attachment()
-    assert "bandwidth" not in sandbox._attachment(has_bandwidth=False).capabilities
+        sandbox._network_attachment()
+    assert "bandwidth" not in sandbox._network_attachment(has_bandwidth=False).capabilities
 
 
 @pytest.mark.parametrize("text", ["", "[]", "{}", '{"name": "n", "plugins": []}', '{"name": "n", "plugins": [{}]}'])
@@ -65,7 +67,7 @@ def test_invalid_configuration_is_reported(text):
 
 
 def test_environment_variables_follow_the_cni_specification():
-    variables = cni.environment("ADD", POD, "/plugins")
+    variables = cni.plugin_environment("ADD", POD, "/plugins")
     del variables["PATH"]
     assert variables == {
         "CNI_COMMAND": "ADD",
@@ -91,17 +93,17 @@ def test_addresses_are_those_inside_the_pod():
         {"address": "10.1.0.5/24", "interface": 1},
         {"address": "fd00::5/64"},
     ]
-    assert cni.addresses({"interfaces": interfaces, "ips": ips}) == ("10.1.0.5", "fd00::5")
-    assert cni.addresses({}) == ()
+    assert cni.pod_addresses({"interfaces": interfaces, "ips": ips}) == ("10.1.0.5", "fd00::5")
+    assert cni.pod_addresses({}) == ()
 
 
 def test_configuration_without_a_version_uses_the_legacy_result_format():
-    assert cni.addresses({"ip4": {"ip": "10.1.2.3/24"}, "ip6": {"ip": "fd00::3/64"}}) == ("10.1.2.3", "fd00::3")
-    assert cni.addresses({"cniVersion": "0.2.0", "ip4": {"ip": "10.1.2.3/24"}, "dns": {}}) == ("10.1.2.3",)
+    assert cni.pod_addresses({"ip4": {"ip": "10.1.2.3/24"}, "ip6": {"ip": "fd00::3/64"}}) == ("10.1.2.3", "fd00::3")
+    assert cni.pod_addresses({"cniVersion": "0.2.0", "ip4": {"ip": "10.1.2.3/24"}, "dns": {}}) == ("10.1.2.3",)
     versions = {"": False, "0.2.0": False, "0.3.1": False, "0.4.0": True, "1.0.0": True}
     for version, is_recent in versions.items():
         document = {"name": "n", "type": "bridge"} | ({"cniVersion": version} if version else {})
-        assert cni.parse(json.dumps(document)).tells_results == is_recent
+        assert cni.parse(json.dumps(document)).supports_prev_result == is_recent
 
 
 @pytest.mark.parametrize(

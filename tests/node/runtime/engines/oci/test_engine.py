@@ -11,11 +11,11 @@ import pytest
 from minik8s.kit.linux import kernel
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.runtime.container import Container
-from minik8s.node.runtime.engines.engine import Bundle, EngineOptions
+from minik8s.node.runtime.engines.engine import ContainerBundle, EngineOptions
 from minik8s.node.runtime.engines.oci import image_copies
 from minik8s.node.runtime.engines.oci.engine import OciEngine
 from minik8s.node.runtime.images.store import ImageStore
-from minik8s.node.runtime.state import ContainerRecord, State
+from minik8s.node.runtime.state import ContainerRecord, RuntimeStateStore
 from minik8s.wire.cri import api_pb2 as cri
 from tests.node.runtime.images.tars import entry, image, link, oci_archive, tar
 from tests.waiting import until
@@ -34,14 +34,16 @@ def test_a_new_runtime_leaves_alone_what_another_s_containers_need(tmp_path):
 
     # Each has a directory of its own, and all are called the same.
     roots = [tmp_path / node / "runtime" for node in ("n1", "n2")]
-    one, other = (OciEngine(State(root), EngineOptions(image_dir=store.root), SystemClock()) for root in roots)
+    one, other = (
+        OciEngine(RuntimeStateStore(root), EngineOptions(image_dir=store.root), SystemClock()) for root in roots
+    )
     home = roots[0] / "containers/c1"
     home.mkdir(parents=True)
-    one.prepare(Bundle("c1", home, config, "s1", pod))
-    other.sweep([])
+    one.prepare_container(ContainerBundle("c1", home, config, "s1", pod))
+    other.remove_orphans([])
     asyncio.run(store.remove(loaded.id))
     assert loaded.layers[0].exists()
-    one.sweep([])
+    one.remove_orphans([])
 
     async def is_gone() -> bool:
         return not loaded.layers[0].exists()
@@ -61,12 +63,12 @@ def test_volumes_that_an_image_declares_are_mounted(tmp_path):
     config.mounts.add(container_path="/mine", host_path=str(tmp_path))
     home = tmp_path / "containers/c1"
     home.mkdir(parents=True)
-    engine = OciEngine(State(tmp_path), EngineOptions(image_dir=store.root), SystemClock())
-    engine.prepare(Bundle("c1", home, config, "s1", pod))
+    engine = OciEngine(RuntimeStateStore(tmp_path), EngineOptions(image_dir=store.root), SystemClock())
+    engine.prepare_container(ContainerBundle("c1", home, config, "s1", pod))
     mounts = {one["destination"]: one["source"] for one in json.loads((home / "config.json").read_text())["mounts"]}
     assert mounts["/mine"] == str(tmp_path)
     assert list(Path(mounts["/new"]).iterdir()) == []
-    image_copies.fill_volumes(home)
+    image_copies.copy_to_volumes(home)
     assert Path(mounts["/data"], "seed").read_text() == "as in the image"
 
 
@@ -79,7 +81,7 @@ def test_a_container_s_status_has_the_user_and_groups_of_its_program(tmp_path):
     for part in (pod, config):
         part.linux.security_context.namespace_options.pid = cri.NamespaceMode.CONTAINER
     config.linux.security_context.supplemental_groups.append(60000)
-    state, clock = State(tmp_path), SystemClock()
+    state, clock = RuntimeStateStore(tmp_path), SystemClock()
     state.container_directory("c1").mkdir(parents=True)
     record = ContainerRecord(id="c1", sandbox_id="s1", config=config.SerializeToString(), log_path="", created_at_ns=1)
     engine = OciEngine(state, EngineOptions(image_dir=store.root), clock)
@@ -91,7 +93,7 @@ def test_a_container_s_status_has_the_user_and_groups_of_its_program(tmp_path):
 
 @pytest.mark.skipif(os.getuid() != 0 or not shutil.which("runc"), reason="needs root and runc")
 def test_a_container_s_root_is_unmounted_even_if_runc_cannot_delete_it(tmp_path):
-    engine = OciEngine(State(tmp_path), EngineOptions(), SystemClock())
+    engine = OciEngine(RuntimeStateStore(tmp_path), EngineOptions(), SystemClock())
     home = tmp_path / "containers/c1"
     (home / "rootfs").mkdir(parents=True)
     (tmp_path / "runc/c1").mkdir(parents=True)
@@ -102,7 +104,7 @@ def test_a_container_s_root_is_unmounted_even_if_runc_cannot_delete_it(tmp_path)
         kernel.mount("none", "/", flags=_PRIVATE)
         kernel.mount("none", home / "rootfs", "tmpfs")
         assert kernel.is_mounted(home / "rootfs")
-        engine.finish(Bundle("c1", home, cri.ContainerConfig(), "s1", cri.PodSandboxConfig()))
+        engine.collect_exit(ContainerBundle("c1", home, cri.ContainerConfig(), "s1", cri.PodSandboxConfig()))
         return kernel.is_mounted(home / "rootfs")
 
     assert not kernel.in_new_thread(is_left)

@@ -40,7 +40,7 @@ def layers(tmp_path: Path) -> list[Path]:
 
 
 def home(place: Path, layers: list[Path]) -> Path:
-    overlay.lay_out(place, layers)
+    overlay.create_directories(place, layers)
     return place
 
 
@@ -63,14 +63,14 @@ def test_a_copy_is_what_an_overlay_shows(tmp_path: Path, layers: list[Path]) -> 
     finally:
         overlay.unmount(mounted)
     assert {"kept", "link", "pipe", "d/new", "hidden/y", "was"} < seen.keys()
-    image_copies.fill(copied)
+    image_copies.copy_rootfs(copied)
     assert tree(copied / "rootfs") == seen
 
 
 def test_only_a_read_only_root_shares_files_with_the_image(tmp_path: Path, layers: list[Path]) -> None:
     own, shared = home(tmp_path / "a", layers), home(tmp_path / "b", layers)
-    image_copies.fill(own)
-    image_copies.fill(shared, with_links=True)
+    image_copies.copy_rootfs(own)
+    image_copies.copy_rootfs(shared, with_links=True)
     (own / "rootfs/replaced").write_text("mine")
     assert (layers[1] / "replaced").read_text() == "replaced of upper"
     assert (shared / "rootfs/replaced").samefile(layers[1] / "replaced")
@@ -86,8 +86,8 @@ def overlaid(tmp_path: Path, layers: list[Path]) -> Iterator[Path]:
 
 
 def test_image_is_copied_where_overlays_are_unsupported(tmp_path: Path, layers: list[Path], overlaid: Path) -> None:
-    assert overlay.fault(tmp_path) == ""
-    assert overlay.fault(overlaid)
+    assert overlay.support_error(tmp_path) == ""
+    assert overlay.support_error(overlaid)
     place = home(overlaid / "container", layers)
     overlay.mount(place)
     assert not kernel.is_mounted(place / "rootfs")

@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.node.runtime.engines.oci.mounts import Mounts, render_mounts
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.wire.cri.api_pb2 import Mount, MountPropagation
 
 FILES = {"/etc/hosts": "/pod/hosts", "/dev/shm": "/pod/shm"}
@@ -61,5 +61,5 @@ def test_sysfs_is_writable_only_for_privileged_containers():
 
 @pytest.mark.parametrize("path", ["/", "", "/a/../..", "../x"])
 def test_mount_path_must_be_inside_the_container(path):
-    with pytest.raises(RuntimeFault, match="is not a path within the container"):
+    with pytest.raises(CriCallError, match="is not a path within the container"):
         render(Mount(container_path=path, host_path="/x"))

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.node.runtime.engines.oci import namespaces
 from minik8s.node.runtime.engines.oci.namespaces import sysctl_path
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.errors import CriCallError
 
 
 @pytest.mark.parametrize(
@@ -26,12 +26,12 @@ def test_namespaced_sysctls_are_allowed(name, path):
 
 @pytest.mark.parametrize("name", ["vm.swappiness", "kernel.panic", "net", "net..x", "net/../vm/swappiness", ""])
 def test_host_sysctls_are_rejected(name):
-    with pytest.raises(RuntimeFault, match="is not in a separate kernel namespace"):
+    with pytest.raises(CriCallError, match="is not in a separate kernel namespace"):
         sysctl_path(name, ("net", "ipc"))
 
 
 def test_network_sysctls_are_rejected_with_host_network():
-    with pytest.raises(RuntimeFault):
+    with pytest.raises(CriCallError):
         sysctl_path("net.core.somaxconn", ("ipc",))
 
 
@@ -39,8 +39,10 @@ def test_network_sysctls_are_rejected_with_host_network():
 def test_a_value_that_the_kernel_refuses_is_reported_with_its_setting(tmp_path):
     try:
         with pytest.raises(
-            RuntimeFault, match='cannot set sysctl "kernel/shm_rmid_forced" to "many": Invalid argument'
+            CriCallError, match='cannot set sysctl "kernel/shm_rmid_forced" to "many": Invalid argument'
         ):
-            namespaces.make(tmp_path / "ns", ("ipc",), hostname="", sysctls={"kernel/shm_rmid_forced": "many"})
+            namespaces.create_namespaces(
+                tmp_path / "ns", ("ipc",), hostname="", sysctls={"kernel/shm_rmid_forced": "many"}
+            )
     finally:
         namespaces.remove(tmp_path / "ns")

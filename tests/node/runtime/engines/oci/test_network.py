@@ -5,14 +5,14 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.node.runtime.engines.oci.cni import Attachment, CniError
-from minik8s.node.runtime.engines.oci.network import PodNetworks
+from minik8s.node.runtime.engines.oci.cni import CniError, PodAttachment
+from minik8s.node.runtime.engines.oci.network import CniNetworkManager
 
-POD = Attachment("c1", "/run/ns")
+POD = PodAttachment("c1", "/run/ns")
 
 
 @pytest.fixture
-def network(tmp_path: Path) -> PodNetworks:
+def network(tmp_path: Path) -> CniNetworkManager:
     """Two plugins, which note what they are told in `called` and `told`."""
     for name in ("bin", "conf"):
         (tmp_path / name).mkdir()
@@ -26,7 +26,7 @@ def network(tmp_path: Path) -> PodNetworks:
         (tmp_path / "bin" / plugin).chmod(0o755)
     plugins = [{"type": "first"}, {"type": "second"}]
     write(tmp_path / "conf/10-a.conflist", {"cniVersion": "1.0.0", "name": "a", "plugins": plugins})
-    return PodNetworks(tmp_path / "bin", tmp_path / "conf", tmp_path / "state")
+    return CniNetworkManager(tmp_path / "bin", tmp_path / "conf", tmp_path / "state")
 
 
 def write(path: Path, document: object) -> None:
@@ -41,11 +41,11 @@ def plugin_inputs(tmp_path: Path) -> list[str]:
 
 def test_each_plugin_gets_the_previous_result(tmp_path, network):
     record = tmp_path / "cni.json"
-    assert network.add(POD, record) == ("10.0.0.2",)
-    network.check(POD, record)
+    assert network.attach_pod(POD, record) == ("10.0.0.2",)
+    network.check_pod(POD, record)
     (tmp_path / "conf/10-a.conflist").unlink()  # A pod leaves the network it came into.
-    network.delete(POD, record)
-    network.delete(POD, record)  # again: nothing to do
+    network.detach_pod(POD, record)
+    network.detach_pod(POD, record)  # again: nothing to do
     called = (tmp_path / "called").read_text().splitlines()
     assert called == ["ADD first", "ADD second", "CHECK first", "CHECK second", "DEL second", "DEL first"]
     assert plugin_inputs(tmp_path) == ["", "first", "second", "second", "second", "second"]
@@ -55,11 +55,11 @@ def test_remains_of_a_failed_add_can_be_deleted(tmp_path, network):
     record = tmp_path / "cni.json"
     (tmp_path / "fail-second").touch()
     with pytest.raises(CniError, match='plugin type="second" failed: out of order'):
-        network.add(POD, record)
+        network.attach_pod(POD, record)
     with pytest.raises(CniError, match="out of order"):
-        network.delete(POD, record)
+        network.detach_pod(POD, record)
     (tmp_path / "fail-second").unlink()
-    network.delete(POD, record)
+    network.detach_pod(POD, record)
     assert (tmp_path / "called").read_text().splitlines()[-1] == "DEL first"
     assert not record.exists()
 
@@ -68,20 +68,20 @@ def test_built_in_plugin_deletes_its_network_even_after_a_stock_one_is_installed
     record = tmp_path / "cni.json"
     addresses = {"subnet": "10.4.1.0/24", "dataDir": str(tmp_path / "addresses")}
     write(tmp_path / "conf/00-b.conf", {"name": "b", "type": "host-local", "cniVersion": "1.0.0", "ipam": addresses})
-    assert network.add(POD, record) == ("10.4.1.2",)
+    assert network.attach_pod(POD, record) == ("10.4.1.2",)
     (tmp_path / "bin/host-local").write_text("#!/bin/sh\n")
     (tmp_path / "bin/host-local").chmod(0o755)
-    network.delete(POD, record)
+    network.detach_pod(POD, record)
     assert not (tmp_path / "addresses/b/10.4.1.2").exists()
 
 
 def test_first_config_file_is_used_and_a_broken_one_is_reported(tmp_path, network):
-    assert network.fault() == ""
+    assert network.network_error() == ""
     write(tmp_path / "conf/00-b.conf", {"name": "b", "type": "absent", "ipam": {"type": "away"}})
-    assert "no CNI plugin absent, away in" in network.fault()
-    assert "install containernetworking-plugins" in network.fault()
+    assert "no CNI plugin absent, away in" in network.network_error()
+    assert "install containernetworking-plugins" in network.network_error()
     (tmp_path / "conf/00-b.conf").write_text("{")
-    assert "00-b.conf: error parsing" in network.fault()
+    assert "00-b.conf: error parsing" in network.network_error()
 
 
 @pytest.mark.parametrize(
@@ -91,13 +91,13 @@ def test_first_config_file_is_used_and_a_broken_one_is_reported(tmp_path, networ
 def test_a_node_whose_plugins_do_not_know_the_version_is_not_ready(tmp_path, network, version, error):
     addresses = {"subnet": "10.4.1.0/24", "dataDir": str(tmp_path / "addresses")}
     write(tmp_path / "conf/00-b.conf", {"name": "b", "type": "host-local", "cniVersion": version, "ipam": addresses})
-    assert network.fault().partition(":")[0] == error
+    assert network.network_error().partition(":")[0] == error
     if not error:
-        assert network.add(POD, tmp_path / "cni.json") == ("10.4.1.2",)
+        assert network.attach_pod(POD, tmp_path / "cni.json") == ("10.4.1.2",)
 
 
 def test_default_network_is_built_from_the_pod_cidr(tmp_path, network):
-    empty = PodNetworks(tmp_path / "bin", tmp_path / "none", tmp_path / "state")
-    assert "waiting for the node's pod CIDR" in empty.fault()
+    empty = CniNetworkManager(tmp_path / "bin", tmp_path / "none", tmp_path / "state")
+    assert "waiting for the node's pod CIDR" in empty.network_error()
     empty.pod_cidr = "10.0.0.0/24"
-    assert empty.fault() == ""
+    assert empty.network_error() == ""

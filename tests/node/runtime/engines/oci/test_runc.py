@@ -124,7 +124,7 @@ def test_pods_reach_each_other_and_the_node_their_ports(tmp_path, plugins):
             container = cri.ContainerConfig()  # An unprivileged user may listen on port 80.
             container.linux.security_context.run_as_user.value = 1000
             await runtime.launch(sandbox, web, "m", "httpd", "-f", "-h", "/etc", linux=container.linux)
-            address = (await runtime.client.pod("uid-web")).sandboxes[0].ip
+            address = (await runtime.client.pod_view("uid-web")).sandboxes[0].ip
             assert address.startswith("10.77.1.")
 
             client = pod_of(runtime, "client")
@@ -134,7 +134,7 @@ def test_pods_reach_each_other_and_the_node_their_ports(tmp_path, plugins):
             assert (await runtime.ended("uid-client", caller)).exit_code == 0
             said = runtime.log_text("client")
             assert "app:x:1000" in said
-            own = (await runtime.client.pod("uid-client")).sandboxes[0].ip
+            own = (await runtime.client.pod_view("uid-client")).sandboxes[0].ip
             assert said.endswith(f"{own}\tclient\n")
             node_address = "10.77.1.1"
             assert "app:x:1000" in await node.run(
@@ -171,7 +171,7 @@ def test_containers_and_their_network_survive_a_killed_runtime(tmp_path, program
             await runtime.start()
             assert (await runtime.ended("uid-web", short)).exit_code == 5
             assert runtime.log_text("web") == "stdout F before\nstdout F during\n"
-            view = await runtime.client.pod("uid-web")
+            view = await runtime.client.pod_view("uid-web")
             assert view.sandboxes[0].is_ready
             assert await runtime.client.exec_sync(long, ["hostname"], 10) == (0, b"web\n")
             await runtime.client.update_container(long, cri.LinuxContainerResources(memory_limit_in_bytes=2**26))
@@ -180,7 +180,7 @@ def test_containers_and_their_network_survive_a_killed_runtime(tmp_path, program
             # Told to end, it takes pods down, and its successor knows.
             assert await runtime.kill(signal.SIGTERM) == 0
             await runtime.start()
-            assert not (await runtime.client.pod("uid-web")).sandboxes[0].is_ready
+            assert not (await runtime.client.pod_view("uid-web")).sandboxes[0].is_ready
             await runtime.client.remove_sandbox(sandbox)
             assert await node.leftovers() == []
 
@@ -207,7 +207,7 @@ def test_pods_are_reported_as_not_ready_after_a_reboot(tmp_path):
             async with new_node(tmp_path) as node:
                 runtime = node.runtime()
                 await runtime.start()
-                view = await runtime.client.pod("uid-web")
+                view = await runtime.client.pod_view("uid-web")
                 assert not view.sandboxes[0].is_ready
                 assert (view.containers[0].state, view.containers[0].exit_code) == ("exited", 255)
                 await runtime.client.remove_sandbox(view.sandboxes[0].id)
@@ -238,7 +238,7 @@ def test_partly_created_network_is_torn_down(tmp_path):
             with pytest.raises(CriError):
                 await starting
             await runtime.start()
-            (left,) = (await runtime.client.pod("uid-web")).sandboxes
+            (left,) = (await runtime.client.pod_view("uid-web")).sandboxes
             assert not left.is_ready
             await runtime.client.remove_sandbox(left.id)
             assert await node.leftovers() == []
@@ -246,7 +246,7 @@ def test_partly_created_network_is_torn_down(tmp_path):
             (tmp_path / "fail").touch()
             with pytest.raises(CriError, match='plugin type="odd" failed'):
                 await runtime.client.run_sandbox(pod_of(runtime, "web"))
-            assert await runtime.client.pods() == {}
+            assert await runtime.client.pod_views() == {}
             assert await node.leftovers() == []
 
     asyncio.run(main())
@@ -265,7 +265,7 @@ def test_a_pod_whose_shared_processes_were_ended_gets_another_sandbox(tmp_path, 
             assert (await runtime.ended("uid-web", container)).exit_code == 137
             with pytest.raises(CriError, match="has ended"):
                 await runtime.launch(sandbox, pod, "m2", "sleep", "1000", linux=shared)
-            assert not (await runtime.client.pod("uid-web")).sandboxes[0].is_ready
+            assert not (await runtime.client.pod_view("uid-web")).sandboxes[0].is_ready
 
     asyncio.run(main())
 
@@ -277,7 +277,7 @@ def test_a_runtime_handler_selects_the_program_that_runs_the_containers(tmp_path
 
     async def main() -> None:
         async with running(tmp_path, flags=["--runtime-handlers", f"logged={wrapper}"]) as (_, runtime):
-            assert list((await runtime.client.state()).handlers) == ["", "runc", "logged"]
+            assert list((await runtime.client.runtime_status()).handlers) == ["", "runc", "logged"]
             plain = pod_of(runtime, "plain")
             other = await runtime.launch(await runtime.client.run_sandbox(plain), plain, "m", "sleep", "1000")
             pod = pod_of(runtime, "web")
@@ -319,7 +319,7 @@ def test_missing_requirements_are_reported(tmp_path):
             (tmp_path / "net.d/1.conf").write_text('{"cniVersion": "1.0.0", "name": "n", "type": "macvlan"}')
             runtime = node.runtime()
             await runtime.start()
-            ((kind, message),) = (await runtime.client.state()).unmet
+            ((kind, message),) = (await runtime.client.runtime_status()).unmet
             assert kind == "NetworkReady"
             assert "no CNI plugin macvlan in /nonesuch: install containernetworking-plugins" in message
             with pytest.raises(CriError, match="the pod network is not ready: no CNI plugin"):

@@ -2,10 +2,10 @@
 
 import pytest
 
-from minik8s.node.runtime.engines.oci import files, seccomp
+from minik8s.node.runtime.engines.oci import etc_files, seccomp
 from minik8s.node.runtime.engines.oci.resources import render_resources
-from minik8s.node.runtime.engines.oci.spec import arguments
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.engines.oci.spec import command_line
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images.image import ImageConfig
 from minik8s.wire.cri.api_pb2 import ContainerConfig, DNSConfig, HugepageLimit, LinuxContainerResources
 
@@ -24,12 +24,12 @@ from minik8s.wire.cri.api_pb2 import ContainerConfig, DNSConfig, HugepageLimit, 
 def test_a_command_replaces_the_image_s_and_args_its_cmd(entrypoint, cmd, command, args, expected):
     image = ImageConfig(entrypoint=tuple(entrypoint.split()), cmd=tuple(cmd.split()))
     config = ContainerConfig(command=command.split(), args=args.split())
-    assert arguments(config, image) == expected.split()
+    assert command_line(config, image) == expected.split()
 
 
 def test_without_a_command_there_is_no_container():
-    with pytest.raises(RuntimeFault, match="no command specified"):
-        arguments(ContainerConfig(), ImageConfig())
+    with pytest.raises(CriCallError, match="no command specified"):
+        command_line(ContainerConfig(), ImageConfig())
 
 
 def test_only_limits_that_are_asked_for_are_set():
@@ -67,15 +67,17 @@ def test_a_kernel_that_does_not_count_swap_is_not_asked_to_limit_it() -> None:
 
 
 def test_a_pod_knows_its_name_and_its_name_servers():
-    assert files.hosts("web", ["10.0.0.2"]).endswith("\n10.0.0.2\tweb\n")
+    assert etc_files.render_hosts("web", ["10.0.0.2"]).endswith("\n10.0.0.2\tweb\n")
     dns = DNSConfig(servers=["10.0.0.10", "1.1.1.1"], searches=["a", "b"], options=["ndots:5"])
-    assert files.resolv_conf(dns) == "search a b\nnameserver 10.0.0.10\nnameserver 1.1.1.1\noptions ndots:5\n"
-    assert files.resolv_conf(DNSConfig()) == ""
+    assert (
+        etc_files.render_resolv_conf(dns) == "search a b\nnameserver 10.0.0.10\nnameserver 1.1.1.1\noptions ndots:5\n"
+    )
+    assert etc_files.render_resolv_conf(DNSConfig()) == ""
 
 
 def test_system_calls_follow_capabilities():
     def allowed(*capabilities: str) -> set[str]:
-        rules = seccomp.runtime_default(capabilities, "x86_64")["syscalls"]
+        rules = seccomp.runtime_default_profile(capabilities, "x86_64")["syscalls"]
         return {
             name for rule in rules if rule["action"] == "SCMP_ACT_ALLOW" and not rule["args"] for name in rule["names"]
         }

@@ -2,8 +2,8 @@
 
 import pytest
 
-from minik8s.node.runtime.engines.oci.users import ProcessUser, requested_user, resolve
-from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.engines.oci.users import ProcessUser, requested_user, resolve_user
+from minik8s.node.runtime.errors import CriCallError
 from minik8s.wire.cri.api_pb2 import Int64Value, LinuxContainerSecurityContext
 
 PASSWD = "root:x:0:0:root:/root:/bin/sh\n# a comment\nbroken:x\napp:x:1000:1001::/home/app:/bin/sh\n"
@@ -23,16 +23,16 @@ GROUP = "root:x:0:\napp:x:1001:\nlog:x:4:syslog,app\nempty:x:9\n"
     ],
 )
 def test_a_user_is_found(user, expected):
-    assert resolve(user, PASSWD, GROUP) == expected
+    assert resolve_user(user, PASSWD, GROUP) == expected
 
 
 def test_groups_of_the_pod_come_on_top_once():
-    assert resolve("app", PASSWD, GROUP, [7, 4]).groups == [1001, 4, 7]
-    assert resolve("app", PASSWD, GROUP, [7], is_strict=True).groups == [1001, 7]
+    assert resolve_user("app", PASSWD, GROUP, [7, 4]).groups == [1001, 4, 7]
+    assert resolve_user("app", PASSWD, GROUP, [7], is_strict=True).groups == [1001, 7]
 
 
 def test_image_without_account_files_uses_numeric_ids():
-    assert resolve("1000:5", "", "") == ProcessUser(1000, 5, [5])
+    assert resolve_user("1000:5", "", "") == ProcessUser(1000, 5, [5])
 
 
 @pytest.mark.parametrize(
@@ -40,8 +40,8 @@ def test_image_without_account_files_uses_numeric_ids():
     [("nobody", "unable to find user nobody"), ("app:none", "unable to find group none"), ("-1", "find user -1")],
 )
 def test_unknown_user_name_is_reported(user, message):
-    with pytest.raises(RuntimeFault, match=message):
-        resolve(user, PASSWD, GROUP)
+    with pytest.raises(CriCallError, match=message):
+        resolve_user(user, PASSWD, GROUP)
 
 
 def test_user_of_the_pod_overrides_that_of_the_image():
@@ -51,5 +51,5 @@ def test_user_of_the_pod_overrides_that_of_the_image():
     assert requested_user(context(), "app:log") == "app:log"
     assert requested_user(context(run_as_user=Int64Value(value=0)), "app") == "0"
     assert requested_user(context(run_as_username="x", run_as_group=number), "app") == "x:5"
-    with pytest.raises(RuntimeFault, match="user group 5 is specified without user"):
+    with pytest.raises(CriCallError, match="user group 5 is specified without user"):
         requested_user(context(run_as_group=number), "app")

@@ -3,15 +3,15 @@
 import os
 import socket
 
-from minik8s.node.runtime.engines.rootless_images.pod_network import listened_on
+from minik8s.node.runtime.engines.rootless_images.pod_network import listening_ports
 
 
 def test_loopback_listeners_are_private_to_the_pod() -> None:
     with socket.create_server(("0.0.0.0", 0)) as shown, socket.create_server(("127.0.0.1", 0)) as hidden:
-        found = listened_on(os.getpid())
+        found = listening_ports(os.getpid())
         assert shown.getsockname()[1] in found
         assert hidden.getsockname()[1] not in found
 
 
 def test_a_process_that_is_gone_listens_on_nothing() -> None:
-    assert listened_on(2**22 + 1) == set()
+    assert listening_ports(2**22 + 1) == set()

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.node.runtime.engines.rootless_images.start import inside
+from minik8s.node.runtime.engines.rootless_images.start import resolve_in_root
 
 
 @pytest.mark.parametrize(
@@ -23,4 +23,4 @@ def test_paths_are_found_below_the_root(tmp_path: Path, path: str, found: str) -
     (tmp_path / "var/run").symlink_to("/run")
     (tmp_path / "opt/up").symlink_to("../../../..")
     (tmp_path / "loop").symlink_to("loop")
-    assert inside(tmp_path, path) == tmp_path / found
+    assert resolve_in_root(tmp_path, path) == tmp_path / found

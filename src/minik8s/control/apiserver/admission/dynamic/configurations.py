@@ -12,7 +12,7 @@ T = TypeVar("T")
 _decode = msgspec.json.Decoder().decode
 
 
-class Configurations(Generic[T]):
+class ParsedConfigurationCache(Generic[T]):
     """The parsed objects of one kind in the watch cache, sorted by name. Parses each object once per write."""
 
     def __init__(self, cache: WatchCache, resource: Resource, make: Callable[[Document], T]) -> None:
@@ -21,9 +21,9 @@ class Configurations(Generic[T]):
         self._make = make
         self._cached: dict[str, tuple[int, T]] = {}
 
-    def all(self) -> list[T]:
+    def current_objects(self) -> list[T]:
         """Returns the current objects. If nothing has changed, this only compares revisions."""
-        entries: Any = self._cache.kind(self._resource).entries
+        entries: Any = self._cache.kind_cache(self._resource).entries
         if not entries:  # The usual case, and every write calls this four times.
             return []
         if len(self._cached) > len(entries):

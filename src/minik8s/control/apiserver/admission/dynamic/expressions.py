@@ -10,10 +10,10 @@ from typing import Any
 
 import msgspec
 
-from minik8s.control.apiserver.admission.dynamic.requests import ConvertedRequest
-from minik8s.control.apiserver.cel import Budget, CelError, Program
+from minik8s.control.apiserver.admission.dynamic.requests import VersionedAdmissionRequest
+from minik8s.control.apiserver.cel import CelError, CostBudget, Program
 from minik8s.control.apiserver.cel.background_evaluation import evaluate_with_offload
-from minik8s.control.apiserver.cel.environments import compile_over
+from minik8s.control.apiserver.cel.environments import compile_with_variables
 from minik8s.control.apiserver.cel.errors import REQUEST_COST_MAX, EvaluationAborted
 from minik8s.control.apiserver.request import authorization as authz
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
@@ -23,12 +23,12 @@ from minik8s.control.apiserver.resource import Document
 _QUESTIONS_MAX = 100  # authorizer checks per expression
 
 
-class ExpressionScope:
+class RequestCelEvaluator:
     """Evaluates the CEL expressions of one webhook or policy for one request, with their variables and cost budget."""
 
     def __init__(
         self,
-        shown: ConvertedRequest,
+        shown: VersionedAdmissionRequest,
         attributes: AdmissionAttributes,
         authorizer: authz.Authorizer,
         more: Mapping[str, Any] | None = None,
@@ -39,7 +39,7 @@ class ExpressionScope:
         user = User(attributes.user_name, tuple(attributes.groups))
         self._authorizer = authorizer
         self._asking = CelAuthorizer(user, request=shown.request)
-        self.budget = Budget(REQUEST_COST_MAX)
+        self.budget = CostBudget(REQUEST_COST_MAX)
         self.bindings: dict[str, Any] = {
             "object": shown.object,
             "oldObject": shown.old,
@@ -48,15 +48,15 @@ class ExpressionScope:
             **(more or {}),
         }
 
-    def using(self, **more: Any) -> "ExpressionScope":
+    def with_variables(self, **more: Any) -> "RequestCelEvaluator":
         """Returns a copy with other values of some variables."""
-        copy = object.__new__(ExpressionScope)
+        copy = object.__new__(RequestCelEvaluator)
         copy.__dict__ = self.__dict__ | {"bindings": self.bindings | more}
         return copy
 
-    def define(self, variables: Sequence["Variable"]) -> None:
+    def define_variables(self, variables: Sequence["PolicyVariable"]) -> None:
         """Defines the `variables` of a policy. Each is evaluated once, when it is first used."""
-        self.bindings["variables"] = _Variables(variables, self)
+        self.bindings["variables"] = _LazyVariables(variables, self)
 
     async def evaluate(self, program: Program) -> Any:
         """Returns the value of an expression. Raises CelError."""
@@ -65,7 +65,7 @@ class ExpressionScope:
         for _ in range(_QUESTIONS_MAX):
             try:
                 return await evaluate_with_offload(
-                    self.budget, lambda: program.evaluate(self.bindings, self.budget.part())
+                    self.budget, lambda: program.evaluate(self.bindings, self.budget.sub_budget())
                 )
             except AuthorizationNeeded as undecided:
                 verdict = await self._authorizer.authorize(undecided.question)
@@ -73,17 +73,17 @@ class ExpressionScope:
         raise CelError(f"more than {_QUESTIONS_MAX} authorizer checks")
 
 
-class Variable(msgspec.Struct, frozen=True):
+class PolicyVariable(msgspec.Struct, frozen=True):
     """A variable of an admission policy: a name and its expression."""
 
     name: str
     program: Program
 
 
-class _Variables(Mapping[str, Any]):
+class _LazyVariables(Mapping[str, Any]):
     """The variables of a policy as a map, which evaluates them when they are used."""
 
-    def __init__(self, variables: Sequence[Variable], scope: ExpressionScope) -> None:
+    def __init__(self, variables: Sequence[PolicyVariable], scope: RequestCelEvaluator) -> None:
         self._programs = {variable.name: variable.program for variable in variables}
         self._scope = scope
         self._values: dict[str, Any] = {}
@@ -91,7 +91,9 @@ class _Variables(Mapping[str, Any]):
     def __getitem__(self, name: str) -> Any:
         if name not in self._values:
             try:
-                self._values[name] = self._programs[name].evaluate(self._scope.bindings, self._scope.budget.part())
+                self._values[name] = self._programs[name].evaluate(
+                    self._scope.bindings, self._scope.budget.sub_budget()
+                )
             except EvaluationAborted:
                 raise
             except CelError as error:
@@ -106,7 +108,7 @@ class _Variables(Mapping[str, Any]):
 
 
 @dataclass(slots=True)
-class Conditions:
+class MatchConditions:
     """The match conditions of a webhook or policy, all of which must be true.
 
     If one fails and no other is false, the failure is an error.
@@ -115,7 +117,7 @@ class Conditions:
     programs: list[tuple[str, Program]] = field(default_factory=list)
     compile_error: CelError | None = None  # of a condition that does not compile
 
-    async def hold(self, scope: ExpressionScope) -> bool:
+    async def all_match(self, scope: RequestCelEvaluator) -> bool:
         """Whether the request matches all conditions. Raises CelError."""
         failure = self.compile_error
         for name, program in self.programs:
@@ -135,13 +137,13 @@ class Conditions:
 
 def compile_conditions(
     conditions: Sequence[Document], names: Sequence[str], variables: Sequence[str] | None = None
-) -> Conditions:
+) -> MatchConditions:
     """Compiles match conditions. Errors are kept, and raised when the conditions are evaluated."""
-    compiled = Conditions()
+    compiled = MatchConditions()
     for condition in conditions:
         try:
             compiled.programs.append(
-                (condition.get("name", ""), compile_over(condition.get("expression", ""), names, variables))
+                (condition.get("name", ""), compile_with_variables(condition.get("expression", ""), names, variables))
             )
         except CelError as error:
             compiled.compile_error = compiled.compile_error or error

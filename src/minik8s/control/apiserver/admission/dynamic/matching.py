@@ -19,7 +19,7 @@ EXEMPT = frozenset(
 )
 
 
-def is_exempt(attributes: AdmissionAttributes) -> bool:
+def is_exempt_from_admission(attributes: AdmissionAttributes) -> bool:
     """Whether a request changes the configuration of admission itself.
 
     Webhooks and policies do not apply to these requests, so that mistakes in them can be corrected.
@@ -27,7 +27,7 @@ def is_exempt(attributes: AdmissionAttributes) -> bool:
     return attributes.resource.group == GROUP and attributes.resource.plural in EXEMPT
 
 
-def find_version(
+def find_matching_version(
     rules: Sequence[Document], attributes: AdmissionAttributes, versions: Iterable[Resource], *, match_policy: str
 ) -> Resource | None:
     """Returns the resource version in which the rules match this request, or None.
@@ -35,19 +35,19 @@ def find_version(
     With `Equivalent`, rules for other versions of the kind match as well, and the request is converted to that version.
     """
     requested = attributes.asked or attributes.resource
-    if any(_matches(rule, attributes, requested) for rule in rules):
+    if any(_rule_matches(rule, attributes, requested) for rule in rules):
         return requested
     if match_policy == "Exact":
         return None
     others = [version for version in versions if version is not requested]
     # As upstream, the first rule that matches any version decides.
-    return next((version for rule in rules for version in others if _matches(rule, attributes, version)), None)
+    return next((version for rule in rules for version in others if _rule_matches(rule, attributes, version)), None)
 
 
-def _matches(rule: Mapping[str, Any], attributes: AdmissionAttributes, version: Resource) -> bool:
-    if not _within(attributes.operation, rule.get("operations", ())):
+def _rule_matches(rule: Mapping[str, Any], attributes: AdmissionAttributes, version: Resource) -> bool:
+    if not _is_listed_or_wildcard(attributes.operation, rule.get("operations", ())):
         return False
-    if not _within(version.group, rule.get("apiGroups", ())) or not _within(
+    if not _is_listed_or_wildcard(version.group, rule.get("apiGroups", ())) or not _is_listed_or_wildcard(
         version.version, rule.get("apiVersions", ())
     ):
         return False
@@ -56,20 +56,22 @@ def _matches(rule: Mapping[str, Any], attributes: AdmissionAttributes, version: 
         return False
     if (names := rule.get("resourceNames")) and attributes.name not in names:
         return False
-    return any(_is_resource(each, version.plural, attributes.subresource) for each in rule.get("resources", ()))
+    return any(
+        _resource_pattern_matches(each, version.plural, attributes.subresource) for each in rule.get("resources", ())
+    )
 
 
-def _within(value: str, allowed: Sequence[str]) -> bool:
+def _is_listed_or_wildcard(value: str, allowed: Sequence[str]) -> bool:
     return "*" in allowed or value in allowed
 
 
-def _is_resource(pattern: str, plural: str, subresource: str) -> bool:
+def _resource_pattern_matches(pattern: str, plural: str, subresource: str) -> bool:
     """Matches `pods`, `pods/status`, `pods/*`, `*`, `*/scale`, `*/*`."""
     name, _, part = pattern.partition("/")
     return name in ("*", plural) and part in ("*", subresource)
 
 
-async def namespace_of(attributes: AdmissionAttributes) -> Document | None:
+async def request_namespace(attributes: AdmissionAttributes) -> Document | None:
     """Returns the Namespace of a request, or None for cluster-scoped ones. Raises StatusError NotFound."""
     if not attributes.namespace or attributes.resource.plural == "namespaces":
         return None
@@ -79,29 +81,33 @@ async def namespace_of(attributes: AdmissionAttributes) -> Document | None:
     return namespace
 
 
-async def selects(config: Mapping[str, Any], document: Document, attributes: AdmissionAttributes) -> bool:
+async def selectors_match(config: Mapping[str, Any], document: Document, attributes: AdmissionAttributes) -> bool:
     """Whether the labels of the object and its namespace match the selectors. Raises StatusError NotFound."""
-    return _object_selected(config, document, attributes) and await _namespace_selected(config, document, attributes)
+    return _object_selector_matches(config, document, attributes) and await _namespace_selector_matches(
+        config, document, attributes
+    )
 
 
-async def _namespace_selected(config: Mapping[str, Any], document: Document, attributes: AdmissionAttributes) -> bool:
+async def _namespace_selector_matches(
+    config: Mapping[str, Any], document: Document, attributes: AdmissionAttributes
+) -> bool:
     selector = from_label_selector(config.get("namespaceSelector") or {})
     if not selector:
         return True
     if attributes.resource.plural == "namespaces" and not attributes.resource.group:
         subject = attributes.old if attributes.operation == "DELETE" else document
-        return selector.matches(_labels(subject))
-    namespace = await namespace_of(attributes)
-    return namespace is None or selector.matches(_labels(namespace))
+        return selector.matches(_object_labels(subject))
+    namespace = await request_namespace(attributes)
+    return namespace is None or selector.matches(_object_labels(namespace))
 
 
-def _object_selected(config: Mapping[str, Any], document: Document, attributes: AdmissionAttributes) -> bool:
+def _object_selector_matches(config: Mapping[str, Any], document: Document, attributes: AdmissionAttributes) -> bool:
     selector = from_label_selector(config.get("objectSelector") or {})
     if not selector:
         return True
     subjects = [document, attributes.old]
-    return any(subject and selector.matches(_labels(subject)) for subject in subjects)
+    return any(subject and selector.matches(_object_labels(subject)) for subject in subjects)
 
 
-def _labels(document: Document | None) -> dict[str, str]:
+def _object_labels(document: Document | None) -> dict[str, str]:
     return (document or {}).get("metadata", {}).get("labels") or {}

@@ -6,7 +6,7 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 _SECONDS = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5, 10.0, 25.0)
 
 
-class HookCall(msgspec.Struct, frozen=True):
+class WebhookCallSample(msgspec.Struct, frozen=True):
     """One call of an admission webhook, for the metrics: the webhook, the duration, and the outcome."""
 
     type: str  # "admit" or "validating"
@@ -23,7 +23,7 @@ class HookCall(msgspec.Struct, frozen=True):
         return self.code != 200
 
 
-class HookMetrics:
+class WebhookMetrics:
     """Records calls of admission webhooks in Prometheus metrics.
 
     The names of webhooks are labels, because only administrators create them.
@@ -52,7 +52,7 @@ class HookMetrics:
             f"{prefix}_fail_open_count", "Webhook failures that were ignored.", ("name", "type"), registry=registry
         )
 
-    def called(self, call: HookCall) -> None:
+    def record_call(self, call: WebhookCallSample) -> None:
         """Records one call of a webhook."""
         place, rejected = (call.name, call.type, call.operation), str(call.is_rejected).lower()
         self._seconds.labels(*place, rejected).observe(call.seconds)

@@ -10,20 +10,26 @@ from typing import Any
 import msgspec
 
 from minik8s.api.errors import Cause, StatusError
-from minik8s.control.apiserver.admission.dynamic.expressions import ExpressionScope
+from minik8s.control.apiserver.admission.dynamic.expressions import RequestCelEvaluator
 from minik8s.control.apiserver.admission.dynamic.policies import (
     AdmissionPolicy,
-    Policies,
     PolicyEvaluation,
+    PolicyMatcher,
     parse_policy,
 )
-from minik8s.control.apiserver.admission.dynamic.requests import OTHER_KINDS, ConvertedRequest
-from minik8s.control.apiserver.admission.dynamic.webhooks import replace_with
+from minik8s.control.apiserver.admission.dynamic.requests import OTHER_KINDS, VersionedAdmissionRequest
+from minik8s.control.apiserver.admission.dynamic.webhooks import replace_document
 from minik8s.control.apiserver.bodies import patch
 from minik8s.control.apiserver.cel import CelError, Program
 from minik8s.control.apiserver.cel.json_values import to_json
-from minik8s.control.apiserver.fields import topology_builtin, topology_custom, typed
-from minik8s.control.apiserver.fields.topology import Deduced, Leaf, ListFields, Node, ObjectFields
+from minik8s.control.apiserver.fields import topology_builtin, topology_custom, typed_values
+from minik8s.control.apiserver.fields.topology import (
+    AtomicTopology,
+    DeducedTopology,
+    ListTopology,
+    Node,
+    ObjectTopology,
+)
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.resource import Document, Resource
 
@@ -65,42 +71,42 @@ class MutatingPolicies(AdmissionPlugin):
 
     on_create = on_update = EVERYTHING
 
-    def __init__(self, policies: Policies) -> None:
+    def __init__(self, policies: PolicyMatcher) -> None:
         self._policies = policies
 
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Changes the document in place. Raises StatusError."""
         if attributes.subresource in OTHER_KINDS:
             return
-        policies = self._policies.policies.all()
+        policies = self._policies.policies.current_objects()
         applied: list[tuple[MutatingPolicy, Document]] = []
         for each in policies:
-            if await self._run(each, document, attributes):
+            if await self._apply_policy(each, document, attributes):
                 applied.append((each, copy.deepcopy(document)))
         for each, state in applied:
             if each.policy.spec.get("reinvocationPolicy") == "IfNeeded" and state != document:
-                await self._run(each, document, attributes)
+                await self._apply_policy(each, document, attributes)
 
-    async def again(self, document: Document, attributes: AdmissionAttributes) -> None:
+    async def reinvoke(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Runs the policies with `reinvocationPolicy: IfNeeded` once more."""
         if attributes.subresource in OTHER_KINDS:
             return
-        for each in self._policies.policies.all():
+        for each in self._policies.policies.current_objects():
             if each.policy.spec.get("reinvocationPolicy") == "IfNeeded":
-                await self._run(each, document, attributes)
+                await self._apply_policy(each, document, attributes)
 
-    async def _run(self, policy: MutatingPolicy, document: Document, attributes: AdmissionAttributes) -> bool:
+    async def _apply_policy(self, policy: MutatingPolicy, document: Document, attributes: AdmissionAttributes) -> bool:
         """Applies one policy. Returns whether it matched the request. Raises StatusError."""
         was_meant = False
-        async for case in self._policies.cases(policy, document, attributes):
+        async for case in self._policies.matching_evaluations(policy, document, attributes):
             was_meant = True
             try:
                 if case.scope is None:
                     raise CelError(case.failure)
-                await _mutate(policy, case.scope, document, attributes)
+                await _apply_mutations(policy, case.scope, document, attributes)
             except CelError as error:
                 if not case.policy.ignores_failure:
-                    raise _refusal(case, error.message, attributes) from None
+                    raise _policy_denial_error(case, error.message, attributes) from None
         return was_meant
 
 
@@ -114,31 +120,33 @@ class ReinvokedMutatingPolicies(AdmissionPlugin):
 
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Raises StatusError."""
-        await self._policies.again(document, attributes)
+        await self._policies.reinvoke(document, attributes)
 
 
-async def _mutate(
-    policy: MutatingPolicy, scope: ExpressionScope, document: Document, attributes: AdmissionAttributes
+async def _apply_mutations(
+    policy: MutatingPolicy, scope: RequestCelEvaluator, document: Document, attributes: AdmissionAttributes
 ) -> None:
     """Applies all mutations of a policy, or none. Raises CelError."""
     shown = scope.shown
     before = shown.object
     for kind, program in policy.mutations:
         try:
-            value = to_json(await scope.evaluate(program), scope.budget.part())
-            shown.object = _patched(shown, value) if kind == JSON_PATCH else _applied(shown, value)
+            value = to_json(await scope.evaluate(program), scope.budget.sub_budget())
+            shown.object = (
+                _apply_json_patch(shown, value) if kind == JSON_PATCH else _merge_apply_configuration(shown, value)
+            )
         except CelError as error:
             shown.object = before
             raise CelError(f"expression '{program.source.strip()}' resulted in error: {error.message}") from None
         scope.bindings["object"] = shown.object
     try:
         if shown.object != before:
-            await replace_with(shown, document, attributes)
+            await replace_document(shown, document, attributes)
     except StatusError as error:
         raise CelError(error.message) from None
 
 
-def _patched(shown: ConvertedRequest, operations: Any) -> Document:
+def _apply_json_patch(shown: VersionedAdmissionRequest, operations: Any) -> Document:
     if not isinstance(operations, list) or not all(
         isinstance(each, dict) and each.keys() <= _PATCH_FIELDS for each in operations
     ):
@@ -152,40 +160,40 @@ def _patched(shown: ConvertedRequest, operations: Any) -> Document:
     return changed
 
 
-def _applied(shown: ConvertedRequest, config: Any) -> Document:
+def _merge_apply_configuration(shown: VersionedAdmissionRequest, config: Any) -> Document:
     if not isinstance(config, dict):
         raise CelError("the expression must evaluate to an Object")
-    topology = _topology(shown.view.resource or shown.version)
-    if atomic := list(_atomic(topology, config, "")):
+    topology = _merge_topology(shown.view.resource or shown.version)
+    if atomic := list(_atomic_field_paths(topology, config, "")):
         what = "may not mutate atomic arrays, maps or structs"
         raise CelError(f"error applying patch: invalid ApplyConfiguration: {what}: {', '.join(atomic)}")
-    merged: Document = typed.merge(topology, copy.deepcopy(shown.object), config)
+    merged: Document = typed_values.merge(topology, copy.deepcopy(shown.object), config)
     return merged
 
 
-def _topology(resource: Resource) -> ObjectFields:
+def _merge_topology(resource: Resource) -> ObjectTopology:
     return (
-        topology_custom.topology_of(resource.custom.schema)
+        topology_custom.kind_topology(resource.custom.schema)
         if resource.custom
-        else topology_builtin.topology_of(resource.model)
+        else topology_builtin.kind_topology(resource.model)
     )
 
 
-def _atomic(node: Node, value: Any, path: str) -> Iterator[str]:
+def _atomic_field_paths(node: Node, value: Any, path: str) -> Iterator[str]:
     """Returns the paths of atomic fields that an apply configuration sets, which is not allowed."""
-    if isinstance(node, Leaf | Deduced):
-        if isinstance(node, Leaf) and isinstance(value, list | dict):
+    if isinstance(node, AtomicTopology | DeducedTopology):
+        if isinstance(node, AtomicTopology) and isinstance(value, list | dict):
             yield path
-    elif isinstance(node, ObjectFields) and isinstance(value, dict):
+    elif isinstance(node, ObjectTopology) and isinstance(value, dict):
         for name, each in value.items():
-            yield from _atomic(node.below(name), each, f"{path}.{name}")
-    elif isinstance(node, ListFields) and isinstance(value, list):
+            yield from _atomic_field_paths(node.child_topology(name), each, f"{path}.{name}")
+    elif isinstance(node, ListTopology) and isinstance(value, list):
         for index, each in enumerate(value):
-            yield from _atomic(node.item, each, f"{path}[{index}]")
+            yield from _atomic_field_paths(node.item, each, f"{path}[{index}]")
 
 
-def _refusal(case: PolicyEvaluation, why: str, attributes: AdmissionAttributes) -> StatusError:
+def _policy_denial_error(case: PolicyEvaluation, why: str, attributes: AdmissionAttributes) -> StatusError:
     message = f"policy '{case.policy.name}' with binding '{case.binding.name}' denied request: {why}"
-    refusal = attributes.refuse(message, [Cause("", message)])
+    refusal = attributes.forbidden_error(message, [Cause("", message)])
     refusal.reason, refusal.code = "Invalid", 422
     return refusal

@@ -12,16 +12,16 @@ from minik8s.api.errors import StatusError
 from minik8s.api.syntax.selectors import from_label_selector
 from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.admission.dynamic import matching
-from minik8s.control.apiserver.admission.dynamic.configurations import Configurations
+from minik8s.control.apiserver.admission.dynamic.configurations import ParsedConfigurationCache
 from minik8s.control.apiserver.admission.dynamic.expressions import (
-    Conditions,
-    ExpressionScope,
-    Variable,
+    MatchConditions,
+    PolicyVariable,
+    RequestCelEvaluator,
     compile_conditions,
 )
-from minik8s.control.apiserver.admission.dynamic.requests import show
+from minik8s.control.apiserver.admission.dynamic.requests import build_admission_request
 from minik8s.control.apiserver.cel import CelError, Program
-from minik8s.control.apiserver.cel.environments import POLICY_NAMES, compile_over
+from minik8s.control.apiserver.cel.environments import POLICY_NAMES, compile_with_variables
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
 from minik8s.control.apiserver.request.authorization import Authorizer
@@ -32,7 +32,7 @@ from minik8s.control.apiserver.resource_registry import ServedResources
 _decode = msgspec.json.Decoder().decode
 
 
-class NotConfigured(Exception):
+class BindingMisconfigured(Exception):
     """A policy binding is invalid, or its parameters do not exist."""
 
 
@@ -41,8 +41,8 @@ class AdmissionPolicy(msgspec.Struct, frozen=True):
 
     name: str
     spec: Document
-    conditions: Conditions
-    variables: tuple[Variable, ...]
+    conditions: MatchConditions
+    variables: tuple[PolicyVariable, ...]
     compile_error: CelError | None  # of an expression that does not compile; validation normally prevents this
 
     @property
@@ -52,19 +52,22 @@ class AdmissionPolicy(msgspec.Struct, frozen=True):
 
     def compile(self, expression: str) -> Program:
         """Compiles an expression of this policy. Raises CelError."""
-        return compile_over(expression, POLICY_NAMES, [variable.name for variable in self.variables])
+        return compile_with_variables(expression, POLICY_NAMES, [variable.name for variable in self.variables])
 
 
 def parse_policy(document: Document) -> AdmissionPolicy:
     """Parses the common fields of an admission policy."""
     spec = document.get("spec", {})
-    variables: list[Variable] = []
+    variables: list[PolicyVariable] = []
     problem: CelError | None = None
     for each in spec.get("variables", ()):
         try:
             variable_names = [variable.name for variable in variables]
             variables.append(
-                Variable(each.get("name", ""), compile_over(each.get("expression", ""), POLICY_NAMES, variable_names))
+                PolicyVariable(
+                    each.get("name", ""),
+                    compile_with_variables(each.get("expression", ""), POLICY_NAMES, variable_names),
+                )
             )
         except CelError as error:
             problem = problem or error
@@ -90,20 +93,20 @@ class PolicyEvaluation(msgspec.Struct, frozen=True):
 
     policy: AdmissionPolicy
     binding: AdmissionPolicyBinding
-    scope: ExpressionScope | None = None
+    scope: RequestCelEvaluator | None = None
     failure: str = ""
 
 
-class Policies(msgspec.Struct, frozen=True):
+class PolicyMatcher(msgspec.Struct, frozen=True):
     """Finds the admission policies of one kind that apply to a request, with their bindings and parameters."""
 
-    policies: Configurations[Any]  # of objects with an attribute `policy`
-    bindings: Configurations[AdmissionPolicyBinding]
+    policies: ParsedConfigurationCache[Any]  # of objects with an attribute `policy`
+    bindings: ParsedConfigurationCache[AdmissionPolicyBinding]
     cache: WatchCache
     served: ServedResources
     authorizer: Authorizer
 
-    async def cases(
+    async def matching_evaluations(
         self, compiled: Any, document: Document, attributes: AdmissionAttributes
     ) -> AsyncIterator[PolicyEvaluation]:
         """Returns each binding and parameter with which a policy applies to a request.
@@ -111,68 +114,68 @@ class Policies(msgspec.Struct, frozen=True):
         Raises StatusError if the namespace does not exist.
         """
         policy: AdmissionPolicy = compiled.policy
-        bindings = [each for each in self.bindings.all() if each.spec.get("policyName") == policy.name]
-        if not bindings or matching.is_exempt(attributes):
+        bindings = [each for each in self.bindings.current_objects() if each.spec.get("policyName") == policy.name]
+        if not bindings or matching.is_exempt_from_admission(attributes):
             return
-        served = self.served.versions(attributes.resource)
-        version = await _meant(policy.spec.get("matchConstraints", {}), document, attributes, served)
+        served = self.served.served_versions(attributes.resource)
+        version = await _match_resource_version(policy.spec.get("matchConstraints", {}), document, attributes, served)
         if version is None:
             return
-        namespace = await matching.namespace_of(attributes)
+        namespace = await matching.request_namespace(attributes)
         for binding in bindings:
             limits = binding.spec.get("matchResources")
-            if limits and await _meant(limits, document, attributes, served) is None:
+            if limits and await _match_resource_version(limits, document, attributes, served) is None:
                 continue
             try:
-                params = await self._params(policy, binding, attributes)
-            except NotConfigured as error:
+                params = await self._resolve_params(policy, binding, attributes)
+            except BindingMisconfigured as error:
                 yield PolicyEvaluation(policy, binding, failure=f"failed to configure binding: {error}")
                 continue
             for param in params:
-                shown = await show(version, document, attributes)
-                scope = ExpressionScope(
+                shown = await build_admission_request(version, document, attributes)
+                scope = RequestCelEvaluator(
                     shown, attributes, self.authorizer, {"namespaceObject": namespace, "params": param}
                 )
-                scope.define(policy.variables)
+                scope.define_variables(policy.variables)
                 try:
                     if policy.compile_error:
                         raise policy.compile_error
-                    if not await policy.conditions.hold(scope):
+                    if not await policy.conditions.all_match(scope):
                         continue
                 except CelError as error:
                     yield PolicyEvaluation(policy, binding, failure=error.message)
                     continue
                 yield PolicyEvaluation(policy, binding, scope)
 
-    async def _params(
+    async def _resolve_params(
         self, policy: AdmissionPolicy, binding: AdmissionPolicyBinding, attributes: AdmissionAttributes
     ) -> Sequence[Document | None]:
-        """Returns the parameter objects, or [None] for a policy or binding without parameters. Raises NotConfigured."""
+        """Returns the parameter objects, or [None] if no parameters are declared. Raises BindingMisconfigured."""
         kind, reference = policy.spec.get("paramKind"), binding.spec.get("paramRef")
         if not kind or not reference:
             return [None]
         group, _, version = kind.get("apiVersion", "").rpartition("/")
-        resource = self.served.of_kind(group, version, kind.get("kind", ""))
+        resource = self.served.find_by_kind(group, version, kind.get("kind", ""))
         if resource is None:
             shown = f"{kind.get('apiVersion', '')}, Kind={kind.get('kind', '')}"
-            raise NotConfigured(f"paramKind kind `{shown}` not known")
+            raise BindingMisconfigured(f"paramKind kind `{shown}` not known")
         namespace = reference.get("namespace", "")
         if resource.namespaced and not namespace:
             namespace = attributes.namespace
             if not namespace:
                 why = "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources"
-                raise NotConfigured(why)
+                raise BindingMisconfigured(why)
         if namespace and not resource.namespaced:
-            raise NotConfigured("paramRef.namespace must not be provided for a cluster-scoped `paramKind`")
-        params = await self._find(resource, namespace, reference)
+            raise BindingMisconfigured("paramRef.namespace must not be provided for a cluster-scoped `paramKind`")
+        params = await self._find_param_objects(resource, namespace, reference)
         if not params and reference.get("parameterNotFoundAction", "Deny") == "Deny":
-            raise NotConfigured("no params found for policy binding with `Deny` parameterNotFoundAction")
+            raise BindingMisconfigured("no params found for policy binding with `Deny` parameterNotFoundAction")
         return params
 
-    async def _find(self, resource: Resource, namespace: str, reference: Document) -> list[Document]:
+    async def _find_param_objects(self, resource: Resource, namespace: str, reference: Document) -> list[Document]:
         stored = version_conversion.stored_version(resource)
         try:
-            kind = self.cache.kind(stored)
+            kind = self.cache.kind_cache(stored)
             if name := reference.get("name"):
                 entry = kind.find(namespace, name)
                 entries = [entry] if entry else []
@@ -185,24 +188,24 @@ class Policies(msgspec.Struct, frozen=True):
             if resource.custom:
                 return await resource.custom.read(documents)
         except StatusError as error:
-            raise NotConfigured(error.message) from None
-        view = version_conversion.shown_as(resource, OBJECT)
+            raise BindingMisconfigured(error.message) from None
+        view = version_conversion.view_in_version(resource, OBJECT)
         return [view.read(document) for document in documents]
 
 
-async def _meant(
+async def _match_resource_version(
     limits: Document, document: Document, attributes: AdmissionAttributes, served: Sequence[Resource]
 ) -> Resource | None:
     """Returns the resource version in which MatchResources match a request, or None. Raises StatusError NotFound."""
     policy = limits.get("matchPolicy", "Equivalent")
     excluded = limits.get("excludeResourceRules", ())
-    if excluded and matching.find_version(excluded, attributes, served, match_policy=policy):
+    if excluded and matching.find_matching_version(excluded, attributes, served, match_policy=policy):
         return None
     rules = limits.get("resourceRules", ())
     version = attributes.asked or attributes.resource
     if rules:
-        match = matching.find_version(rules, attributes, served, match_policy=policy)
+        match = matching.find_matching_version(rules, attributes, served, match_policy=policy)
         if match is None:
             return None
         version = match
-    return version if await matching.selects(limits, document, attributes) else None
+    return version if await matching.selectors_match(limits, document, attributes) else None

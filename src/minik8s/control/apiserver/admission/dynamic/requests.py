@@ -28,10 +28,10 @@ OTHER_KINDS = {
 
 
 @dataclass(slots=True)
-class ConvertedRequest:
+class VersionedAdmissionRequest:
     """An AdmissionRequest in one API version.
 
-    Webhooks and policies change `object`; `restore` copies the changes back.
+    Webhooks and policies change `object`; `convert_changes_back` copies the changes back.
     """
 
     version: Resource
@@ -40,7 +40,7 @@ class ConvertedRequest:
     object: Document | None
     old: Document | None
 
-    def whole(self) -> Document:
+    def with_objects(self) -> Document:
         """Returns the AdmissionRequest with object and oldObject."""
         whole = dict(self.request)
         if self.object is not None:
@@ -50,18 +50,20 @@ class ConvertedRequest:
         return whole
 
 
-async def show(version: Resource, document: Document, attributes: AdmissionAttributes) -> ConvertedRequest:
+async def build_admission_request(
+    version: Resource, document: Document, attributes: AdmissionAttributes
+) -> VersionedAdmissionRequest:
     """Creates the AdmissionRequest in an API version. Raises StatusError if the objects cannot be converted."""
-    view = _view(version, attributes)
+    view = _versioned_view(version, attributes)
     requested = attributes.asked or attributes.resource
     request: Document = {
-        "kind": _kind(version, view, attributes),
-        "resource": _resource(version),
-        "requestKind": _kind(requested, attributes.view, attributes),
-        "requestResource": _resource(requested),
+        "kind": _group_version_kind(version, view, attributes),
+        "resource": _group_version_resource(version),
+        "requestKind": _group_version_kind(requested, attributes.view, attributes),
+        "requestResource": _group_version_resource(requested),
         "name": attributes.name,
         "operation": attributes.operation,
-        "userInfo": _user(attributes),
+        "userInfo": _user_info(attributes),
         "dryRun": attributes.dry_run,
     }
     if attributes.subresource:
@@ -72,17 +74,23 @@ async def show(version: Resource, document: Document, attributes: AdmissionAttri
         request["namespace"] = attributes.name
     is_connect = attributes.operation == "CONNECT"
     if attributes.request is not None and not is_connect:
-        request["options"] = _options(attributes.request)
-    shown = None if is_connect or attributes.operation == "DELETE" else await _read(version, view, document, attributes)
-    old = None if attributes.old is None else await _read(version, view, attributes.old, attributes)
+        request["options"] = _operation_options(attributes.request)
+    shown = (
+        None
+        if is_connect or attributes.operation == "DELETE"
+        else await _convert_document(version, view, document, attributes)
+    )
+    old = None if attributes.old is None else await _convert_document(version, view, attributes.old, attributes)
     if is_connect:
         shown = copy.deepcopy(document)
     elif attributes.subresource in OTHER_KINDS and attributes.request is not None:
         shown, old = msgspec.json.decode(attributes.request.body), None
-    return ConvertedRequest(version, view, request, shown, old)
+    return VersionedAdmissionRequest(version, view, request, shown, old)
 
 
-async def restore(shown: ConvertedRequest, document: Document, attributes: AdmissionAttributes) -> Document:
+async def convert_changes_back(
+    shown: VersionedAdmissionRequest, document: Document, attributes: AdmissionAttributes
+) -> Document:
     """Returns `document` with the changes in `shown.object`. Raises StatusError if it cannot be converted."""
     assert shown.object is not None
     if attributes.resource.custom:
@@ -90,7 +98,7 @@ async def restore(shown: ConvertedRequest, document: Document, attributes: Admis
     return shown.view.write(document, shown.object)
 
 
-async def _read(
+async def _convert_document(
     version: Resource, view: SubresourceView, document: Document, attributes: AdmissionAttributes
 ) -> Document:
     if version.custom and version is not attributes.resource:
@@ -98,24 +106,24 @@ async def _read(
     return copy.deepcopy(view.read(document))
 
 
-def _view(version: Resource, attributes: AdmissionAttributes) -> SubresourceView:
+def _versioned_view(version: Resource, attributes: AdmissionAttributes) -> SubresourceView:
     if version is (attributes.asked or attributes.resource) or attributes.subresource == "scale":
         return attributes.view
-    return version_conversion.shown_as(version, OBJECT)
+    return version_conversion.view_in_version(version, OBJECT)
 
 
-def _kind(version: Resource, view: SubresourceView, attributes: AdmissionAttributes) -> Document:
+def _group_version_kind(version: Resource, view: SubresourceView, attributes: AdmissionAttributes) -> Document:
     if kind := OTHER_KINDS.get(attributes.subresource):
         return kind | {"kind": kind["kind"] or f"{version.kind}ProxyOptions"}
     shown = view.resource if view.resource is not None and attributes.subresource else version
     return {"group": shown.group, "version": shown.version, "kind": shown.kind}
 
 
-def _resource(version: Resource) -> Document:
+def _group_version_resource(version: Resource) -> Document:
     return {"group": version.group, "version": version.version, "resource": version.plural}
 
 
-def _user(attributes: AdmissionAttributes) -> Document:
+def _user_info(attributes: AdmissionAttributes) -> Document:
     user: Document = {"username": attributes.user_name, "groups": list(attributes.groups)}
     if attributes.uid:
         user["uid"] = attributes.uid
@@ -124,7 +132,7 @@ def _user(attributes: AdmissionAttributes) -> Document:
     return user
 
 
-def _options(request: Request) -> Document:
+def _operation_options(request: Request) -> Document:
     """Returns CreateOptions, UpdateOptions, PatchOptions or DeleteOptions."""
     if request.verb in ("delete", "deletecollection"):
         values: Any = msgspec.to_builtins(delete_options.parse(request))

@@ -20,7 +20,7 @@ class InvalidResponse(Exception):
     """The response of a webhook is invalid."""
 
 
-class _Response(msgspec.Struct):
+class _AdmissionResponse(msgspec.Struct):
     """The field `response` of an AdmissionReview."""
 
     uid: str = ""
@@ -32,7 +32,7 @@ class _Response(msgspec.Struct):
     warnings: list[str] | None = None
 
 
-class _Cause(msgspec.Struct):
+class _StatusCause(msgspec.Struct):
     """One cause of an error, in metav1.StatusDetails."""
 
     reason: str = ""
@@ -40,23 +40,23 @@ class _Cause(msgspec.Struct):
     field: str = ""
 
 
-class _Details(msgspec.Struct):
+class _StatusDetails(msgspec.Struct):
     """The fields of metav1.StatusDetails that are passed on to the client."""
 
     name: str = ""
     group: str = ""
     kind: str = ""
     uid: str = ""
-    causes: list[_Cause] = []
+    causes: list[_StatusCause] = []
     retryAfterSeconds: int = 0
 
 
-class _Review(msgspec.Struct):
+class _AdmissionReview(msgspec.Struct):
     """An AdmissionReview as webhooks return it."""
 
     apiVersion: str = ""
     kind: str = ""
-    response: _Response | None = None
+    response: _AdmissionResponse | None = None
 
 
 class WebhookResponse(msgspec.Struct, frozen=True):
@@ -69,7 +69,7 @@ class WebhookResponse(msgspec.Struct, frozen=True):
     warnings: tuple[str, ...] = ()
 
 
-def version_of(versions: list[str]) -> str:
+def choose_review_version(versions: list[str]) -> str:
     """Returns the first supported AdmissionReview version of a webhook's list. Raises InvalidResponse."""
     for version in versions:
         if version in (V1, V1BETA1):
@@ -77,24 +77,24 @@ def version_of(versions: list[str]) -> str:
     raise InvalidResponse("webhook does not accept known AdmissionReview versions (v1, v1beta1)")
 
 
-def ask(request: Document, uid: str, version: str) -> bytes:
+def encode_review_request(request: Document, uid: str, version: str) -> bytes:
     """Encodes the AdmissionReview request."""
     api_version = f"admission.k8s.io/{version}"
     return _encode({"kind": "AdmissionReview", "apiVersion": api_version, "request": {"uid": uid, **request}})
 
 
-def read(body: bytes, uid: str, version: str, *, is_mutating: bool) -> WebhookResponse:
+def decode_review_response(body: bytes, uid: str, version: str, *, is_mutating: bool) -> WebhookResponse:
     """Decodes and checks the AdmissionReview response. Raises InvalidResponse."""
     try:
-        review = msgspec.json.decode(body, type=_Review)
+        review = msgspec.json.decode(body, type=_AdmissionReview)
     except (msgspec.DecodeError, RecursionError) as error:
         raise InvalidResponse(f"couldn't get version/kind; json parse error: {error}") from None
     if review.response is None:
         raise InvalidResponse("webhook response was absent")
     response = review.response
     if version == V1:
-        _check_v1(review, response, uid)
-    patch = _patch(response, version) if response.patch else None
+        _check_v1_response(review, response, uid)
+    patch = _decode_patch(response, version) if response.patch else None
     if patch is not None and not is_mutating:
         if version == V1:
             raise InvalidResponse("validating webhook may not return response.patch")
@@ -104,7 +104,7 @@ def read(body: bytes, uid: str, version: str, *, is_mutating: bool) -> WebhookRe
     return WebhookResponse(response.allowed, response.status, patch, annotations, warnings)
 
 
-def _check_v1(review: _Review, response: _Response, uid: str) -> None:
+def _check_v1_response(review: _AdmissionReview, response: _AdmissionResponse, uid: str) -> None:
     if (review.apiVersion, review.kind) != ("admission.k8s.io/v1", "AdmissionReview"):
         actual = f"{review.apiVersion}, Kind={review.kind}"
         raise InvalidResponse(f"expected webhook response of admission.k8s.io/v1, Kind=AdmissionReview, got {actual}")
@@ -118,7 +118,7 @@ def _check_v1(review: _Review, response: _Response, uid: str) -> None:
         raise InvalidResponse(f'webhook returned invalid response.patchType of "{response.patchType}"')
 
 
-def _patch(response: _Response, version: str) -> list[Document]:
+def _decode_patch(response: _AdmissionResponse, version: str) -> list[Document]:
     assert response.patch is not None
     try:
         raw = base64.b64decode(response.patch, validate=True)
@@ -130,14 +130,14 @@ def _patch(response: _Response, version: str) -> list[Document]:
     return operations
 
 
-def denial(name: str, status: Document | None) -> StatusError:
+def webhook_denial_error(name: str, status: Document | None) -> StatusError:
     """Returns the error for the client when the webhook `name` rejects its request."""
     response_status: Any = status or {}
     why = response_status.get("message") or response_status.get("reason")
     denied = f'admission webhook "{name}" denied the request'
     code = response_status.get("code")
     try:
-        details = msgspec.to_builtins(msgspec.convert(response_status.get("details") or {}, _Details))
+        details = msgspec.to_builtins(msgspec.convert(response_status.get("details") or {}, _StatusDetails))
     except msgspec.ValidationError:
         details = {}
     return from_status(

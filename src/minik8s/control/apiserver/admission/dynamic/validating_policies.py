@@ -10,11 +10,11 @@ from dataclasses import dataclass, field
 import msgspec
 
 from minik8s.api.errors import REASON_CODES, Cause, StatusError
-from minik8s.control.apiserver.admission.dynamic.expressions import ExpressionScope
+from minik8s.control.apiserver.admission.dynamic.expressions import RequestCelEvaluator
 from minik8s.control.apiserver.admission.dynamic.policies import (
     AdmissionPolicy,
-    Policies,
     PolicyEvaluation,
+    PolicyMatcher,
     parse_policy,
 )
 from minik8s.control.apiserver.cel import CelError, Program
@@ -25,7 +25,7 @@ _MESSAGE_CHARS_MAX = 5 * 1024
 _FAILURE = "validation.policy.admission.k8s.io/validation_failure"
 
 
-class _Rule(msgspec.Struct, frozen=True):
+class _CompiledValidation(msgspec.Struct, frozen=True):
     """One compiled validation of a policy, with its message."""
 
     expression: str
@@ -39,11 +39,11 @@ class ValidatingPolicy(msgspec.Struct, frozen=True):
     """A parsed ValidatingAdmissionPolicy, with its validations and audit annotations."""
 
     policy: AdmissionPolicy
-    rules: tuple[_Rule, ...] = ()
+    rules: tuple[_CompiledValidation, ...] = ()
     audits: tuple[tuple[str, Program], ...] = ()  # (key, value)
 
 
-class _Violation(msgspec.Struct, frozen=True):
+class _FailedValidation(msgspec.Struct, frozen=True):
     """A validation that failed, with the message for the client."""
 
     case: PolicyEvaluation
@@ -56,7 +56,7 @@ class _Violation(msgspec.Struct, frozen=True):
 class _PolicyResults:
     """The results of all policies for one request."""
 
-    denials: list[_Violation] = field(default_factory=list)
+    denials: list[_FailedValidation] = field(default_factory=list)
     audited: list[Document] = field(default_factory=list)
     annotations: dict[str, list[str]] = field(default_factory=dict)
 
@@ -65,7 +65,7 @@ def parse(document: Document) -> ValidatingPolicy:
     """Parses a ValidatingAdmissionPolicy. If an expression does not compile, the policy fails when it is applied."""
     policy = parse_policy(document)
     try:
-        rules = tuple(_rule(policy, each) for each in policy.spec.get("validations", ()))
+        rules = tuple(_compile_validation(policy, each) for each in policy.spec.get("validations", ()))
         audits = tuple(
             (each.get("key", ""), policy.compile(each.get("valueExpression", "")))
             for each in policy.spec.get("auditAnnotations", ())
@@ -79,10 +79,10 @@ def parse(document: Document) -> ValidatingPolicy:
     return ValidatingPolicy(policy, rules, audits)
 
 
-def _rule(policy: AdmissionPolicy, validation: Document) -> _Rule:
+def _compile_validation(policy: AdmissionPolicy, validation: Document) -> _CompiledValidation:
     message_expression = validation.get("messageExpression", "")
     expression = validation.get("expression", "")
-    return _Rule(
+    return _CompiledValidation(
         expression.strip(),
         policy.compile(expression),
         validation.get("message", ""),
@@ -99,38 +99,38 @@ class ValidatingPolicies(AdmissionPlugin):
 
     on_create = on_update = on_delete = on_connect = EVERYTHING
 
-    def __init__(self, policies: Policies) -> None:
+    def __init__(self, policies: PolicyMatcher) -> None:
         self._policies = policies
 
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Evaluates all matching policies. Raises StatusError for the first denial."""
         outcome = _PolicyResults()
-        for policy in self._policies.policies.all():
-            async for case in self._policies.cases(policy, document, attributes):
-                await _judge(policy, case, attributes, outcome)
+        for policy in self._policies.policies.current_objects():
+            async for case in self._policies.matching_evaluations(policy, document, attributes):
+                await _evaluate_policy(policy, case, attributes, outcome)
         if outcome.audited:
-            attributes.audit[_FAILURE] = json.dumps(outcome.audited, separators=(",", ":"))
+            attributes.audit_annotations[_FAILURE] = json.dumps(outcome.audited, separators=(",", ":"))
         for key, values in outcome.annotations.items():
-            attributes.audit[key] = ", ".join(dict.fromkeys(values))
+            attributes.audit_annotations[key] = ", ".join(dict.fromkeys(values))
         if outcome.denials:
-            raise _denial(outcome.denials[0], attributes)
+            raise _policy_denial_error(outcome.denials[0], attributes)
 
 
-async def _judge(
+async def _evaluate_policy(
     policy: ValidatingPolicy, case: PolicyEvaluation, attributes: AdmissionAttributes, outcome: _PolicyResults
 ) -> None:
     if case.scope is None:
-        verdicts = [] if case.policy.ignores_failure else [_Violation(case, case.failure)]
+        verdicts = [] if case.policy.ignores_failure else [_FailedValidation(case, case.failure)]
         # As upstream: a policy that cannot be evaluated denies, whatever its validationActions.
         outcome.denials += verdicts
         return
     verdicts = []
     for index, rule in enumerate(policy.rules):
-        verdict = await _apply(rule, index, case, case.scope)
+        verdict = await _evaluate_validation(rule, index, case, case.scope)
         if verdict is not None:
             verdicts.append(verdict)
     for verdict in verdicts:
-        _act(verdict, case, attributes, outcome)
+        _apply_validation_actions(verdict, case, attributes, outcome)
     for key, program in policy.audits:
         try:
             value = await case.scope.evaluate(program)
@@ -138,13 +138,15 @@ async def _judge(
                 raise CelError(f"valueExpression '{program.source}' resulted in unsupported return type")
         except CelError as error:
             if not case.policy.ignores_failure:
-                outcome.denials.append(_Violation(case, error.message))
+                outcome.denials.append(_FailedValidation(case, error.message))
             continue
         if value:
             outcome.annotations.setdefault(f"{case.policy.name}/{key}", []).append(value)
 
 
-async def _apply(rule: _Rule, index: int, case: PolicyEvaluation, scope: ExpressionScope) -> _Violation | None:
+async def _evaluate_validation(
+    rule: _CompiledValidation, index: int, case: PolicyEvaluation, scope: RequestCelEvaluator
+) -> _FailedValidation | None:
     """Evaluates one validation. Returns None if it is true."""
     try:
         value = await scope.evaluate(rule.program)
@@ -154,13 +156,13 @@ async def _apply(rule: _Rule, index: int, case: PolicyEvaluation, scope: Express
         if case.policy.ignores_failure:
             return None
         message = f"expression '{rule.expression}' resulted in error: {error.message}"
-        return _Violation(case, message, "Invalid", index)
+        return _FailedValidation(case, message, "Invalid", index)
     if value:
         return None
-    return _Violation(case, await _message(rule, scope), rule.reason, index)
+    return _FailedValidation(case, await _violation_message(rule, scope), rule.reason, index)
 
 
-async def _message(rule: _Rule, scope: ExpressionScope) -> str:
+async def _violation_message(rule: _CompiledValidation, scope: RequestCelEvaluator) -> str:
     """Returns the message of a failed validation. A messageExpression that fails is replaced by the fixed message."""
     if rule.message_program is not None:
         try:
@@ -174,7 +176,9 @@ async def _message(rule: _Rule, scope: ExpressionScope) -> str:
     return rule.message.strip() or f"failed expression: {rule.expression}"
 
 
-def _act(verdict: _Violation, case: PolicyEvaluation, attributes: AdmissionAttributes, outcome: _PolicyResults) -> None:
+def _apply_validation_actions(
+    verdict: _FailedValidation, case: PolicyEvaluation, attributes: AdmissionAttributes, outcome: _PolicyResults
+) -> None:
     actions: Sequence[str] = case.binding.spec.get("validationActions", ())
     for action in actions:
         match action:
@@ -196,10 +200,10 @@ def _act(verdict: _Violation, case: PolicyEvaluation, attributes: AdmissionAttri
                 )
 
 
-def _denial(verdict: _Violation, attributes: AdmissionAttributes) -> StatusError:
+def _policy_denial_error(verdict: _FailedValidation, attributes: AdmissionAttributes) -> StatusError:
     policy, binding = verdict.case.policy.name, verdict.case.binding.name
     message = f"ValidatingAdmissionPolicy '{policy}' with binding '{binding}' denied request: {verdict.message}"
-    refusal = attributes.refuse(message, [Cause("", message)])
+    refusal = attributes.forbidden_error(message, [Cause("", message)])
     refusal.reason = verdict.reason or "Invalid"
     refusal.code = REASON_CODES.get(refusal.reason, 422)
     return refusal

@@ -16,10 +16,19 @@ from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.admission.chain import AdmissionChain
 from minik8s.control.apiserver.admission.dynamic import matching, review
-from minik8s.control.apiserver.admission.dynamic.configurations import Configurations
-from minik8s.control.apiserver.admission.dynamic.expressions import Conditions, ExpressionScope, compile_conditions
-from minik8s.control.apiserver.admission.dynamic.metrics import HookCall
-from minik8s.control.apiserver.admission.dynamic.requests import OTHER_KINDS, ConvertedRequest, restore, show
+from minik8s.control.apiserver.admission.dynamic.configurations import ParsedConfigurationCache
+from minik8s.control.apiserver.admission.dynamic.expressions import (
+    MatchConditions,
+    RequestCelEvaluator,
+    compile_conditions,
+)
+from minik8s.control.apiserver.admission.dynamic.metrics import WebhookCallSample
+from minik8s.control.apiserver.admission.dynamic.requests import (
+    OTHER_KINDS,
+    VersionedAdmissionRequest,
+    build_admission_request,
+    convert_changes_back,
+)
 from minik8s.control.apiserver.bodies import decoding, patch
 from minik8s.control.apiserver.cel import CelError
 from minik8s.control.apiserver.cel.environments import CONDITION_NAMES
@@ -48,7 +57,7 @@ class AdmissionWebhook(msgspec.Struct, frozen=True):
 
     configuration: str
     config: Document
-    conditions: Conditions
+    conditions: MatchConditions
 
     @property
     def name(self) -> str:
@@ -61,7 +70,7 @@ class AdmissionWebhook(msgspec.Struct, frozen=True):
         return self.config.get("failurePolicy") == "Ignore"
 
 
-def parse(configuration: Document) -> list[AdmissionWebhook]:
+def parse_webhooks(configuration: Document) -> list[AdmissionWebhook]:
     """Returns the webhooks of a MutatingWebhookConfiguration or ValidatingWebhookConfiguration, in their order."""
     name = configuration["metadata"]["name"]
     return [
@@ -77,51 +86,56 @@ class WebhookDependencies(msgspec.Struct, frozen=True):
     authorizer: Authorizer
     versions: Versions
     rng: random.Random
-    observers: Sequence[Callable[[HookCall], None]] = ()  # called after every webhook call
+    observers: Sequence[Callable[[WebhookCallSample], None]] = ()  # called after every webhook call
     credentials: Mapping[str, Credential] = NO_CREDENTIALS  # by server name
 
 
 class _WebhookPlugin:
     """The base class of both webhook plugins: selects the webhooks for a request, and calls them."""
 
-    def __init__(self, hooks: Configurations[list[AdmissionWebhook]], means: WebhookDependencies) -> None:
+    def __init__(self, hooks: ParsedConfigurationCache[list[AdmissionWebhook]], means: WebhookDependencies) -> None:
         self._hooks = hooks
         self._means = means
 
-    def _all(self, attributes: AdmissionAttributes) -> list[AdmissionWebhook]:
-        configured = self._hooks.all()
-        if not configured or matching.is_exempt(attributes):
+    def _configured_webhooks(self, attributes: AdmissionAttributes) -> list[AdmissionWebhook]:
+        configured = self._hooks.current_objects()
+        if not configured or matching.is_exempt_from_admission(attributes):
             return []
         return [hook for hooks in configured for hook in hooks]
 
-    async def _meant(
+    async def _request_if_matching(
         self, hook: AdmissionWebhook, document: Document, attributes: AdmissionAttributes
-    ) -> ConvertedRequest | None:
+    ) -> VersionedAdmissionRequest | None:
         """Returns the request as the webhook receives it, or None if the webhook does not apply. Raises StatusError."""
         config = hook.config
-        version = matching.find_version(
+        version = matching.find_matching_version(
             config.get("rules", ()),
             attributes,
             self._means.versions(attributes.resource),
             match_policy=config.get("matchPolicy", "Equivalent"),
         )
-        if version is None or not await matching.selects(config, document, attributes):
+        if version is None or not await matching.selectors_match(config, document, attributes):
             return None
-        shown = await show(version, document, attributes)
+        shown = await build_admission_request(version, document, attributes)
         if hook.conditions.programs or hook.conditions.compile_error:
             try:
-                if not await hook.conditions.hold(ExpressionScope(shown, attributes, self._means.authorizer)):
+                if not await hook.conditions.all_match(RequestCelEvaluator(shown, attributes, self._means.authorizer)):
                     return None
             except CelError as error:
                 if hook.ignores_failure:
                     return None
-                raise attributes.refuse(error.message) from None
+                raise attributes.forbidden_error(error.message) from None
         if attributes.dry_run and config.get("sideEffects") not in ("None", "NoneOnDryRun"):
             raise errors.bad_request(f'admission webhook "{hook.name}" does not support dry run')
         return shown
 
-    async def _response_of(
-        self, hook: AdmissionWebhook, shown: ConvertedRequest, attributes: AdmissionAttributes, *, is_mutating: bool
+    async def _call_with_failure_policy(
+        self,
+        hook: AdmissionWebhook,
+        shown: VersionedAdmissionRequest,
+        attributes: AdmissionAttributes,
+        *,
+        is_mutating: bool,
     ) -> review.WebhookResponse | None:
         """Calls a webhook. Returns its response, or None if it failed and failures are ignored.
 
@@ -131,7 +145,7 @@ class _WebhookPlugin:
         started_s, refusal, failed = loop.time(), None, None
         response = None
         try:
-            response = await self._call(hook, shown, is_mutating=is_mutating)
+            response = await self._call_webhook(hook, shown, is_mutating=is_mutating)
         except PodsNotRunning as error:
             attributes.warn(f'webhook "{hook.name}" is not called: {error}')
             return None
@@ -142,12 +156,12 @@ class _WebhookPlugin:
                 refusal = errors.internal(f'failed calling webhook "{hook.name}": {error}')
         else:
             for name, value in response.annotations.items():
-                attributes.audit[f"{hook.name}/{name}"] = value
+                attributes.audit_annotations[f"{hook.name}/{name}"] = value
             for warning in response.warnings:
                 attributes.warn(warning)
             if not response.allowed:
-                refusal = review.denial(hook.name, response.status)
-        call = HookCall(
+                refusal = review.webhook_denial_error(hook.name, response.status)
+        call = WebhookCallSample(
             "admit" if is_mutating else "validating",
             hook.name,
             attributes.operation,
@@ -162,16 +176,16 @@ class _WebhookPlugin:
             raise refusal from failed
         return response
 
-    async def _call(
-        self, hook: AdmissionWebhook, shown: ConvertedRequest, *, is_mutating: bool
+    async def _call_webhook(
+        self, hook: AdmissionWebhook, shown: VersionedAdmissionRequest, *, is_mutating: bool
     ) -> review.WebhookResponse:
         """Raises WebhookFailed, PodsNotRunning."""
         uid = ids.new_uuid(self._means.rng)
         try:
-            version = review.version_of(hook.config.get("admissionReviewVersions", []))
+            version = review.choose_review_version(hook.config.get("admissionReviewVersions", []))
         except review.InvalidResponse as error:
             raise WebhookFailed(str(error)) from None
-        body = review.ask(shown.whole(), uid, version)
+        body = review.encode_review_request(shown.with_objects(), uid, version)
         timeout_s = float(hook.config.get("timeoutSeconds", 10))
         try:
             response = await self._means.client.post(
@@ -182,7 +196,7 @@ class _WebhookPlugin:
         except WebhookFailed as failed:
             raise WebhookFailed(f"failed to call webhook: {failed}") from None
         try:
-            return review.read(response, uid, version, is_mutating=is_mutating)
+            return review.decode_review_response(response, uid, version, is_mutating=is_mutating)
         except review.InvalidResponse as error:
             raise WebhookFailed(f"received invalid webhook response: {error}") from None
 
@@ -196,7 +210,10 @@ class MutatingWebhooks(_WebhookPlugin, AdmissionPlugin):
     on_create = on_update = on_delete = on_connect = EVERYTHING
 
     def __init__(
-        self, hooks: Configurations[list[AdmissionWebhook]], means: WebhookDependencies, before: AdmissionChain
+        self,
+        hooks: ParsedConfigurationCache[list[AdmissionWebhook]],
+        means: WebhookDependencies,
+        before: AdmissionChain,
     ) -> None:
         super().__init__(hooks, means)
         self._before = before
@@ -205,48 +222,48 @@ class MutatingWebhooks(_WebhookPlugin, AdmissionPlugin):
         """Calls each webhook in turn, then again those with `reinvocationPolicy: IfNeeded` if the object has
         changed.
         """
-        hooks = self._all(attributes)
+        hooks = self._configured_webhooks(attributes)
         if not hooks:
             return
         states: dict[int, Document] = {}  # index of a webhook → the object after its call
         is_changed = False
         for index, hook in enumerate(hooks):
-            did = await self._turn(hook, document, attributes, f"round_0_index_{index}")
+            did = await self._invoke_webhook(hook, document, attributes, f"round_0_index_{index}")
             if did is not None:
-                states[index] = _copy(document)
+                states[index] = _copy_document(document)
                 is_changed = is_changed or did
         if not is_changed:
             return
-        await self._look_again(document, attributes)
+        await self._rerun_earlier_plugins(document, attributes)
         for index, state in states.items():
             if hooks[index].config.get("reinvocationPolicy") == "IfNeeded" and state != document:
-                await self._turn(hooks[index], document, attributes, f"round_1_index_{index}")
+                await self._invoke_webhook(hooks[index], document, attributes, f"round_1_index_{index}")
 
-    async def _look_again(self, document: Document, attributes: AdmissionAttributes) -> None:
+    async def _rerun_earlier_plugins(self, document: Document, attributes: AdmissionAttributes) -> None:
         if attributes.operation != "DELETE":
             await self._before.mutate(document, attributes)
 
-    async def _turn(
+    async def _invoke_webhook(
         self, hook: AdmissionWebhook, document: Document, attributes: AdmissionAttributes, turn: str
     ) -> bool | None:
         """Whether the webhook changed the document, in place. None if it does not apply, or failed."""
-        shown = await self._meant(hook, document, attributes)
+        shown = await self._request_if_matching(hook, document, attributes)
         if shown is None:
             return None
-        response = await self._response_of(hook, shown, attributes, is_mutating=True)
+        response = await self._call_with_failure_policy(hook, shown, attributes, is_mutating=True)
         if response is None:
-            attributes.audit[f"failed-open.mutation.webhook.admission.k8s.io/{turn}"] = hook.name
+            attributes.audit_annotations[f"failed-open.mutation.webhook.admission.k8s.io/{turn}"] = hook.name
             return None
-        is_mutated = await self._apply(hook, response, shown, document, attributes)
+        is_mutated = await self._apply_response_patch(hook, response, shown, document, attributes)
         annotation = {"configuration": hook.configuration, "webhook": hook.name, "mutated": is_mutated}
-        attributes.audit[f"mutation.webhook.admission.k8s.io/{turn}"] = _encode(annotation).decode()
+        attributes.audit_annotations[f"mutation.webhook.admission.k8s.io/{turn}"] = _encode(annotation).decode()
         return is_mutated
 
-    async def _apply(
+    async def _apply_response_patch(
         self,
         hook: AdmissionWebhook,
         answer: review.WebhookResponse,
-        shown: ConvertedRequest,
+        shown: VersionedAdmissionRequest,
         document: Document,
         attributes: AdmissionAttributes,
     ) -> bool:
@@ -259,12 +276,15 @@ class MutatingWebhooks(_WebhookPlugin, AdmissionPlugin):
         if shown.object is None or attributes.subresource in OTHER_KINDS:
             tried = f'admission webhook "{hook.name}" attempted to modify the object'
             raise errors.internal(f"{tried}, which is not supported for this operation")
-        await change(shown, answer.patch, document, attributes)
+        await apply_json_patch(shown, answer.patch, document, attributes)
         return True
 
 
-async def change(
-    shown: ConvertedRequest, operations: list[dict[str, Any]], document: Document, attributes: AdmissionAttributes
+async def apply_json_patch(
+    shown: VersionedAdmissionRequest,
+    operations: list[dict[str, Any]],
+    document: Document,
+    attributes: AdmissionAttributes,
 ) -> None:
     """Applies a JSON patch to the shown object, and copies the result to the document.
 
@@ -276,18 +296,20 @@ async def change(
         raise errors.internal(str(error)) from None
     if not isinstance(shown.object, dict):
         raise errors.internal("the result of the patch is not an object")
-    await replace_with(shown, document, attributes)
+    await replace_document(shown, document, attributes)
 
 
-async def replace_with(shown: ConvertedRequest, document: Document, attributes: AdmissionAttributes) -> None:
+async def replace_document(
+    shown: VersionedAdmissionRequest, document: Document, attributes: AdmissionAttributes
+) -> None:
     """Replaces the document by `shown.object`, after checking its types and setting defaults."""
     assert shown.object is not None
     model = shown.view.resource or shown.version
     try:
-        shown.object = decoding.check(shown.object, model)[0]
+        shown.object = decoding.check_document(shown.object, model)[0]
     except StatusError as error:
         raise errors.internal(error.message) from None
-    changed = await restore(shown, document, attributes)
+    changed = await convert_changes_back(shown, document, attributes)
     document.clear()
     document.update(changed)
     attributes.resource.default(document)
@@ -301,24 +323,26 @@ class ValidatingWebhooks(_WebhookPlugin, AdmissionPlugin):
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Calls all matching webhooks concurrently. Raises the first rejection, sorted by name."""
         meant = []
-        for hook in self._all(attributes):
-            if (shown := await self._meant(hook, document, attributes)) is not None:
+        for hook in self._configured_webhooks(attributes):
+            if (shown := await self._request_if_matching(hook, document, attributes)) is not None:
                 meant.append((hook, shown))
         if not meant:
             return
-        calls = [self._judge(hook, shown, attributes, index) for index, (hook, shown) in enumerate(meant)]
+        calls = [self._invoke_webhook(hook, shown, attributes, index) for index, (hook, shown) in enumerate(meant)]
         results = await asyncio.gather(*calls, return_exceptions=True)
         for each in results:
             if isinstance(each, BaseException):
                 raise each
 
-    async def _judge(
-        self, hook: AdmissionWebhook, shown: ConvertedRequest, attributes: AdmissionAttributes, index: int
+    async def _invoke_webhook(
+        self, hook: AdmissionWebhook, shown: VersionedAdmissionRequest, attributes: AdmissionAttributes, index: int
     ) -> None:
-        if await self._response_of(hook, shown, attributes, is_mutating=False) is None:
-            attributes.audit[f"failed-open.validating.webhook.admission.k8s.io/round_0_index_{index}"] = hook.name
+        if await self._call_with_failure_policy(hook, shown, attributes, is_mutating=False) is None:
+            attributes.audit_annotations[f"failed-open.validating.webhook.admission.k8s.io/round_0_index_{index}"] = (
+                hook.name
+            )
 
 
-def _copy(document: Document) -> Document:
+def _copy_document(document: Document) -> Document:
     copied: Document = msgspec.json.decode(_encode(document))
     return copied

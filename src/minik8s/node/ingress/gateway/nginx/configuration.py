@@ -12,12 +12,12 @@ from math import gcd, lcm
 
 import msgspec
 
-from minik8s.kit.rootless.ports import reached_at
+from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.node.ingress.gateway.filters import NO_FILTERS, Filters
-from minik8s.node.ingress.gateway.hostnames import EVERY_HOST, names_for
-from minik8s.node.ingress.gateway.http_routes import HttpRule, RouteEntry, WeightedBackend
+from minik8s.node.ingress.gateway.hostnames import EVERY_HOST, matching_hostnames
+from minik8s.node.ingress.gateway.http_routes import HttpRule, RouteTableEntry, WeightedBackend
 from minik8s.node.ingress.gateway.kinds import HeaderModifier, RequestRedirect
-from minik8s.node.ingress.gateway.table import Address, ListenerRoutes, PortRoutes
+from minik8s.node.ingress.gateway.routing_table import Address, ListenerRoutes, PortRoutes
 from minik8s.node.ingress.http.headers import OWN_HEADERS
 from minik8s.node.ingress.reverse_proxy.backends import Endpoint
 from minik8s.node.ingress.reverse_proxy.upstream import TRIES_MAX
@@ -37,14 +37,14 @@ _PLAIN_NAME = re.compile(r"[\w.-]+", re.ASCII).fullmatch
 _HYPHENS_MAX = 5
 
 
-def _disguises(name: str) -> dict[str, str]:
+def _underscore_spellings(name: str) -> dict[str, str]:
     """Returns the spellings of a header with `_` in place of `-`, each with the value by which nginx removes it."""
     spellings = product(*("-_" if character == "-" else character for character in name.lower()))
     return dict.fromkeys(sorted(set(map("".join, spellings)) - {name.lower()}), "")
 
 
 _REQUEST_HEADERS = {
-    **{spelling: "" for name in sorted(OWN_HEADERS) for spelling in _disguises(name)},
+    **{spelling: "" for name in sorted(OWN_HEADERS) for spelling in _underscore_spellings(name)},
     "Host": "$authority",
     "Connection": "$connection_option",
     "Upgrade": "$protocol",
@@ -105,46 +105,46 @@ map $protocol $connection_option {{ "" ""; default upgrade; }}
 {"".join(f'proxy_set_header {name} "{value}";' + chr(10) for name, value in _REQUEST_HEADERS.items())}"""
 
 
-class Unsupported(Exception):
+class UnsupportedByNginx(Exception):
     """nginx cannot do what the routes of a port want. The message names it."""
 
 
 class NginxConfiguration(msgspec.Struct, frozen=True):
-    """A configuration. Its text contains the `placeholder` of each of its files instead of their paths."""
+    """A configuration. Its text contains the `file_placeholder` of each of its files instead of their paths."""
 
     text: str
     files: tuple[bytes, ...] = ()
     """Certificates with their keys (PEM)."""
 
 
-def placeholder(number: int) -> str:
+def file_placeholder(number: int) -> str:
     """Returns what stands for the path of a file in the text of a configuration. Nothing else contains NUL."""
     return f"\0{number}\0"
 
 
-def with_files(text: str, paths: Sequence[str]) -> str:
+def fill_in_file_paths(text: str, paths: Sequence[str]) -> str:
     """Returns the text of a configuration with the paths of its files."""
     return re.sub("\0([0-9]+)\0", lambda found: paths[int(found[1])], text)
 
 
-def unsupported(address: Address, port: PortRoutes) -> str:
+def unsupported_feature(address: Address, port: PortRoutes) -> str:
     """Returns what nginx cannot do for a port; "" if it can serve it."""
     try:
-        _Writer({}).port(address, port)
-    except Unsupported as error:
+        _ConfigurationWriter({}).render_port(address, port)
+    except UnsupportedByNginx as error:
         return str(error)
     return ""
 
 
-def configuration(ports: Mapping[Address, PortRoutes], certificates: Mapping[str, bytes]) -> NginxConfiguration:
+def render_configuration(ports: Mapping[Address, PortRoutes], certificates: Mapping[str, bytes]) -> NginxConfiguration:
     """Returns the configuration for ports that nginx supports. `certificates` are those of Secrets, with keys (PEM)."""
-    writer = _Writer(certificates)
-    servers = [line for address in sorted(ports) for line in writer.port(address, ports[address])]
+    writer = _ConfigurationWriter(certificates)
+    servers = [line for address in sorted(ports) for line in writer.render_port(address, ports[address])]
     blocks = [f"{kind} {name} {content}" for (kind, content), name in writer.blocks.items()]
     return NginxConfiguration(_MAIN + "\n".join([*blocks, *servers, "}", ""]), tuple(writer.files))
 
 
-class _Writer:
+class _ConfigurationWriter:
     """Writes the servers of ports, and collects the blocks and files to which they refer."""
 
     def __init__(self, certificates: Mapping[str, bytes]) -> None:
@@ -153,17 +153,17 @@ class _Writer:
         self.files: dict[bytes, int] = {}
         self._certificates = certificates
 
-    def port(self, address: Address, port: PortRoutes) -> list[str]:
+    def render_port(self, address: Address, port: PortRoutes) -> list[str]:
         """Returns the servers of a port, one for each host name. Raises Unsupported."""
-        if port.kind in ("streams", "datagrams"):
-            raise Unsupported("TLSRoutes, TCPRoutes and UDPRoutes")
+        if port.server_kind in ("streams", "datagrams"):
+            raise UnsupportedByNginx("TLSRoutes, TCPRoutes and UDPRoutes")
         if port.client_authorities:
-            raise Unsupported("certificates of clients")
+            raise UnsupportedByNginx("certificates of clients")
         names = {EVERY_HOST, *port.listeners, *(name for each in port.listeners.values() for name in each.hosts)}
-        chosen = self._chosen_listener(port) if port.has_tls and len(port.listeners) > 1 else ""
-        return [line for name in sorted(names) for line in self._server(address, port, name, chosen)]
+        chosen = self._sni_listener_variable(port) if port.has_tls and len(port.listeners) > 1 else ""
+        return [line for name in sorted(names) for line in self._render_server(address, port, name, chosen)]
 
-    def _chosen_listener(self, port: PortRoutes) -> str:
+    def _sni_listener_variable(self, port: PortRoutes) -> str:
         """Returns the variable with the number of the listener for which the client has opened its connection.
 
         It is empty if the client has named no host.
@@ -171,82 +171,87 @@ class _Writer:
         numbers = {name: str(number) for number, name in enumerate(port.listeners)}
         default = numbers.pop(EVERY_HOST, "none")
         # Without the backslash, a host such as `default` or `include` would be a directive.
-        hosts = " ".join(f"{_quoted(chr(92) + name)} {number};" for name, number in numbers.items())
-        return self._block("map $ssl_server_name", f'{{ hostnames; "" ""; default {default}; {hosts} }}', "$listener")
+        hosts = " ".join(f"{_quote_word(chr(92) + name)} {number};" for name, number in numbers.items())
+        return self._add_block(
+            "map $ssl_server_name", f'{{ hostnames; "" ""; default {default}; {hosts} }}', "$listener"
+        )
 
-    def _server(self, address: Address, port: PortRoutes, name: str, chosen: str) -> list[str]:
+    def _render_server(self, address: Address, port: PortRoutes, name: str, chosen: str) -> list[str]:
         host = name.replace("*", _ANY, 1) or _ANY
-        listener = port.listener(host)
+        listener = port.listener_for_host(host)
         options = (" ssl http2" if port.has_tls else "") + (" default_server" if name == EVERY_HOST else "")
         entries = (
-            next((listener.hosts[each] for each in names_for(host) if each in listener.hosts), []) if listener else []
+            next((listener.hosts[each] for each in matching_hostnames(host) if each in listener.hosts), [])
+            if listener
+            else []
         )
         locations = {"/": ['return 404 "404 Not Found\\n";']}
         locations |= {
-            place: self._rule(address, "https" if port.has_tls else "http", rule) for place, rule in _locations(entries)
+            place: self._rule_directives(address, "https" if port.has_tls else "http", rule)
+            for place, rule in _server_locations(entries)
         }
         return [
-            f"server {{ listen {address[0]}:{address[1]}{options}; server_name {_quoted(name)};",
-            *(self._tls(port, listener, chosen) if port.has_tls else ()),
+            f"server {{ listen {address[0]}:{address[1]}{options}; server_name {_quote_word(name)};",
+            *(self._tls_directives(port, listener, chosen) if port.has_tls else ()),
             *(f"location {place} {{ {' '.join(lines)} }}" for place, lines in locations.items()),
             "}",
         ]
 
-    def _tls(self, port: PortRoutes, listener: ListenerRoutes | None, chosen: str) -> list[str]:
+    def _tls_directives(self, port: PortRoutes, listener: ListenerRoutes | None, chosen: str) -> list[str]:
         if listener is None:
             return ["ssl_reject_handshake on;"]
         number = self.files.setdefault(self._certificates.get(listener.certificate, b""), len(self.files))
-        lines = [f"ssl_certificate {placeholder(number)}; ssl_certificate_key {placeholder(number)};"]
+        lines = [f"ssl_certificate {file_placeholder(number)}; ssl_certificate_key {file_placeholder(number)};"]
         if chosen:
             # A browser that reuses a connection for a host of another listener has to open a new one.
             number = next(number for number, each in enumerate(port.listeners.values()) if each is listener)
             lines.append(f'if ({chosen} !~ "^({number})?$") {{ return 421 "421 Misdirected Request\\n"; }}')
         return lines
 
-    def _rule(self, address: Address, scheme: str, rule: HttpRule) -> list[str]:
+    def _rule_directives(self, address: Address, scheme: str, rule: HttpRule) -> list[str]:
         """Returns what happens with the requests of a location."""
         filters = rule.filters
         if filters.mirrors or filters.cors or (filters.rewrite and filters.rewrite.path):
-            raise Unsupported("filters that mirror requests, rewrite paths or answer for CORS")
+            raise UnsupportedByNginx("filters that mirror requests, rewrite paths or answer for CORS")
         if rule.request_timeout_s or rule.backend_timeout_s:
-            raise Unsupported("time limits")
+            raise UnsupportedByNginx("time limits")
         if filters.redirect:
-            return [_redirect(filters.redirect, scheme, address[1])]
+            return [_redirect_directive(filters.redirect, scheme, address[1])]
         backends = [backend for backend in rule.backends if backend.weight]
         if any(backend.filters != NO_FILTERS for backend in backends):
-            raise Unsupported("filters of backends")
+            raise UnsupportedByNginx("filters of backends")
         if not any(backend.is_valid for backend in backends):
             return ['return 500 "500 Internal Server Error\\n";']
         if not any(backend.target.endpoints for backend in backends):
             return ['return 503 "503 Service Unavailable\\n";']
         connections = "keepalive 256; keepalive_timeout 15s; keepalive_requests 1000000;"
-        name = self._block("upstream", f"{{ {_servers(backends)} {connections} }}", "backend")
-        return [*_headers(filters), f"proxy_pass http://{name};"]
+        name = self._add_block("upstream", f"{{ {_upstream_servers(backends)} {connections} }}", "backend")
+        return [*_header_directives(filters), f"proxy_pass http://{name};"]
 
-    def _block(self, kind: str, content: str, prefix: str) -> str:
+    def _add_block(self, kind: str, content: str, prefix: str) -> str:
         """Adds a block, unless there is an equal one. Returns its name."""
         return self.blocks.setdefault((kind, content), f"{prefix}_{len(self.blocks)}")
 
 
-def _locations(entries: list[RouteEntry]) -> Iterator[tuple[str, HttpRule]]:
+def _server_locations(entries: list[RouteTableEntry]) -> Iterator[tuple[str, HttpRule]]:
     """Yields the locations of a server, each with the rule that applies there."""
     examples: dict[str, str] = {}  # The location, and a path for which nginx chooses it.
-    by_path: dict[str, list[RouteEntry]] = defaultdict(list)
+    by_path: dict[str, list[RouteTableEntry]] = defaultdict(list)
     for entry in entries:
         match = entry.match
         if match.path_type == "RegularExpression" or match.method or match.headers or match.query:
-            raise Unsupported("matches by regular expressions, methods, headers or parameters")
+            raise UnsupportedByNginx("matches by regular expressions, methods, headers or parameters")
         path = match.path.path
         by_path[path.rstrip("/")].append(entry)
         if not path.isprintable():
-            raise Unsupported("paths with control characters")
+            raise UnsupportedByNginx("paths with control characters")
         if match.path_type == "Exact":
-            examples[f"= {_quoted(path)}"] = path
+            examples[f"= {_quote_word(path)}"] = path
         else:
             prefix = path.rstrip("/")
-            examples[f"{_quoted(prefix + '/')}" if prefix else "/"] = f"{prefix}/{_ANY}"
+            examples[f"{_quote_word(prefix + '/')}" if prefix else "/"] = f"{prefix}/{_ANY}"
             if prefix:
-                examples[f"= {_quoted(prefix)}"] = prefix
+                examples[f"= {_quote_word(prefix)}"] = prefix
     for place, example in examples.items():
         parts = example.split("/")
         # The longest path comes first, as in `entries`.
@@ -254,86 +259,89 @@ def _locations(entries: list[RouteEntry]) -> Iterator[tuple[str, HttpRule]]:
         yield place, next(entry.rule for entry in possible if entry.match.path.matches(example))
 
 
-def _servers(backends: Sequence[WeightedBackend]) -> str:
+def _upstream_servers(backends: Sequence[WeightedBackend]) -> str:
     """Returns the endpoints of backends. nginx has weights for endpoints alone."""
     endpoints: dict[Endpoint, int] = {}
     if not all(backend.is_valid and backend.target.endpoints for backend in backends):
-        raise Unsupported("backends without endpoints beside others")
+        raise UnsupportedByNginx("backends without endpoints beside others")
     if any(backend.target.protocol != "HTTP" for backend in backends):
-        raise Unsupported("HTTP/2 and TLS to backends")
+        raise UnsupportedByNginx("HTTP/2 and TLS to backends")
     shared = lcm(*(len(backend.target.endpoints) for backend in backends))
     for backend in backends:
         for endpoint in backend.target.endpoints:
             if endpoint.is_name:
-                raise Unsupported("names outside of the cluster")
+                raise UnsupportedByNginx("names outside of the cluster")
             weight = backend.weight * shared // len(backend.target.endpoints)
             endpoints[endpoint] = endpoints.get(endpoint, 0) + weight
     unit = gcd(*endpoints.values())
     return " ".join(
-        f"server {_host(endpoint.ip)}:{reached_at(endpoint.ip, endpoint.port)} weight={weight // unit} max_fails=0;"
+        f"server {_bracket_ipv6(endpoint.ip)}:{reachable_port(endpoint.ip, endpoint.port)} "
+        f"weight={weight // unit} max_fails=0;"
         for endpoint, weight in endpoints.items()
     )
 
 
-def _headers(filters: Filters) -> list[str]:
+def _header_directives(filters: Filters) -> list[str]:
     """Returns the directives that change the headers of requests and responses."""
     request = dict(_REQUEST_HEADERS)
     if filters.rewrite and filters.rewrite.hostname:
         request["Host"] = filters.rewrite.hostname
-    for name, value in _changes(filters.request_headers):
+    for name, value in _header_changes(filters.request_headers):
         if name.count("-") > _HYPHENS_MAX:
-            raise Unsupported(f"changes of the header {name}")
-        request = {each: kept for each, kept in request.items() if each.lower() != name.lower()} | {name: _value(value)}
-        request = _disguises(name) | request
+            raise UnsupportedByNginx(f"changes of the header {name}")
+        request = {each: kept for each, kept in request.items() if each.lower() != name.lower()} | {
+            name: _check_literal_value(value)
+        }
+        request = _underscore_spellings(name) | request
     if filters.request_headers and filters.request_headers.add:
-        raise Unsupported("headers that are added to those of requests")
-    lines = [f"proxy_set_header {name} {_quoted(value)};" for name, value in request.items()]
+        raise UnsupportedByNginx("headers that are added to those of requests")
+    lines = [f"proxy_set_header {name} {_quote_word(value)};" for name, value in request.items()]
     lines = lines if request != _REQUEST_HEADERS else []  # nginx then uses those of the whole configuration.
-    lines += [f"proxy_hide_header {name};" for name, _ in _changes(filters.response_headers)]
+    lines += [f"proxy_hide_header {name};" for name, _ in _header_changes(filters.response_headers)]
     response = filters.response_headers or HeaderModifier()
     for each in (*(response.set or ()), *(response.add or ())):
-        _check_name(each.name)
-        lines.append(f"add_header {each.name} {_quoted(_value(each.value))} always;")
+        _check_header_name(each.name)
+        lines.append(f"add_header {each.name} {_quote_word(_check_literal_value(each.value))} always;")
     return lines
 
 
-def _changes(modifier: HeaderModifier | None) -> list[tuple[str, str]]:
+def _header_changes(modifier: HeaderModifier | None) -> list[tuple[str, str]]:
     """Returns the headers that are set or removed, with their values; "" if they are removed."""
     if modifier is None:
         return []
     changes = [(each.name, each.value) for each in modifier.set or ()] + [(name, "") for name in modifier.remove or ()]
     for name, _ in changes:
-        _check_name(name)
+        _check_header_name(name)
     return changes
 
 
-def _check_name(header: str) -> None:
+def _check_header_name(header: str) -> None:
     """Raises Unsupported if nginx sets this header itself, or would read its name as more than a word."""
     if header.lower() in _OF_CONNECTIONS or not _PLAIN_NAME(header):
-        raise Unsupported(f"changes of the header {header}")
+        raise UnsupportedByNginx(f"changes of the header {header}")
 
 
-def _redirect(redirect: RequestRedirect, scheme: str, port: int) -> str:
+def _redirect_directive(redirect: RequestRedirect, scheme: str, port: int) -> str:
     if redirect.path:
-        raise Unsupported("redirects that change the path")
+        raise UnsupportedByNginx("redirects that change the path")
     new_scheme = redirect.scheme or scheme
     new_port = redirect.port or (_PORTS[new_scheme] if redirect.scheme else port)
     shown_port = "" if new_port == _PORTS[new_scheme] else f":{new_port}"
     return f'return {redirect.statusCode} "{new_scheme}://{redirect.hostname or "$host"}{shown_port}$request_uri";'
 
 
-def _host(ip: str) -> str:
+def _bracket_ipv6(ip: str) -> str:
     return f"[{ip}]" if ":" in ip else ip
 
 
-def _value(text: str) -> str:
+def _check_literal_value(text: str) -> str:
     """Returns a text for use as a value. Raises Unsupported if nginx would read it in another way."""
-    if "$" in text or not text.isprintable() or len(_quoted(text).encode()) > _VALUE_BYTES_MAX:
-        raise Unsupported("values of headers that are long or contain `$`")
+    if "$" in text or not text.isprintable() or len(_quote_word(text).encode()) > _VALUE_BYTES_MAX:
+        raise UnsupportedByNginx("values of headers that are long or contain `$`")
     return text
 
 
-def _quoted(text: str) -> str:
+def _quote_word(text: str) -> str:
     """Returns a word of the configuration."""
     escaped = text.replace("\\", "\\\\").replace('"', '\\"')
     return f'"{escaped}"'

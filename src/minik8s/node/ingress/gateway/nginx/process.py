@@ -15,8 +15,8 @@ from collections.abc import Callable, Collection, Iterator
 
 from minik8s.kit.linux import kernel, system_calls
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.time.shielded import shielded
-from minik8s.node.ingress.gateway.nginx.configuration import NginxConfiguration, with_files
+from minik8s.kit.time.shielded_wait import await_shielded
+from minik8s.node.ingress.gateway.nginx.configuration import NginxConfiguration, fill_in_file_paths
 
 log = get_logger(__name__)
 
@@ -41,28 +41,28 @@ class NginxProcess:
         wanted = configuration, frozenset(each.fileno() for each in sockets)
         if wanted == self._served and (self._current is None or self._current.returncode is None):
             return
-        previous, self._current = self._current, await self._start(configuration, sockets) if sockets else None
+        previous, self._current = self._current, await self._start_process(configuration, sockets) if sockets else None
         self._served = wanted
         if previous:
-            _signal(previous, signal.SIGQUIT)
+            _send_signal(previous, signal.SIGQUIT)
 
     async def aclose(self) -> None:
         """Ends all processes. `serve` can be called again."""
         self._current = self._served = None
         for process in self._tasks:
-            _signal(process, signal.SIGQUIT)
+            _send_signal(process, signal.SIGQUIT)
         if self._tasks:
             await asyncio.wait(self._tasks.values(), timeout=_END_S)
         for process in tuple(self._tasks):
-            _signal(process, signal.SIGTERM)
+            _send_signal(process, signal.SIGTERM)
         await asyncio.gather(*self._tasks.values())
 
-    async def _start(self, configuration: NginxConfiguration, sockets: Collection[socket.socket]) -> Process:
+    async def _start_process(self, configuration: NginxConfiguration, sockets: Collection[socket.socket]) -> Process:
         with contextlib.ExitStack() as stack:
             directory = tempfile.TemporaryDirectory(prefix="nginx-")
-            files = [stack.enter_context(_in_memory(content)) for content in configuration.files]
-            text = with_files(configuration.text, [f"/proc/self/fd/{each}" for each in files])
-            files.append(stack.enter_context(_in_memory(text.encode())))
+            files = [stack.enter_context(_memory_file(content)) for content in configuration.files]
+            text = fill_in_file_paths(configuration.text, [f"/proc/self/fd/{each}" for each in files])
+            files.append(stack.enter_context(_memory_file(text.encode())))
             listeners = [each.fileno() for each in sockets]
             for each in sockets:
                 each.setblocking(False)
@@ -83,16 +83,16 @@ class NginxProcess:
                 directory.cleanup()
                 raise
         ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._tasks[process] = asyncio.create_task(self._follow(process, directory, ready))
+        self._tasks[process] = asyncio.create_task(self._read_process_log(process, directory, ready))
         try:
             async with asyncio.timeout(_START_S):
-                await shielded(ready)
+                await await_shielded(ready)
         except BaseException:
-            _signal(process, signal.SIGTERM)
+            _send_signal(process, signal.SIGTERM)
             raise
         return process
 
-    async def _follow(
+    async def _read_process_log(
         self, process: Process, directory: tempfile.TemporaryDirectory[str], ready: asyncio.Future[None]
     ) -> None:
         """Reads the messages of a process until it ends. `ready` is set when it serves, or fails."""
@@ -116,7 +116,7 @@ class NginxProcess:
 
 
 @contextlib.contextmanager
-def _in_memory(content: bytes) -> Iterator[int]:
+def _memory_file(content: bytes) -> Iterator[int]:
     """Yields the descriptor of a file in memory."""
     fd = system_calls.memfd_create("nginx")
     try:
@@ -127,6 +127,6 @@ def _in_memory(content: bytes) -> Iterator[int]:
         os.close(fd)
 
 
-def _signal(process: Process, number: signal.Signals) -> None:
+def _send_signal(process: Process, number: signal.Signals) -> None:
     with contextlib.suppress(ProcessLookupError):
         process.send_signal(number)

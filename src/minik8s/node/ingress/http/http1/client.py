@@ -6,7 +6,12 @@ from minik8s.node.ingress.http.backend_call import BackendRequest
 from minik8s.node.ingress.http.connection import BACKEND_IDLE_S, BackendAddress, open_connection
 from minik8s.node.ingress.http.exchange import ProxyResponse
 from minik8s.node.ingress.http.http1.connection import Http1Connection
-from minik8s.node.ingress.http.http1.messages import check, decoded, encoded, request_head
+from minik8s.node.ingress.http.http1.messages import (
+    check_unambiguous_head,
+    decode_headers,
+    encode_headers,
+    request_head,
+)
 
 _HEAD_BYTES_MAX = 1024**2
 _IDLE_MAX = 256  # for each endpoint
@@ -19,7 +24,7 @@ class Http1Client:
         self._idle: dict[BackendAddress, list[BackendConnection]] = {}
         self._all: set[BackendConnection] = set()
 
-    def reuse(self, address: BackendAddress) -> "BackendConnection | None":
+    def reuse_connection(self, address: BackendAddress) -> "BackendConnection | None":
         """Returns an idle connection; None if there is none."""
         idle = self._idle.get(address)
         while idle:
@@ -28,7 +33,7 @@ class Http1Client:
         return None
 
     async def connect(self, address: BackendAddress, timeout_s: float) -> "BackendConnection":
-        """Returns a new connection. Raises NotProcessed."""
+        """Returns a new connection. Raises RequestNotProcessed."""
         connection = await open_connection(lambda: BackendConnection(address, self), address, timeout_s)
         self._all.add(connection)
         return connection
@@ -38,14 +43,14 @@ class Http1Client:
         for connection in tuple(self._all):
             connection.abort()
 
-    def keep(self, connection: "BackendConnection") -> None:
+    def keep_idle_connection(self, connection: "BackendConnection") -> None:
         """Keeps an idle connection."""
         idle = self._idle.setdefault(connection.address, [])
         idle.append(connection)
         if len(idle) > _IDLE_MAX:
             idle.pop(0).abort()
 
-    def remove(self, connection: "BackendConnection") -> None:
+    def remove_connection(self, connection: "BackendConnection") -> None:
         """Removes a connection that is closed."""
         self._all.discard(connection)
         idle = self._idle.pop(connection.address, [])
@@ -57,7 +62,7 @@ class BackendConnection(Http1Connection):
     """A connection to a backend, for one request at a time."""
 
     def __init__(self, address: BackendAddress, pool: Http1Client) -> None:
-        super().__init__(h11.Connection(h11.CLIENT, _HEAD_BYTES_MAX), BACKEND_IDLE_S, pool.remove)
+        super().__init__(h11.Connection(h11.CLIENT, _HEAD_BYTES_MAX), BACKEND_IDLE_S, pool.remove_connection)
         self.address = address
         self._pool = pool
         self._may_switch = False
@@ -75,20 +80,20 @@ class BackendConnection(Http1Connection):
         if request.upgrade:
             fields += [("Connection", "Upgrade"), ("Upgrade", request.upgrade)]
         self._may_switch = bool(request.upgrade)
-        self._set_timer(None)
-        self._send_event(request_head(request.method, request.target, encoded(fields)))
+        self._set_idle_timer(None)
+        self._send_event(request_head(request.method, request.target, encode_headers(fields)))
         if request.body is None:
-            self.end()
+            self.end_body()
 
-    async def response(self) -> ProxyResponse:
+    async def read_response(self) -> ProxyResponse:
         head = await self._next_event()
         if not isinstance(head, h11.Response | h11.InformationalResponse):
             raise ConnectionResetError("the backend closed the connection")
         try:
-            check(head)
+            check_unambiguous_head(head)
         except ValueError as error:
             raise ConnectionResetError(f"invalid HTTP: {error}") from error
-        headers = decoded(head.headers.raw_items())
+        headers = decode_headers(head.headers.raw_items())
         if head.status_code != 101:
             return ProxyResponse(head.status_code, headers, self, head.reason.decode("latin-1"))
         if not self._may_switch:
@@ -102,7 +107,7 @@ class BackendConnection(Http1Connection):
         has_more = self._input or http.trailing_data[0]
         if http.our_state is http.their_state is h11.DONE and self.is_open and not has_more:
             http.start_next_cycle()
-            self._set_timer(self._disconnect)
-            self._pool.keep(self)
+            self._set_idle_timer(self._disconnect)
+            self._pool.keep_idle_connection(self)
         else:
             self.abort()

@@ -10,7 +10,7 @@ import contextlib
 import h11
 
 from minik8s.kit.net.bytestream import CLOSE_TIMEOUT_S
-from minik8s.node.ingress.http.connection import OnClose, PeerConnection
+from minik8s.node.ingress.http.connection import IdleClosingConnection, OnClose
 from minik8s.node.ingress.http.headers import Fields
 from minik8s.node.ingress.http.http1.messages import has_long_blanks
 
@@ -18,7 +18,7 @@ _INPUT_BYTES_MAX = 256 * 1024
 """With more unread input, nothing more is read from the socket."""
 
 
-class Http1Connection(PeerConnection):
+class Http1Connection(IdleClosingConnection):
     """An HTTP/1 connection. One task may read, and one may write at a time."""
 
     trailers: Fields = ()
@@ -39,7 +39,7 @@ class Http1Connection(PeerConnection):
 
     def data_received(self, data: bytes) -> None:
         self._input += data
-        self._set_paused(len(self._input) > _INPUT_BYTES_MAX)
+        self._set_reading_paused(len(self._input) > _INPUT_BYTES_MAX)
         self._arrived.set()
 
     def abort(self) -> None:
@@ -62,7 +62,7 @@ class Http1Connection(PeerConnection):
         self._send_event(h11.Data(data=data))
         await self.drain()
 
-    def end(self, trailers: Fields = ()) -> None:
+    def end_body(self, trailers: Fields = ()) -> None:
         """Ends the body, without the trailers. Raises ValueError if it is shorter than declared."""
         self._send_event(h11.EndOfMessage())
 
@@ -102,7 +102,7 @@ class Http1Connection(PeerConnection):
             self._arrived.clear()
             await self._arrived.wait()
         data, self._input = bytes(self._input), bytearray()
-        self._set_paused(False)
+        self._set_reading_paused(False)
         if not data and self._is_broken:
             raise ConnectionResetError("the connection is broken")
         return data
@@ -135,7 +135,7 @@ class Http1Connection(PeerConnection):
         """Takes back the input that h11 has not used."""
         self._input[:0] = self._http.trailing_data[0]
 
-    def _set_paused(self, is_paused: bool) -> None:
+    def _set_reading_paused(self, is_paused: bool) -> None:
         if is_paused != self._is_paused and self.is_open:
             self._is_paused = is_paused
             (self._transport.pause_reading if is_paused else self._transport.resume_reading)()

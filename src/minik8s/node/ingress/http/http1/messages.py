@@ -22,10 +22,10 @@ _BLANKS = re.compile(rb"(?<!\s)\s{256}")
 def request_head(method: str | bytes, target: str | bytes, fields: RawFields) -> h11.Request:
     """Returns the head of a request. Raises ValueError."""
     try:
-        head = h11.Request(method=method, target=target, headers=_stripped(fields))
+        head = h11.Request(method=method, target=target, headers=_strip_header_values(fields))
     except h11.LocalProtocolError as error:
         raise ValueError(str(error)) from error
-    check(head)
+    check_unambiguous_head(head)
     return head
 
 
@@ -33,14 +33,14 @@ def response_head(status: int, fields: RawFields, reason: str = "") -> h11.Respo
     """Returns the head of a response. Raises ValueError."""
     kind = h11.InformationalResponse if status < 200 else h11.Response
     try:
-        head = kind(status_code=status, headers=_stripped(fields), reason=reason.encode("latin-1"))
+        head = kind(status_code=status, headers=_strip_header_values(fields), reason=reason.encode("latin-1"))
     except h11.LocalProtocolError as error:
         raise ValueError(str(error)) from error
-    check(head)
+    check_unambiguous_head(head)
     return head
 
 
-def check(head: h11.Request | h11.Response | h11.InformationalResponse) -> None:
+def check_unambiguous_head(head: h11.Request | h11.Response | h11.InformationalResponse) -> None:
     """Raises ValueError for a head that h11 accepts, although another program could read its message differently."""
     if head.http_version not in (b"1.0", b"1.1"):
         raise ValueError("unsupported version of HTTP")
@@ -60,15 +60,15 @@ def has_long_blanks(data: bytes, *, is_head: bool) -> bool:
     return bool(lines and _BLANKS.search(lines[0]))
 
 
-def decoded(fields: RawFields) -> CIMultiDict[str]:
+def decode_headers(fields: RawFields) -> CIMultiDict[str]:
     """Returns headers as text. Bytes that are not UTF-8 become surrogates."""
     return CIMultiDict([(name.decode(), value.decode(errors="surrogateescape")) for name, value in fields])
 
 
-def encoded(headers: Fields) -> list[tuple[bytes, bytes]]:
+def encode_headers(headers: Fields) -> list[tuple[bytes, bytes]]:
     """Returns the bytes of headers that are text."""
     return [(name.encode(), value.encode(errors="surrogateescape")) for name, value in headers]
 
 
-def _stripped(fields: RawFields) -> list[tuple[bytes, bytes]]:
+def _strip_header_values(fields: RawFields) -> list[tuple[bytes, bytes]]:
     return [(name, value.strip(b" \t")) for name, value in fields]

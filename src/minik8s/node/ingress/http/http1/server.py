@@ -13,10 +13,15 @@ from multidict import CIMultiDict
 from minik8s.kit.net.bytestream import ByteStream, relay
 from minik8s.kit.time.clock import MachineClock
 from minik8s.node.ingress.http.connection import IDLE_S, OnClose
-from minik8s.node.ingress.http.exchange import ClientConnection, ClientRequest, ProxyResponse, Serve, refusal
+from minik8s.node.ingress.http.exchange import ClientConnection, ClientRequest, ProxyResponse, Serve, refusal_response
 from minik8s.node.ingress.http.http1.connection import Http1Connection
-from minik8s.node.ingress.http.http1.messages import check, decoded, encoded, response_head
-from minik8s.node.ingress.http.responding import response_to, write_response
+from minik8s.node.ingress.http.http1.messages import (
+    check_unambiguous_head,
+    decode_headers,
+    encode_headers,
+    response_head,
+)
+from minik8s.node.ingress.http.responding import response_or_500, write_response
 
 _CLOCK = MachineClock()
 _HEAD_BYTES_MAX = 64 * 1024
@@ -36,7 +41,7 @@ class Http1ServerConnection(Http1Connection):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
-        self._task = self._loop.create_task(self._run())
+        self._task = self._loop.create_task(self._serve_requests())
 
     def connection_lost(self, error: Exception | None) -> None:
         super().connection_lost(error)
@@ -48,38 +53,38 @@ class Http1ServerConnection(Http1Connection):
         if self._http.our_state is h11.IDLE:
             self._disconnect()
 
-    def inform(self, status: int, headers: CIMultiDict[str]) -> None:
+    def send_interim_response(self, status: int, headers: CIMultiDict[str]) -> None:
         """Sends an interim response, unless the client cannot use it."""
         http = self._http
-        if http.our_state is h11.SEND_RESPONSE and http.their_http_version == b"1.1" and not self.is_full:
-            self._send_event(response_head(status, encoded(headers.items()), responses.get(status, "")))
+        if http.our_state is h11.SEND_RESPONSE and http.their_http_version == b"1.1" and not self.is_write_buffer_full:
+            self._send_event(response_head(status, encode_headers(headers.items()), responses.get(status, "")))
 
     def send_response(self, response: ProxyResponse, *, is_last: bool) -> None:
         headers = response.headers
         if isinstance(response.body, bytes) and response.status not in (101, 204, 304):
             headers.setdefault("Content-Length", str(len(response.body)))
-        headers.setdefault("Date", _date(int(_CLOCK.now_s())))
+        headers.setdefault("Date", _format_http_date(int(_CLOCK.now_s())))
         headers.setdefault("Server", "minik8s")
         # The rest of a request would be taken for the next one.
         if (self._is_leaving or self._has_unread_request()) and not response.tunnel:
             headers["Connection"] = "close"
         reason = responses.get(response.status, "") if response.reason is None else response.reason
-        self._send_event(response_head(response.status, encoded(headers.items()), reason))
+        self._send_event(response_head(response.status, encode_headers(headers.items()), reason))
         if is_last:
-            self.end()
+            self.end_body()
 
-    async def _run(self) -> None:
+    async def _serve_requests(self) -> None:
         try:
             with contextlib.suppress(ConnectionError, EOFError):
-                await self._answer()
+                await self._serve_next_request()
                 while self._http.our_state is self._http.their_state is h11.DONE and not self._is_leaving:
                     self._take_back_input()
                     self._http = h11.Connection(h11.SERVER)
-                    self._set_timer(self._disconnect)
+                    self._set_idle_timer(self._disconnect)
                     await self.drain()
                     if self._input:
                         await asyncio.sleep(0)  # Thousands of pipelined requests must not block other connections.
-                    await self._answer()
+                    await self._serve_next_request()
                 if self._http.our_state in (h11.SEND_BODY, h11.ERROR):
                     self.abort()  # An incomplete response must not look complete.
                 elif self._has_unread_request() and self._client.has_tls:
@@ -89,22 +94,22 @@ class Http1ServerConnection(Http1Connection):
         finally:
             self._disconnect()
 
-    async def _answer(self) -> None:
+    async def _serve_next_request(self) -> None:
         """Reads a request, and answers it."""
         try:
-            request = await self._request()
+            request = await self._read_request()
         except (ValueError, ConnectionResetError) as error:
             self._is_leaving = True
-            await write_response(self, refusal(400, f"{error!s:.200}"), "GET")
+            await write_response(self, refusal_response(400, f"{error!s:.200}"), "GET")
             return
-        self._set_timer(None)
-        response = await response_to(request, self._serve)
+        self._set_idle_timer(None)
+        response = await response_or_500(request, self._serve)
         if response.tunnel:
-            await self._relay(response, response.tunnel)
+            await self._relay_upgraded(response, response.tunnel)
         else:
             await write_response(self, response, request.method)
 
-    async def _request(self) -> ClientRequest:
+    async def _read_request(self) -> ClientRequest:
         """Returns the next request. Raises ValueError or ConnectionResetError if it is invalid, and EOFError."""
         data = b""
         while not (end := _END_OF_HEAD.search(data)) and len(data) <= _HEAD_BYTES_MAX:
@@ -113,25 +118,27 @@ class Http1ServerConnection(Http1Connection):
             data = (data + more).lstrip(b"\r\n")
             if data and data[0] <= ord(" "):
                 raise ValueError("not HTTP")  # Such as TLS, whose client would wait for a response.
-        _check_lines(data[: end.start()] if end else data)
+        _check_head_lines(data[: end.start()] if end else data)
         self._http.receive_data(data)
         head = await self._next_event()
         assert isinstance(head, h11.Request)
-        check(head)
-        headers = decoded(head.headers.raw_items())
+        check_unambiguous_head(head)
+        headers = decode_headers(head.headers.raw_items())
         has_body = "Transfer-Encoding" in headers or int(headers.get("Content-Length", 0)) > 0
         if not has_body:
             self._http.next_event()  # The end of the message.
         content = self if has_body else None
-        return ClientRequest(head.method.decode(), head.target.decode(), headers, self._client, content, self.inform)
+        return ClientRequest(
+            head.method.decode(), head.target.decode(), headers, self._client, content, self.send_interim_response
+        )
 
-    async def _relay(self, response: ProxyResponse, backend: ByteStream) -> None:
+    async def _relay_upgraded(self, response: ProxyResponse, backend: ByteStream) -> None:
         """Sends the backend's status 101, and relays bytes until either side closes the connection."""
         try:
             self.send_response(response, is_last=False)
         except ValueError:
             await backend.close()
-            await write_response(self, refusal(502), "GET")
+            await write_response(self, refusal_response(502), "GET")
         else:
             self._take_back_input()
             await relay(self, backend)
@@ -140,7 +147,7 @@ class Http1ServerConnection(Http1Connection):
         return self._http.their_state in (h11.IDLE, h11.SEND_BODY, h11.ERROR)
 
 
-def _check_lines(head: bytes) -> None:
+def _check_head_lines(head: bytes) -> None:
     """Raises ValueError for a head that is too large or has folded lines. nginx refuses these, and h11 does not."""
     lines = head.split(b"\n")
     if len(head) > _HEAD_BYTES_MAX or len(lines) - 1 > _HEADERS_MAX or max(map(len, lines)) > _LINE_BYTES_MAX:
@@ -150,5 +157,5 @@ def _check_lines(head: bytes) -> None:
 
 
 @lru_cache(maxsize=1)
-def _date(now_s: int) -> str:
+def _format_http_date(now_s: int) -> str:
     return formatdate(now_s, usegmt=True)

@@ -6,13 +6,13 @@ from collections import deque
 
 from h2 import events
 
-from minik8s.kit.time.shielded import shielded
+from minik8s.kit.time.shielded_wait import await_shielded
 from minik8s.node.ingress.http.backend_call import BackendRequest
 from minik8s.node.ingress.http.connection import IDLE_S, BackendAddress, ConnectTimeout, OnClose, open_connection
-from minik8s.node.ingress.http.exchange import NotProcessed, ProxyResponse
-from minik8s.node.ingress.http.http1.messages import encoded, request_head
+from minik8s.node.ingress.http.exchange import ProxyResponse, RequestNotProcessed
+from minik8s.node.ingress.http.http1.messages import encode_headers, request_head
 from minik8s.node.ingress.http.http2.connection import STREAMS_MAX, Http2Connection
-from minik8s.node.ingress.http.http2.fields import read_response, request_block
+from minik8s.node.ingress.http.http2.header_fields import read_response, request_header_block
 from minik8s.node.ingress.http.http2.stream import Http2Stream
 
 _STREAM_ID_MAX = 1 << 30
@@ -27,18 +27,18 @@ class Http2Client:
         self._connections: dict[BackendAddress, list[Http2ClientConnection]] = {}
         self._opening: dict[BackendAddress, asyncio.Task[None]] = {}
 
-    def reuse(self, address: BackendAddress) -> "ResponseStream | None":
+    def reuse_connection(self, address: BackendAddress) -> "ResponseStream | None":
         """Returns a stream whose request must be sent at once; None if no connection has room for it."""
-        return next((ResponseStream(each) for each in self._connections.get(address, ()) if each.has_room), None)
+        return next((ResponseStream(each) for each in self._connections.get(address, ()) if each.can_open_stream), None)
 
     async def connect(self, address: BackendAddress, timeout_s: float) -> "ResponseStream":
-        """Returns a stream as `reuse` does, and opens a connection if necessary. Raises NotProcessed."""
-        while not (stream := self.reuse(address)):
+        """Returns a stream as `reuse_connection` does, or in a new connection. Raises RequestNotProcessed."""
+        while not (stream := self.reuse_connection(address)):
             opening = self._opening.get(address)  # Simultaneous requests share a new connection.
             if opening is None or opening.done():  # Waiting for a finished task would block the event loop.
-                opening = self._opening[address] = asyncio.create_task(self._open(address, timeout_s))
-                opening.add_done_callback(functools.partial(self._opened, address))
-            await shielded(opening)
+                opening = self._opening[address] = asyncio.create_task(self._open_connection(address, timeout_s))
+                opening.add_done_callback(functools.partial(self._on_connect_done, address))
+            await await_shielded(opening)
         return stream
 
     def close(self) -> None:
@@ -48,14 +48,14 @@ class Http2Client:
         for connection in [each for connections in self._connections.values() for each in connections]:
             connection.abort()
 
-    async def _open(self, address: BackendAddress, timeout_s: float) -> None:
-        new = functools.partial(Http2ClientConnection, address, self._remove)
+    async def _open_connection(self, address: BackendAddress, timeout_s: float) -> None:
+        new = functools.partial(Http2ClientConnection, address, self._remove_connection)
         connection = await open_connection(new, address, timeout_s)
         try:
             async with asyncio.timeout(timeout_s):
                 await connection.has_settings.wait()
-            if not connection.has_room:
-                raise NotProcessed("the backend accepts no request over HTTP/2")
+            if not connection.can_open_stream:
+                raise RequestNotProcessed("the backend accepts no request over HTTP/2")
         except BaseException as error:
             connection.abort()
             if isinstance(error, TimeoutError):
@@ -63,13 +63,13 @@ class Http2Client:
             raise
         self._connections.setdefault(address, []).append(connection)
 
-    def _opened(self, address: BackendAddress, opening: asyncio.Task[None]) -> None:
+    def _on_connect_done(self, address: BackendAddress, opening: asyncio.Task[None]) -> None:
         if self._opening.get(address) is opening:
             del self._opening[address]
         if not opening.cancelled():
             opening.exception()  # Marks it as retrieved: the requests may have been cancelled.
 
-    def _remove(self, connection: "Http2ClientConnection") -> None:
+    def _remove_connection(self, connection: "Http2ClientConnection") -> None:
         if others := [each for each in self._connections.pop(connection.address, ()) if each is not connection]:
             self._connections[connection.address] = others
 
@@ -88,7 +88,7 @@ class Http2ClientConnection(Http2Connection):
         self.has_settings.set()
 
     @property
-    def has_room(self) -> bool:
+    def can_open_stream(self) -> bool:
         """Whether the backend accepts another request now."""
         is_usable = self.is_open and not self._is_leaving and self.h2.highest_outbound_stream_id < _STREAM_ID_MAX
         return is_usable and len(self._streams) < min(self.h2.remote_settings.max_concurrent_streams, STREAMS_MAX)
@@ -99,7 +99,7 @@ class Http2ClientConnection(Http2Connection):
         elif isinstance(event, events.ConnectionTerminated):
             for stream_id, stream in self._streams.items():
                 if stream_id > (event.last_stream_id or 0):
-                    stream.fail(NotProcessed("the backend closes the connection"))
+                    stream.fail(RequestNotProcessed("the backend closes the connection"))
         super()._on_event(event)
 
 
@@ -114,19 +114,19 @@ class ResponseStream(Http2Stream):
 
     def send_request(self, request: BackendRequest) -> None:
         self._method = request.method
-        fields = encoded([("Host", request.authority), *request.headers.items()])
-        block = request_block(request_head(request.method, request.target, fields), self._scheme)
+        fields = encode_headers([("Host", request.authority), *request.headers.items()])
+        block = request_header_block(request_head(request.method, request.target, fields), self._scheme)
         is_grpc = request.headers.get("Content-Type", "").startswith("application/grpc")
         self._send_headers([*block, (b"te", b"trailers")] if is_grpc else block, is_last=request.body is None)
 
-    async def response(self) -> ProxyResponse:
+    async def read_response(self) -> ProxyResponse:
         while not self._responses:
-            await self._wait()
+            await self._wait_for_event()
         return self._responses.popleft()
 
-    def _handle(self, event: events.Event) -> None:
+    def _handle_event(self, event: events.Event) -> None:
         if not isinstance(event, events.ResponseReceived | events.InformationalResponseReceived):
-            super()._handle(event)
+            super()._handle_event(event)
             return
         status, headers = read_response(event.headers)
         if "Content-Length" in headers and self._method != "HEAD" and status not in (204, 304) and status >= 200:

@@ -10,8 +10,8 @@ from h2.exceptions import ProtocolError
 from h2.settings import SettingCodes, Settings
 
 from minik8s.kit.process.log import get_logger
-from minik8s.node.ingress.http.connection import OnClose, PeerConnection
-from minik8s.node.ingress.http.http2.fields import HEADERS_BYTES_MAX
+from minik8s.node.ingress.http.connection import IdleClosingConnection, OnClose
+from minik8s.node.ingress.http.http2.header_fields import HEADERS_BYTES_MAX
 
 log = get_logger(__name__)
 
@@ -35,18 +35,18 @@ class StreamListener(Protocol):
         """Breaks the stream."""
 
 
-class Http2Connection(PeerConnection):
+class Http2Connection(IdleClosingConnection):
     """An HTTP/2 connection with its streams. It is idle while it has none."""
 
     def __init__(self, idle_s: float, on_close: OnClose, *, is_client: bool) -> None:
         super().__init__(idle_s, on_close)
-        self.h2 = _GracefulConnection(is_client=is_client)
+        self.h2 = _GracefulGoAwayConnection(is_client=is_client)
         self.window_changed = asyncio.Event()
         self._streams: dict[int, StreamListener] = {}
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
-        self._set_timer(self.shut_down)
+        self._set_idle_timer(self.shut_down)
         self.h2.initiate_connection()
         self.send_frames()
 
@@ -88,13 +88,13 @@ class Http2Connection(PeerConnection):
     def add_stream(self, stream_id: int, stream: StreamListener) -> None:
         """Adds a new stream."""
         self._streams[stream_id] = stream
-        self._set_timer(None)
+        self._set_idle_timer(None)
 
     def remove_stream(self, stream_id: int) -> None:
         """Removes a stream that its owner has released."""
         del self._streams[stream_id]
         if not self._streams:
-            self._set_timer(self.shut_down)
+            self._set_idle_timer(self.shut_down)
             if self._is_leaving:
                 self._disconnect()
 
@@ -116,14 +116,14 @@ class Http2Connection(PeerConnection):
             stream.fail(ConnectionResetError(why))
 
 
-class _GracefulConnection(H2Connection):
+class _GracefulGoAwayConnection(H2Connection):
     """A connection whose open streams go on after GOAWAY, as RFC 9113 §6.8 intends. h2 alone ends them."""
 
     MAX_CLOSED_STREAMS = 4096  # How many h2 remembers; its default takes megabytes for each connection.
 
     def __init__(self, *, is_client: bool) -> None:
         super().__init__(H2Configuration(is_client, validate_inbound_headers=False, validate_outbound_headers=False))
-        self.state_machine = _GracefulStates()
+        self.state_machine = _GracefulGoAwayStateMachine()
         settings = {
             SettingCodes.ENABLE_PUSH: 0,
             SettingCodes.MAX_CONCURRENT_STREAMS: STREAMS_MAX,
@@ -138,7 +138,7 @@ class _GracefulConnection(H2Connection):
         """Keeps the output, which h2 discards when it receives GOAWAY."""
 
 
-class _GracefulStates(H2ConnectionStateMachine):
+class _GracefulGoAwayStateMachine(H2ConnectionStateMachine):
     def process_input(self, input_: ConnectionInputs) -> list[events.Event]:
         is_goaway = input_ in (ConnectionInputs.SEND_GOAWAY, ConnectionInputs.RECV_GOAWAY)
         return [] if is_goaway else super().process_input(input_)

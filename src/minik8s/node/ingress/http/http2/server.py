@@ -8,11 +8,11 @@ from multidict import CIMultiDict
 
 from minik8s.node.ingress.http.connection import IDLE_S, OnClose
 from minik8s.node.ingress.http.exchange import ClientConnection, ClientRequest, ProxyResponse, Serve
-from minik8s.node.ingress.http.http1.messages import encoded
+from minik8s.node.ingress.http.http1.messages import encode_headers
 from minik8s.node.ingress.http.http2.connection import STREAMS_MAX, Http2Connection
-from minik8s.node.ingress.http.http2.fields import read_request, response_block
+from minik8s.node.ingress.http.http2.header_fields import read_request, response_header_block
 from minik8s.node.ingress.http.http2.stream import Http2Stream
-from minik8s.node.ingress.http.responding import response_to, write_response
+from minik8s.node.ingress.http.responding import response_or_500, write_response
 
 
 class Http2ServerConnection(Http2Connection):
@@ -40,7 +40,9 @@ class Http2ServerConnection(Http2Connection):
         if "Content-Length" in headers:
             stream.missing_bytes = int(headers["Content-Length"])
         content = None if event.stream_ended else stream
-        stream.start(ClientRequest(method, target, headers, self._client, content, stream.inform), self._serve)
+        stream.start(
+            ClientRequest(method, target, headers, self._client, content, stream.send_interim_response), self._serve
+        )
 
 
 class _RequestStream(Http2Stream):
@@ -53,7 +55,7 @@ class _RequestStream(Http2Stream):
         """Answers the request in a task."""
 
         async def answer() -> None:
-            await write_response(self, await response_to(request, serve), request.method)
+            await write_response(self, await response_or_500(request, serve), request.method)
 
         self._task = asyncio.get_running_loop().create_task(answer())
         # After a complete response, the rest of the request is not needed.
@@ -61,13 +63,15 @@ class _RequestStream(Http2Stream):
             lambda _: self.release(ErrorCodes.NO_ERROR if self.has_sent_all else ErrorCodes.INTERNAL_ERROR)
         )
 
-    def inform(self, status: int, headers: CIMultiDict[str]) -> None:
+    def send_interim_response(self, status: int, headers: CIMultiDict[str]) -> None:
         """Sends an interim response, unless the client cannot use it."""
-        if not (self._has_responded or self._failure or self._connection.is_full):
-            self._send_headers(response_block(status, encoded(headers.items())), is_last=False)
+        if not (self._has_responded or self._failure or self._connection.is_write_buffer_full):
+            self._send_headers(response_header_block(status, encode_headers(headers.items())), is_last=False)
 
     def send_response(self, response: ProxyResponse, *, is_last: bool) -> None:
-        self._send_headers(response_block(response.status, encoded(response.headers.items())), is_last=is_last)
+        self._send_headers(
+            response_header_block(response.status, encode_headers(response.headers.items())), is_last=is_last
+        )
         self._has_responded = True
 
     def fail(self, error: ConnectionError) -> None:

@@ -7,11 +7,11 @@ from h2 import events
 from h2.errors import ErrorCodes
 from h2.exceptions import ProtocolError
 
-from minik8s.node.ingress.http.exchange import NotProcessed
+from minik8s.node.ingress.http.exchange import RequestNotProcessed
 from minik8s.node.ingress.http.headers import Fields
-from minik8s.node.ingress.http.http1.messages import RawFields, encoded
+from minik8s.node.ingress.http.http1.messages import RawFields, encode_headers
 from minik8s.node.ingress.http.http2.connection import Http2Connection
-from minik8s.node.ingress.http.http2.fields import read_trailers
+from minik8s.node.ingress.http.http2.header_fields import read_trailers
 
 
 class Http2Stream:
@@ -41,10 +41,10 @@ class Http2Stream:
     async def readany(self) -> bytes:
         """Returns the next bytes of the received body; b"" at its end."""
         while not self._input and not self._has_received_all:
-            self._acknowledge()  # Padding uses the window, too.
-            await self._wait()
+            self._acknowledge_data()  # Padding uses the window, too.
+            await self._wait_for_event()
         data, self._input = bytes(self._input), bytearray()
-        self._acknowledge()
+        self._acknowledge_data()
         return data
 
     async def send_data(self, data: bytes) -> None:
@@ -52,7 +52,7 @@ class Http2Stream:
         sent = 0
         while sent < len(data):
             await self._connection.drain()
-            self._check()
+            self._raise_if_failed()
             size = min(self._h2.local_flow_control_window(self._id), self._h2.max_outbound_frame_size)
             if size > 0:
                 self._h2.send_data(self._id, data[sent : sent + size])
@@ -62,12 +62,12 @@ class Http2Stream:
                 self._connection.window_changed.clear()
                 await self._connection.window_changed.wait()
 
-    def end(self, trailers: Fields = ()) -> None:
+    def end_body(self, trailers: Fields = ()) -> None:
         """Ends the body."""
         if trailers:
-            self._send_headers(encoded(trailers), is_last=True)
+            self._send_headers(encode_headers(trailers), is_last=True)
             return
-        self._check()
+        self._raise_if_failed()
         self._h2.end_stream(self._id)
         self._connection.send_frames()
         self.has_sent_all = True
@@ -93,7 +93,7 @@ class Http2Stream:
         if self._failure:
             return
         try:
-            self._handle(event)
+            self._handle_event(event)
         except ValueError as error:
             self.reset(ErrorCodes.PROTOCOL_ERROR, f"invalid HTTP/2: {error!s:.200}")
         self._arrived.set()
@@ -105,7 +105,7 @@ class Http2Stream:
 
     # Internal methods.
 
-    def _handle(self, event: events.Event) -> None:
+    def _handle_event(self, event: events.Event) -> None:
         """Raises ValueError for a malformed message."""
         if isinstance(event, events.DataReceived):
             self._input += event.data
@@ -119,27 +119,27 @@ class Http2Stream:
                 raise ValueError("the body does not have the declared length")
             self._has_received_all = True
         elif isinstance(event, events.StreamReset):
-            kind = NotProcessed if event.error_code == ErrorCodes.REFUSED_STREAM else ConnectionResetError
+            kind = RequestNotProcessed if event.error_code == ErrorCodes.REFUSED_STREAM else ConnectionResetError
             self.fail(kind(f"the peer reset the stream with code {int(event.error_code or 0)}"))
 
     def _send_headers(self, block: RawFields, *, is_last: bool) -> None:
-        self._check()
+        self._raise_if_failed()
         self._h2.send_headers(self._id, block, end_stream=is_last)
         self._connection.send_frames()
         self.has_sent_all = is_last
 
-    def _acknowledge(self) -> None:
+    def _acknowledge_data(self) -> None:
         """Reopens the peer's window for what was read."""
         if self._unacknowledged_bytes and not self._has_received_all and not self._failure:
             self._h2.acknowledge_received_data(self._unacknowledged_bytes, self._id)
             self._connection.send_frames()
         self._unacknowledged_bytes = 0
 
-    async def _wait(self) -> None:
-        self._check()
+    async def _wait_for_event(self) -> None:
+        self._raise_if_failed()
         self._arrived.clear()
         await self._arrived.wait()
 
-    def _check(self) -> None:
+    def _raise_if_failed(self) -> None:
         if self._failure:
             raise self._failure

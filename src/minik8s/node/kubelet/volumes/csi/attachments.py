@@ -18,15 +18,15 @@ from minik8s.api.volumes.attachments import attachment_name
 from minik8s.client.client import Client
 from minik8s.kit.rpc.status import StatusCode
 from minik8s.kit.time.clock import Clock
-from minik8s.node.kubelet.volumes.csi.errors import DriverFault
-from minik8s.node.kubelet.volumes.csi_paths import VolumeUse
+from minik8s.node.kubelet.volumes.csi.errors import CsiDriverError
+from minik8s.node.kubelet.volumes.csi_paths import PodVolumeUseRecord
 
 _PATIENCE_S = 123.0
 """How long a pod waits when the node has reached its attachment limit; as upstream."""
 
 
 @dataclass(slots=True)
-class Attachments:
+class AttachmentTracker:
     """Checks whether volumes are attached to the node `name`, and reports the volumes in use in its status.
 
     `uses` returns the volumes that pods use.
@@ -35,11 +35,11 @@ class Attachments:
     client: Client
     name: str
     clock: Clock
-    uses: Callable[[], Iterable[VolumeUse]]
+    uses: Callable[[], Iterable[PodVolumeUseRecord]]
     _reported: list[str] | None = None  # None: unknown what an earlier kubelet has reported
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
-    async def report(self) -> Node | None:
+    async def report_volumes_in_use(self) -> Node | None:
         """Updates volumesInUse in the Node's status. Returns the Node; None if the list has not changed. Raises
         StatusError.
         """
@@ -51,40 +51,40 @@ class Attachments:
             self._reported = names
             return node
 
-    async def report_unused(self) -> None:
+    async def report_unused_volumes(self) -> None:
         """Reports volumes that are no longer in use. Called after every pod's end, to retry earlier failures.
 
         Raises StatusError if the report failed. A report that only an earlier kubelet can have left open does not delay
         any pod.
         """
         try:
-            await self.report()
+            await self.report_volumes_in_use()
         except StatusError as error:
             if self._reported and error.reason != "NotFound":
                 raise
 
-    async def context(self, use: VolumeUse) -> Mapping[str, str]:
-        """Returns the metadata that the driver's controller passes to its node service. Raises DriverFault or
+    async def publish_context(self, use: PodVolumeUseRecord) -> Mapping[str, str]:
+        """Returns the metadata that the driver's controller passes to its node service. Raises CsiDriverError or
         StatusError.
         """
-        node = await self.report() or await self.client.get(NODES, self.name)
+        node = await self.report_volumes_in_use() or await self.client.get(NODES, self.name)
         attached = {volume.name for volume in (node.status and node.status.volumesAttached) or ()}
         if use.unique_name not in attached:
-            raise _not_yet(use, "volume not attached according to node status")
+            raise _not_attached_error(use, "volume not attached according to node status")
         try:
             attachment = await self.client.get(VOLUMEATTACHMENTS, attachment_name(use.driver, use.handle, self.name))
         except StatusError as error:
             if error.reason not in ("NotFound", "Forbidden"):
                 raise
-            raise _not_yet(use, error.message) from error
+            raise _not_attached_error(use, error.message) from error
         if attachment.metadata and attachment.metadata.deletionTimestamp:
-            raise _not_yet(use, "volume attachment is being deleted")
+            raise _not_attached_error(use, "volume attachment is being deleted")
         if not (attachment.status and attachment.status.attached):
             failed = attachment.status and attachment.status.attachError
-            raise _not_yet(use, (failed and failed.message) or "it is not attached")
+            raise _not_attached_error(use, (failed and failed.message) or "it is not attached")
         return attachment.status.attachmentMetadata or {}
 
-    async def is_full(self, use: VolumeUse) -> bool:
+    async def is_attach_limit_reached(self, use: PodVolumeUseRecord) -> bool:
         """Returns whether a volume has waited long because the driver has reached its attachment limit. Raises
         StatusError.
         """
@@ -102,5 +102,5 @@ class Attachments:
         return is_refused and since is not None and self.clock.now_s() - since.timestamp() > _PATIENCE_S
 
 
-def _not_yet(use: VolumeUse, why: str) -> DriverFault:
-    return DriverFault("MountVolume.WaitForAttach", use.name, why, is_passing=True, is_expected=True)
+def _not_attached_error(use: PodVolumeUseRecord, why: str) -> CsiDriverError:
+    return CsiDriverError("MountVolume.WaitForAttach", use.name, why, is_passing=True, is_expected=True)

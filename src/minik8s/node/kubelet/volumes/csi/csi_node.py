@@ -1,6 +1,6 @@
 """Publishes the node's CSI drivers in the API: the CSINode object, and an annotation and topology labels of the Node.
 
-`node_change` (pure) decides; CsiNodeWriter writes. As upstream, a driver that an earlier kubelet registered stays in
+`node_patch` (pure) decides; CsiNodeWriter writes. As upstream, a driver that an earlier kubelet registered stays in
 the CSINode until it is removed. Schedulers read there how many volumes a driver can attach, and provisioners read the
 topology labels.
 """
@@ -21,7 +21,7 @@ from minik8s.api.storage_v1 import CSINODES, CSINode
 from minik8s.client.client import Client
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process.log import get_logger
-from minik8s.node.kubelet.spec.fields import ConfigError
+from minik8s.node.kubelet.spec.downward_api import ConfigError
 
 log = get_logger(__name__)
 
@@ -41,13 +41,13 @@ class DriverInfo(msgspec.Struct, frozen=True):
     volumes_max: int = 0  # 0: not reported
     topology: Mapping[str, str] = msgspec.field(default_factory=dict)
 
-    def entry(self, name: str) -> Document:
+    def csi_node_entry(self, name: str) -> Document:
         """Returns the driver's entry in the CSINode."""
         count = {"allocatable": {"count": min(self.volumes_max, COUNT_MAX)}} if self.volumes_max > 0 else {}
         return {"name": name, "nodeID": self.node_id, "topologyKeys": sorted(self.topology) or None} | count
 
 
-def node_change(node: Node, name: str, info: DriverInfo | None) -> Document:
+def node_patch(node: Node, name: str, info: DriverInfo | None) -> Document:
     """Returns the patch of the Node for a registered driver, or for a removed one (None). Raises ConfigError."""
     assert node.metadata is not None
     labels, annotation = node.metadata.labels or {}, (node.metadata.annotations or {}).get(NODE_IDS, "{}")
@@ -76,7 +76,7 @@ def node_change(node: Node, name: str, info: DriverInfo | None) -> Document:
     return {"metadata": change} if change else {}
 
 
-def drivers_without(csi_node: CSINode, name: str) -> list[Document]:
+def other_driver_entries(csi_node: CSINode, name: str) -> list[Document]:
     """Returns the entries of a node's other drivers."""
     return [document_of(driver) for driver in csi_node.spec.drivers if driver.name != name]
 
@@ -93,7 +93,7 @@ class CsiNodeWriter:
     _drivers: dict[str, DriverInfo] = field(default_factory=dict)
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
-    def follow(self, type_: str, old: Node | None, new: Node) -> None:
+    def on_node_changed(self, type_: str, old: Node | None, new: Node) -> None:
         """Handles changes of the Node. One that was created again needs a new CSINode."""
         uid = (new.metadata and new.metadata.uid) or ""
         if type_ != "DELETED" and uid != self._uid:
@@ -110,14 +110,14 @@ class CsiNodeWriter:
                 async with self._lock:
                     await self._create_or_replace()
                 for name, info in [*self._drivers.items()]:
-                    await self.add(name, info)
+                    await self.add_driver(name, info)
                 backoff.reset()
             except (StatusError, ConfigError) as error:
                 log.debug("cannot write the CSINode yet; retrying", node=self.name, error=str(error))
                 self._is_new.set()
-                await asyncio.sleep(backoff.next_s())
+                await asyncio.sleep(backoff.next_delay_s())
 
-    async def _ensure(self) -> CSINode:
+    async def _ensure_csi_node(self) -> CSINode:
         """Returns the node's CSINode. Creates it if there is none, or only that of an earlier Node. Raises
         StatusError.
         """
@@ -134,55 +134,55 @@ class CsiNodeWriter:
             if any(owner.uid == self._uid for owner in owners):
                 return existing
             await self.client.delete(CSINODES, self.name, uid=(existing.metadata and existing.metadata.uid) or "")
-        return await self._create()
+        return await self._create_csi_node()
 
     async def _create_or_replace(self) -> None:
         """Creates the CSINode of a new Node, which usually has none. Raises StatusError."""
         try:
-            await self._create()
+            await self._create_csi_node()
         except StatusError as error:
             if error.reason != "AlreadyExists":
                 raise
-            await self._ensure()
+            await self._ensure_csi_node()
 
-    async def _create(self) -> CSINode:
+    async def _create_csi_node(self) -> CSINode:
         owner = {"apiVersion": "v1", "kind": "Node", "name": self.name, "uid": self._uid}
         document = {"metadata": {"name": self.name, "ownerReferences": [owner]}, "spec": {"drivers": []}}
         return await self.client.create(CSINODES, document)
 
-    async def add(self, name: str, info: DriverInfo) -> None:
+    async def add_driver(self, name: str, info: DriverInfo) -> None:
         """Publishes a driver. Raises StatusError or ConfigError."""
         async with self._lock:
-            await self._change_node(name, info)
-            csi_node = await self._ensure()
+            await self._patch_node(name, info)
+            csi_node = await self._ensure_csi_node()
             self._drivers[name] = info
-            entry = {key: value for key, value in info.entry(name).items() if value is not None}
+            entry = {key: value for key, value in info.csi_node_entry(name).items() if value is not None}
             current = next((document_of(driver) for driver in csi_node.spec.drivers if driver.name == name), None)
             if current == entry:
                 return
             if current is not None and current | {"allocatable": None} != entry | {"allocatable": None}:
                 # Except the count, fields of an entry are immutable, so it has to be replaced.
-                csi_node = await self._write(csi_node, drivers_without(csi_node, name))
-            await self._write(csi_node, [*drivers_without(csi_node, name), entry])
+                csi_node = await self._patch_drivers(csi_node, other_driver_entries(csi_node, name))
+            await self._patch_drivers(csi_node, [*other_driver_entries(csi_node, name), entry])
 
-    async def remove(self, name: str) -> None:
+    async def remove_driver(self, name: str) -> None:
         """Removes a driver. Raises StatusError."""
         async with self._lock:
             self._drivers.pop(name, None)
-            csi_node = await self._ensure()
+            csi_node = await self._ensure_csi_node()
             if any(driver.name == name for driver in csi_node.spec.drivers):
-                await self._write(csi_node, drivers_without(csi_node, name))
-            await self._change_node(name, None)
+                await self._patch_drivers(csi_node, other_driver_entries(csi_node, name))
+            await self._patch_node(name, None)
 
-    async def _write(self, csi_node: CSINode, drivers: list[Document]) -> CSINode:
+    async def _patch_drivers(self, csi_node: CSINode, drivers: list[Document]) -> CSINode:
         # No other client writes the node's CSINode, so a conflict is an error.
         meta = {"resourceVersion": csi_node.metadata and csi_node.metadata.resourceVersion}
         return await self.client.patch(CSINODES, self.name, {"metadata": meta, "spec": {"drivers": drivers}})
 
-    async def _change_node(self, name: str, info: DriverInfo | None) -> None:
+    async def _patch_node(self, name: str, info: DriverInfo | None) -> None:
         for attempt in range(_ATTEMPTS):
             node = await self.client.get(NODES, self.name)
-            change = node_change(node, name, info)
+            change = node_patch(node, name, info)
             if not change:
                 return
             assert node.metadata is not None

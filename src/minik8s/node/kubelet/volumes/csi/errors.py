@@ -3,7 +3,7 @@
 from minik8s.node.kubelet.lifecycle.rejections import PodRejection
 
 
-class DriverFault(Exception):
+class CsiDriverError(Exception):
     """Raised when a CSI driver cannot mount a volume, or cannot mount it yet."""
 
     def __init__(

@@ -27,7 +27,7 @@ from minik8s.client.csi_connection import CsiConnection, CsiConnectionError
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
-from minik8s.node.kubelet.spec.fields import ConfigError
+from minik8s.node.kubelet.spec.downward_api import ConfigError
 from minik8s.node.kubelet.volumes.csi.csi_node import CsiNodeWriter, DriverInfo
 from minik8s.wire.csi import csi_pb2 as csi
 from minik8s.wire.csi import registration_pb2 as registration
@@ -51,15 +51,15 @@ Stamp = tuple[int, int]
 class PluginHandler(Protocol):
     """Registers the plugins of one type."""
 
-    async def admit(self, name: str, endpoint: str, versions: Sequence[str]) -> str:
+    async def register_plugin(self, name: str, endpoint: str, versions: Sequence[str]) -> str:
         """Registers a plugin. Returns why that is impossible, or ""."""
 
-    async def leave(self, name: str, endpoint: str) -> None:
+    async def deregister_plugin(self, name: str, endpoint: str) -> None:
         """Removes a plugin, whose socket is gone."""
 
 
 @dataclass(slots=True)
-class _Socket:
+class _PluginSocket:
     """A socket in `plugins_registry`, and the state of its registration."""
 
     stamp: Stamp
@@ -81,7 +81,7 @@ class RegisteredDriver:
 
 
 @dataclass(slots=True)
-class CsiDrivers:
+class CsiDriverRegistry:
     """Registers the CSI drivers of one node, and checks them regularly. `drivers` has them by name."""
 
     folder: Path
@@ -93,7 +93,7 @@ class CsiDrivers:
     others: Mapping[str, PluginHandler] = field(default_factory=dict)
     """The handlers of plugins that are no CSI drivers, by type."""
     drivers: dict[str, RegisteredDriver] = field(default_factory=dict)
-    _sockets: dict[Path, _Socket] = field(default_factory=dict)
+    _sockets: dict[Path, _PluginSocket] = field(default_factory=dict)
 
     def get(self, name: str) -> CsiConnection:
         """Returns the connection to a driver.
@@ -108,50 +108,50 @@ class CsiDrivers:
         """Scans the directory until cancelled."""
         try:
             while True:
-                await self.look()
+                await self.scan_plugin_sockets()
                 await asyncio.sleep(LOOK_S)
         finally:
             for driver in self.drivers.values():
                 await driver.plugin.close()
 
-    async def look(self) -> None:
+    async def scan_plugin_sockets(self) -> None:
         """Registers and removes the drivers that have changed since the last scan."""
-        sockets = _sockets(self.folder)  # Starting a thread costs more than scanning this small directory.
+        sockets = _find_sockets(self.folder)  # Starting a thread costs more than scanning this small directory.
         for path, socket in list(self._sockets.items()):
             if sockets.get(path) != socket.stamp:
                 del self._sockets[path]
-                await self._leave(socket)
+                await self._deregister_socket(socket)
         for path, stamp in sockets.items():
-            socket = self._sockets.setdefault(path, _Socket(stamp, Backoff(self.rng, first_s=0.5, max_s=122.0)))
+            socket = self._sockets.setdefault(path, _PluginSocket(stamp, Backoff(self.rng, first_s=0.5, max_s=122.0)))
             if not socket.name and socket.retry_at_s <= self.clock.monotonic_s():
-                await self._register(path, socket)
+                await self._register_socket(path, socket)
         for name, driver in [*self.drivers.items()]:
             period_s = update_period_s(self.about(name))
             if period_s and driver.asked_at_s + period_s <= self.clock.monotonic_s():
-                await self.update(name)
+                await self.refresh_node_info(name)
 
-    async def update(self, name: str) -> None:
+    async def refresh_node_info(self, name: str) -> None:
         """Requests a driver's data about this node again, and updates the API. Ignores a driver that has left."""
         if (driver := self.drivers.get(name)) is None:
             return
         driver.asked_at_s = self.clock.monotonic_s()
         try:
-            info = info_of(await driver.plugin.call(csi.NodeGetInfoRequest(), timeout_s=_INFO_S))
+            info = parse_driver_info(await driver.plugin.call(csi.NodeGetInfoRequest(), timeout_s=_INFO_S))
             if info != driver.info:
-                await self.announcer.add(name, info)
+                await self.announcer.add_driver(name, info)
                 driver.info = info
         except (CsiConnectionError, StatusError, ConfigError) as error:
             log.warning("cannot update the driver in the CSINode", driver=name, error=str(error))
 
-    async def _register(self, path: Path, socket: _Socket) -> None:
+    async def _register_socket(self, path: Path, socket: _PluginSocket) -> None:
         plugin = CsiConnection(str(path))
         try:
             plugin_info = await plugin.call(registration.InfoRequest(), timeout_s=_ASK_S)
             endpoint = plugin_info.endpoint or str(path)
             if handler := self.others.get(plugin_info.type):
-                why = await handler.admit(plugin_info.name, endpoint, plugin_info.supported_versions)
+                why = await handler.register_plugin(plugin_info.name, endpoint, plugin_info.supported_versions)
             else:
-                why = await self._admit(plugin_info, path)
+                why = await self._register_driver(plugin_info, path)
             status = registration.RegistrationStatus(plugin_registered=not why, error=why)
             if not why:
                 socket.name, socket.endpoint = plugin_info.name, endpoint
@@ -159,32 +159,32 @@ class CsiDrivers:
             await plugin.call(status, timeout_s=_NOTIFY_S)
         except CsiConnectionError as error:
             why = str(error)
-            await self._leave(socket)
+            await self._deregister_socket(socket)
             socket.name = ""
         finally:
             await plugin.close()
         if why:
-            socket.retry_at_s = self.clock.monotonic_s() + socket.backoff.next_s()
+            socket.retry_at_s = self.clock.monotonic_s() + socket.backoff.next_delay_s()
             log.warning("cannot register the plugin; retrying", socket=str(path), error=why)
         else:
             log.info("plugin registered", type=plugin_info.type, name=plugin_info.name, socket=str(path))
 
-    async def _admit(self, plugin_info: registration.PluginInfo, path: Path) -> str:
+    async def _register_driver(self, plugin_info: registration.PluginInfo, path: Path) -> str:
         """Registers a driver. Returns why it cannot be registered, or ""."""
         if plugin_info.type != "CSIPlugin":
             return f"RegisterPlugin error -- no handler registered for plugin type: {plugin_info.type} at socket {path}"
         rejected = "RegisterPlugin error -- plugin validation failed with err: validation failed for CSI Driver "
         rejected += f"{plugin_info.name} at endpoint {plugin_info.endpoint}: "
         try:
-            version = newest(plugin_info.supported_versions)
+            version = newest_common_version(plugin_info.supported_versions)
         except ValueError as error:
             return f"{rejected}{error}"
         if (previous := self.drivers.get(plugin_info.name)) and previous.version >= version:
             return f"{rejected}Another driver with the same name is already registered with a higher supported version"
         plugin = CsiConnection(plugin_info.endpoint or str(path))
         try:
-            info = info_of(await plugin.call(csi.NodeGetInfoRequest(), timeout_s=_INFO_S))
-            await self.announcer.add(plugin_info.name, info)
+            info = parse_driver_info(await plugin.call(csi.NodeGetInfoRequest(), timeout_s=_INFO_S))
+            await self.announcer.add_driver(plugin_info.name, info)
         except (CsiConnectionError, StatusError, ConfigError) as error:
             await plugin.close()
             return f"RegisterPlugin error -- plugin registration failed with err: {error}"
@@ -193,16 +193,16 @@ class CsiDrivers:
         self.drivers[plugin_info.name] = RegisteredDriver(plugin, version, info, self.clock.monotonic_s())
         return ""
 
-    async def _leave(self, socket: _Socket) -> None:
+    async def _deregister_socket(self, socket: _PluginSocket) -> None:
         name = socket.name
         if handler := self.others.get(socket.type):
             log.info("plugin removed", type=socket.type, name=name)
-            await handler.leave(name, socket.endpoint)
+            await handler.deregister_plugin(name, socket.endpoint)
         elif driver := self.drivers.pop(name, None):
             log.info("CSI driver removed", driver=name)
             await driver.plugin.close()
             try:
-                await self.announcer.remove(name)
+                await self.announcer.remove_driver(name)
             except StatusError as error:  # The driver will most likely return with the same data.
                 log.warning("cannot remove the driver from the CSINode", driver=name, error=error.message)
 
@@ -212,7 +212,7 @@ def update_period_s(about: CSIDriver | None) -> int:
     return (about and about.spec.nodeAllocatableUpdatePeriodSeconds) or 0
 
 
-def newest(versions: Iterable[str]) -> tuple[int, ...]:
+def newest_common_version(versions: Iterable[str]) -> tuple[int, ...]:
     """Returns the newest version of CSI that both the driver and this kubelet support. Raises ValueError."""
     matches = [re.match(r"v?(\d+(?:\.\d+)+)", version.strip()) for version in versions]
     numbers = [tuple(map(int, match[1].split("."))) for match in matches if match]
@@ -221,14 +221,14 @@ def newest(versions: Iterable[str]) -> tuple[int, ...]:
     return max(fitting)
 
 
-def info_of(answer: csi.NodeGetInfoResponse) -> DriverInfo:
+def parse_driver_info(answer: csi.NodeGetInfoResponse) -> DriverInfo:
     """Returns the driver's data about this node. Raises ConfigError."""
     if not answer.node_id:
         raise ConfigError("error adding CSI driver node info: driverNodeID must not be empty")
     return DriverInfo(answer.node_id, answer.max_volumes_per_node, dict(answer.accessible_topology.segments))
 
 
-def _sockets(folder: Path) -> dict[Path, Stamp]:
+def _find_sockets(folder: Path) -> dict[Path, Stamp]:
     """Returns all sockets in a directory and its subdirectories."""
     sockets: dict[Path, Stamp] = {}
     try:
@@ -243,7 +243,7 @@ def _sockets(folder: Path) -> dict[Path, Stamp]:
         except OSError:
             continue  # deleted meanwhile
         if stat.S_ISDIR(state.st_mode):
-            sockets |= _sockets(path)
+            sockets |= _find_sockets(path)
         elif stat.S_ISSOCK(state.st_mode):
             sockets[path] = (state.st_ino, state.st_mtime_ns)
     return sockets

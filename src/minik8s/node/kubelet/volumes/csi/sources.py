@@ -9,19 +9,19 @@ import msgspec
 
 from minik8s.api.core_v1 import PersistentVolume, Pod, SecretReference, SELinuxOptions, Volume
 from minik8s.api.storage_v1 import CSIDriver
-from minik8s.client.csi_capability import capability
-from minik8s.node.kubelet.spec.fields import ConfigError
+from minik8s.client.csi_capability import build_volume_capability
+from minik8s.node.kubelet.spec.downward_api import ConfigError
 from minik8s.node.kubelet.spec.pod_containers import all_containers
-from minik8s.node.kubelet.volumes.csi_paths import VolumeUse
+from minik8s.node.kubelet.volumes.csi_paths import PodVolumeUseRecord
 from minik8s.node.kubelet.volumes.iscsi.targets import NAME as TARGETS
-from minik8s.node.kubelet.volumes.iscsi.targets import target
+from minik8s.node.kubelet.volumes.iscsi.targets import target_from_source
 from minik8s.wire.csi import csi_pb2 as csi
 
 
 class CsiVolumeSource(msgspec.Struct, frozen=True, kw_only=True):
     """A pod's CSI volume, from a PersistentVolume or inline in the pod's spec."""
 
-    use: VolumeUse
+    use: PodVolumeUseRecord
     access_modes: tuple[str, ...] = ("ReadWriteOnce",)
     is_readonly: bool = False
     fs_type: str = ""
@@ -32,13 +32,13 @@ class CsiVolumeSource(msgspec.Struct, frozen=True, kw_only=True):
     stage_secret: SecretReference | None = None
     expand_secret: SecretReference | None = None
 
-    def capability(self, abilities: Collection[int], group: int | None = None) -> csi.VolumeCapability:
+    def volume_capability(self, abilities: Collection[int], group: int | None = None) -> csi.VolumeCapability:
         """Returns the VolumeCapability for a driver with these abilities.
 
         `group` is the pod's fsGroup, if the driver applies it.
         """
         # As upstream, the first of several access modes counts.
-        return capability(
+        return build_volume_capability(
             self.access_modes[0],
             is_finer=csi.NodeServiceCapability.RPC.Type.SINGLE_NODE_MULTI_WRITER in abilities,
             fs_type=self.fs_type,
@@ -48,17 +48,17 @@ class CsiVolumeSource(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-def source(pod: Pod, volume: Volume, persistent: PersistentVolume | None) -> CsiVolumeSource | None:
+def csi_volume_source(pod: Pod, volume: Volume, persistent: PersistentVolume | None) -> CsiVolumeSource | None:
     """Returns the CSI volume of a pod's volume; None if no driver is needed."""
     assert pod.metadata is not None
     uid = pod.metadata.uid or ""
     if volume.iscsi or (persistent and persistent.spec and persistent.spec.iscsi):
-        return _of_server(pod, volume, persistent)
+        return _iscsi_volume_source(pod, volume, persistent)
     if inline := volume.csi:
         handle = f"csi-{sha256(f'{uid}{volume.name}'.encode()).hexdigest()}"
         secret = inline.nodePublishSecretRef
         return CsiVolumeSource(
-            use=VolumeUse(uid, volume.name, inline.driver, handle, is_inline=True),
+            use=PodVolumeUseRecord(uid, volume.name, inline.driver, handle, is_inline=True),
             is_readonly=bool(inline.readOnly),
             fs_type=inline.fsType or "",
             attributes=inline.volumeAttributes or {},
@@ -70,7 +70,7 @@ def source(pod: Pod, volume: Volume, persistent: PersistentVolume | None) -> Csi
     spec, csi_source = persistent.spec, persistent.spec.csi
     claim = volume.persistentVolumeClaim
     return CsiVolumeSource(
-        use=VolumeUse(
+        use=PodVolumeUseRecord(
             uid,
             persistent.metadata.name or "",
             csi_source.driver,
@@ -89,38 +89,38 @@ def source(pod: Pod, volume: Volume, persistent: PersistentVolume | None) -> Csi
     )
 
 
-def _of_server(pod: Pod, volume: Volume, persistent: PersistentVolume | None) -> CsiVolumeSource:
+def _iscsi_volume_source(pod: Pod, volume: Volume, persistent: PersistentVolume | None) -> CsiVolumeSource:
     """Returns an iSCSI disk, which is staged and published like a volume of a CSI driver."""
     assert pod.metadata is not None
     uid, space = pod.metadata.uid or "", pod.metadata.namespace
     if inline := volume.iscsi:
-        disk = target(volume.name, inline, is_readonly=bool(inline.readOnly))
+        disk = target_from_source(volume.name, inline, is_readonly=bool(inline.readOnly))
         secret = SecretReference(name=inline.secretRef.name, namespace=space) if inline.secretRef else None
-        use = VolumeUse(uid, volume.name, TARGETS, disk.handle)
+        use = PodVolumeUseRecord(uid, volume.name, TARGETS, disk.volume_handle)
         return CsiVolumeSource(
             use=use,
             is_readonly=disk.is_readonly,
             fs_type=inline.fsType or "",
-            attributes=disk.context,
+            attributes=disk.volume_context,
             stage_secret=secret,
         )
     assert persistent and persistent.metadata and persistent.spec and persistent.spec.iscsi
     spec, kept, claim = persistent.spec, persistent.spec.iscsi, volume.persistentVolumeClaim
-    disk = target(persistent.metadata.name or "", kept, is_readonly=False)
+    disk = target_from_source(persistent.metadata.name or "", kept, is_readonly=False)
     named = kept.secretRef
     return CsiVolumeSource(
-        use=VolumeUse(uid, disk.name, TARGETS, disk.handle, is_block=spec.volumeMode == "Block"),
+        use=PodVolumeUseRecord(uid, disk.name, TARGETS, disk.volume_handle, is_block=spec.volumeMode == "Block"),
         access_modes=tuple(spec.accessModes or ("ReadWriteOnce",)),
         is_readonly=bool(claim and claim.readOnly),
         fs_type=kept.fsType or "",
         flags=tuple(spec.mountOptions or ()),
-        attributes=disk.context,
+        attributes=disk.volume_context,
         size=(spec.capacity or {}).get("storage", "0"),
         stage_secret=SecretReference(name=named.name, namespace=named.namespace or space) if named else None,
     )
 
 
-def check_lifecycle(about: CSIDriver | None, use: VolumeUse) -> None:
+def check_lifecycle_mode(about: CSIDriver | None, use: PodVolumeUseRecord) -> None:
     """Checks that the driver supports inline or persistent volumes, as needed. Raises ConfigError."""
     lifecycle = "Ephemeral" if use.is_inline else "Persistent"
     refused = f'volume mode "{lifecycle}" not supported by driver {use.driver}'
@@ -155,13 +155,13 @@ def selinux_label(pod: Pod, volume: str, source: CsiVolumeSource, about: CSIDriv
     for container in all_containers(pod):
         own = container.securityContext.seLinuxOptions if container.securityContext else None
         if any(mount.name == volume for mount in container.volumeMounts or ()):
-            labels.add(_label(own or (security.seLinuxOptions if security else None)))
+            labels.add(_selinux_file_label(own or (security.seLinuxOptions if security else None)))
     if len(labels) > 1:
         raise ConfigError(f"multiple SELinux labels found: {','.join(sorted(labels))}")
     return next(iter(labels), "")
 
 
-def _label(options: SELinuxOptions | None) -> str:
+def _selinux_file_label(options: SELinuxOptions | None) -> str:
     """Returns the label of files: processes of type container_t use files of type container_file_t."""
     if options is None or not options.level:
         return ""
@@ -169,7 +169,7 @@ def _label(options: SELinuxOptions | None) -> str:
     return f"{options.user or 'system_u'}:{options.role or 'object_r'}:{type_}:{options.level}"
 
 
-def pod_facts(pod: Pod, use: VolumeUse) -> dict[str, str]:
+def pod_info_on_mount(pod: Pod, use: PodVolumeUseRecord) -> dict[str, str]:
     """Returns the data about the pod for drivers with podInfoOnMount."""
     assert pod.metadata is not None and pod.spec is not None
     return {
@@ -190,7 +190,7 @@ def is_given_to_group(source: CsiVolumeSource, about: CSIDriver | None) -> bool:
     return policy == "File" or (bool(source.fs_type) and is_once)
 
 
-def figures(answer: csi.NodeGetVolumeStatsResponse) -> dict[str, Any]:
+def volume_usage_stats(answer: csi.NodeGetVolumeStatsResponse) -> dict[str, Any]:
     """Returns the usage of a volume as in /stats/summary."""
     names = {
         csi.VolumeUsage.Unit.BYTES: ("availableBytes", "capacityBytes", "usedBytes"),

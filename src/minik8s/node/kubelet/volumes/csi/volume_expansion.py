@@ -21,45 +21,47 @@ _CONDITIONS = ("FileSystemResizePending", "Resizing", _ERROR, "ControllerResizeE
 Document = dict[str, Any]
 
 
-def target(claim: PersistentVolumeClaim, capacity: str) -> str:
+def target_size(claim: PersistentVolumeClaim, capacity: str) -> str:
     """Returns the size to which the node has to expand a volume of this capacity; "" if there is nothing to do."""
     if (status := claim.status) is None:
         return ""
-    if not 0 < quantity.whole((status.capacity or {}).get("storage", "0")) < quantity.whole(capacity):
+    if not 0 < quantity.integer_value((status.capacity or {}).get("storage", "0")) < quantity.integer_value(capacity):
         return ""
-    allocated, state = (status.allocatedResources or {}).get("storage", ""), _state(claim)
+    allocated, state = (status.allocatedResources or {}).get("storage", ""), _resize_state(claim)
     if not allocated and not state:
         return capacity
     return allocated if state in ("NodeResizePending", _IN_PROGRESS) else ""
 
 
-def begun(claim: PersistentVolumeClaim) -> Document | None:
+def started_status_patch(claim: PersistentVolumeClaim) -> Document | None:
     """Returns the change of a claim's status when the expansion starts; None if there is none."""
-    is_new = _state(claim) not in ("", _IN_PROGRESS)
+    is_new = _resize_state(claim) not in ("", _IN_PROGRESS)
     return {"allocatedResourceStatuses": {"storage": _IN_PROGRESS}} if is_new else None
 
 
-def failed(claim: PersistentVolumeClaim, why: object, now: str, *, is_infeasible: bool) -> Document:
+def failed_status_patch(claim: PersistentVolumeClaim, why: object, now: str, *, is_infeasible: bool) -> Document:
     """Returns the change of a claim's status when the driver has refused the expansion."""
     message = f"failed to expand pvc with {why}"
     error = {"type": _ERROR, "status": "True", "lastTransitionTime": now, "message": message}
     state = (
-        {"allocatedResourceStatuses": {"storage": "NodeResizeInfeasible"}} if is_infeasible and _state(claim) else {}
+        {"allocatedResourceStatuses": {"storage": "NodeResizeInfeasible"}}
+        if is_infeasible and _resize_state(claim)
+        else {}
     )
-    return {"conditions": [*_conditions(claim, without=[_ERROR]), error]} | state
+    return {"conditions": [*_conditions_without(claim, without=[_ERROR]), error]} | state
 
 
-def done(claim: PersistentVolumeClaim, size: str) -> Document:
+def finished_status_patch(claim: PersistentVolumeClaim, size: str) -> Document:
     """Returns the change of a claim's status when the volume has its new size."""
-    conditions = _conditions(claim, without=_CONDITIONS)
+    conditions = _conditions_without(claim, without=_CONDITIONS)
     return {"capacity": {"storage": size}, "conditions": conditions or None, "allocatedResourceStatuses": None}
 
 
-def _state(claim: PersistentVolumeClaim) -> str:
+def _resize_state(claim: PersistentVolumeClaim) -> str:
     return str(((claim.status and claim.status.allocatedResourceStatuses) or {}).get("storage", ""))
 
 
-def _conditions(claim: PersistentVolumeClaim, *, without: Iterable[str]) -> list[Document]:
+def _conditions_without(claim: PersistentVolumeClaim, *, without: Iterable[str]) -> list[Document]:
     return [
         document_of(condition)
         for condition in (claim.status and claim.status.conditions) or ()

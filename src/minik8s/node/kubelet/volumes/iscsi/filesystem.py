@@ -23,11 +23,13 @@ _MOUNTABLE = frozenset(range(256)) - {4}
 _MKFS = {"ext2": ["-F", "-m0"], "ext3": ["-F", "-m0"], "ext4": ["-F", "-m0"], "xfs": ["-f"]}
 _XFS, _XFS_MARK_AT = b"XFSB", 126
 
-run = partial(subprocess_limits.output, timeout_s=SERVER_S)
+run = partial(subprocess_limits.check_output, timeout_s=SERVER_S)
 """Runs a program, and returns its output. Raises OSError."""
 
 
-def mount(device: str, place: Path, fs_type: str, options: Iterable[str] = (), *, timeout_s: float = DISK_S) -> None:
+def format_and_mount(
+    device: str, place: Path, fs_type: str, options: Iterable[str] = (), *, timeout_s: float = DISK_S
+) -> None:
     """Mounts a device, after formatting it if it is completely empty. Raises OSError."""
     flags = ",".join(options)
     is_readonly = "ro" in flags.split(",")
@@ -37,7 +39,7 @@ def mount(device: str, place: Path, fs_type: str, options: Iterable[str] = (), *
     has_files = any(line.startswith("TYPE=") for line in signatures)
     if not has_files and any(line.startswith("PTTYPE=") for line in signatures):
         raise OSError(f"{device} has partitions, and no file system of its own")
-    if not has_files or ("TYPE=xfs" in signatures and _is_unfinished(device)):
+    if not has_files or ("TYPE=xfs" in signatures and _was_mkfs_interrupted(device)):
         if is_readonly:
             raise OSError(f"cannot mount unformatted disk {device} as it is in read-only mode")
         run(f"mkfs.{fs_type}", *_MKFS.get(fs_type, []), device, timeout_s=timeout_s)
@@ -46,7 +48,7 @@ def mount(device: str, place: Path, fs_type: str, options: Iterable[str] = (), *
     run("mount", "-t", fs_type, *(["-o", flags] if flags else []), device, str(place))
 
 
-def _is_unfinished(device: str) -> bool:
+def _was_mkfs_interrupted(device: str) -> bool:
     """Returns whether mkfs.xfs was interrupted on a disk with an xfs signature."""
     with open(device, "rb") as file:  # noqa: PTH123
         head = file.read(_XFS_MARK_AT + 1)

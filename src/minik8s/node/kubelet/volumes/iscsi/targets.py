@@ -37,11 +37,11 @@ class IscsiTarget(msgspec.Struct, frozen=True, kw_only=True):
     is_readonly: bool = False
 
     @classmethod
-    def from_context(cls, context: Mapping[str, str]) -> "IscsiTarget":
+    def from_volume_context(cls, context: Mapping[str, str]) -> "IscsiTarget":
         """Returns the target from the volume context that `context` has created."""
         return cls(**json.loads(context[_KEY]))
 
-    def fault(self) -> str:
+    def validation_error(self) -> str:
         """Returns why values must not be passed to iscsiadm, which creates files with their names; "" if all are
         safe.
         """
@@ -52,79 +52,81 @@ class IscsiTarget(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     @property
-    def context(self) -> dict[str, str]:
+    def volume_context(self) -> dict[str, str]:
         """The volume context for CSI calls."""
         return {_KEY: json.dumps(asdict(self))}
 
     @property
-    def handle(self) -> str:
+    def volume_handle(self) -> str:
         """The volume handle, which is the same for every volume with this disk."""
         return f"{self.portals[0]}-{self.iqn}-lun-{self.lun}"
 
     @property
-    def interface(self) -> str:
+    def interface_name(self) -> str:
         """The iscsiadm interface. A volume with an initiator name has its own."""
         return f"{self.portals[0]}:{self.name}" if self.initiator else self.base
 
-    def show_interface(self) -> Command:
-        """Returns the command whose output `interface_settings` parses."""
+    def show_interface_command(self) -> Command:
+        """Returns the command whose output `interface_setup_commands` parses."""
         return ["-m", "iface", "-I", self.base, "-o", "show"]
 
-    def new_interface(self) -> Command:
+    def new_interface_command(self) -> Command:
         """Returns the command that creates the interface of an initiator name."""
-        return ["-m", "iface", "-I", self.interface, "-o", "new"]
+        return ["-m", "iface", "-I", self.interface_name, "-o", "new"]
 
-    def interface_settings(self, shown: str) -> Iterable[Command]:
+    def interface_setup_commands(self, shown: str) -> Iterable[Command]:
         """Yields the commands that copy the settings of the base interface, and set the initiator name."""
         pairs = (line.partition(" = ") for line in shown.splitlines() if line.startswith("iface."))
         settings = {key: value.strip() for key, _, value in pairs if value.strip() != "<empty>"}
         settings.pop("iface.iscsi_ifacename", None)
         for key, value in sorted((settings | {"iface.initiatorname": self.initiator}).items()):
-            yield ["-m", "iface", "-I", self.interface, "-o", "update", "-n", key, "-v", value]
+            yield ["-m", "iface", "-I", self.interface_name, "-o", "update", "-n", key, "-v", value]
 
-    def forget_interface(self) -> Command:
+    def delete_interface_command(self) -> Command:
         """Returns the command that deletes the interface, after the last logout."""
-        return ["-m", "iface", "-I", self.interface, "-o", "delete"]
+        return ["-m", "iface", "-I", self.interface_name, "-o", "delete"]
 
-    def new_discovery(self, portal: str) -> Command:
-        """Returns the command that creates the record for `discovery`."""
-        return [*self._discovery(portal), "-o", "new"]
+    def new_discovery_command(self, portal: str) -> Command:
+        """Returns the command that creates the record for `discovery_commands`."""
+        return [*self._discovery_arguments(portal), "-o", "new"]
 
-    def quiet(self, portal: str) -> Iterable[Command]:
+    def manual_mode_commands(self, portal: str) -> Iterable[Command]:
         """Yields the commands that disable automatic scans for disks, and automatic login at boot."""
         for key in ("node.session.scan", "node.startup"):
-            yield [*self._node(portal), "-o", "update", "-n", key, "-v", "manual"]
+            yield [*self._node_arguments(portal), "-o", "update", "-n", key, "-v", "manual"]
 
-    def discovery(self, portal: str, secrets: Mapping[str, str]) -> Iterable[Command]:
+    def discovery_commands(self, portal: str, secrets: Mapping[str, str]) -> Iterable[Command]:
         """Yields the commands that discover the server's targets, which is required before login."""
-        server = self._discovery(portal)
+        server = self._discovery_arguments(portal)
         if self.has_discovery_chap:
-            yield from _chap(server, "discovery.sendtargets.auth", secrets)
+            yield from _chap_commands(server, "discovery.sendtargets.auth", secrets)
         yield [*server, "--discover"]
 
-    def login(self, portal: str, secrets: Mapping[str, str]) -> Iterable[Command]:
+    def login_commands(self, portal: str, secrets: Mapping[str, str]) -> Iterable[Command]:
         """Yields the commands that log in, with a password if there is one."""
-        node = self._node(portal)
+        node = self._node_arguments(portal)
         if self.has_session_chap:
-            yield from _chap(node, "node.session.auth", secrets)
+            yield from _chap_commands(node, "node.session.auth", secrets)
         yield [*node, "--login"]
 
-    def logout(self, portal: str) -> Iterable[Command]:
+    def logout_commands(self, portal: str) -> Iterable[Command]:
         """Yields the commands that log out and delete the server's record."""
-        yield [*self._node(portal), "--logout"]
-        yield [*self._node(portal), "-o", "delete"]
+        yield [*self._node_arguments(portal), "--logout"]
+        yield [*self._node_arguments(portal), "-o", "delete"]
 
-    def _discovery(self, portal: str) -> Command:
-        return ["-m", "discoverydb", "-t", "sendtargets", "-p", portal, "-I", self.interface]
+    def _discovery_arguments(self, portal: str) -> Command:
+        return ["-m", "discoverydb", "-t", "sendtargets", "-p", portal, "-I", self.interface_name]
 
-    def _node(self, portal: str) -> Command:
-        return ["-m", "node", "-p", portal, "-T", self.iqn, "-I", self.interface]
+    def _node_arguments(self, portal: str) -> Command:
+        return ["-m", "node", "-p", portal, "-T", self.iqn, "-I", self.interface_name]
 
 
-def target(name: str, source: ISCSIVolumeSource | ISCSIPersistentVolumeSource, *, is_readonly: bool) -> IscsiTarget:
+def target_from_source(
+    name: str, source: ISCSIVolumeSource | ISCSIPersistentVolumeSource, *, is_readonly: bool
+) -> IscsiTarget:
     """Returns the target of the volume `name`."""
     return IscsiTarget(
-        portals=list(dict.fromkeys(map(_with_port, [source.targetPortal, *(source.portals or ())]))),
+        portals=list(dict.fromkeys(map(_with_default_port, [source.targetPortal, *(source.portals or ())]))),
         iqn=source.iqn,
         lun=source.lun,
         name=name,
@@ -136,12 +138,12 @@ def target(name: str, source: ISCSIVolumeSource | ISCSIPersistentVolumeSource, *
     )
 
 
-def _with_port(portal: str) -> str:
+def _with_default_port(portal: str) -> str:
     has_port = portal.rpartition("]")[2].startswith(":") if portal.startswith("[") else ":" in portal
     return portal if has_port else f"{portal}:{_PORT}"
 
 
-def _chap(whom: Command, prefix: str, secrets: Mapping[str, str]) -> Iterable[Command]:
+def _chap_commands(whom: Command, prefix: str, secrets: Mapping[str, str]) -> Iterable[Command]:
     yield [*whom, "-o", "update", "-n", f"{prefix}.authmethod", "-v", "CHAP"]
     for key in (f"{prefix}.{name}" for name in _CHAP):
         if value := secrets.get(key):

@@ -11,7 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.api.syntax import quantity
-from minik8s.node.runtime.errors import invalid
+from minik8s.node.runtime.errors import invalid_argument
 
 DOMAIN = "fake.minik8s.io"
 RESTART_POLICY = "minik8s.io/restart-policy"  # an annotation of the container, which only our kubelet sets
@@ -31,8 +31,10 @@ class FakeBehaviour(msgspec.Struct, frozen=True):
     memory_bytes: int = MEMORY_BYTES
 
 
-def assign(name: str, attempt: int, of_container: Mapping[str, str], of_pod: Mapping[str, str]) -> FakeBehaviour:
-    """Returns the behaviour of the container `name` from its annotations and those of its pod. Raises RuntimeFault."""
+def behaviour_from_annotations(
+    name: str, attempt: int, of_container: Mapping[str, str], of_pod: Mapping[str, str]
+) -> FakeBehaviour:
+    """Returns the behaviour of the container `name` from its annotations and those of its pod. Raises CriCallError."""
 
     def annotation(what: str) -> str | None:
         """Returns an annotation: `NAME.DOMAIN/…` is for one container, `DOMAIN/…` for all containers of the pod."""
@@ -43,20 +45,20 @@ def assign(name: str, attempt: int, of_container: Mapping[str, str], of_pod: Map
         if text is None:
             return None
         if not (text.isascii() and text.isdecimal() and len(text) <= 9 and int(text) <= most):
-            raise invalid(f'annotation {DOMAIN}/{what}: "{text}" is not a whole number from 0 to {most}')
+            raise invalid_argument(f'annotation {DOMAIN}/{what}: "{text}" is not a whole number from 0 to {most}')
         return int(text)
 
     def amount(what: str, usual: str, count: Callable[[str], int]) -> int:
         try:
             return max(0, count(annotation(what) or usual))
         except ValueError as error:
-            raise invalid(f'annotation {DOMAIN}/{what}: "{annotation(what)}": {error}') from error
+            raise invalid_argument(f'annotation {DOMAIN}/{what}: "{annotation(what)}": {error}') from error
 
     runs_on = of_container.get(RESTART_POLICY, "Always") == "Always" or annotation("completion") == "never"
     usual = FakeBehaviour(
         runs_s=None if runs_on else 0,
-        cpu_milli=amount("cpu", "0", quantity.milli),
-        memory_bytes=amount("memory", str(MEMORY_BYTES), quantity.whole),
+        cpu_milli=amount("cpu", "0", quantity.milli_value),
+        memory_bytes=amount("memory", str(MEMORY_BYTES), quantity.integer_value),
     )
     exit_code, runs_s, times = (
         number("exit-code", 255),

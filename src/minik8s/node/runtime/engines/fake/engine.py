@@ -10,16 +10,23 @@ import asyncio
 import socket
 from collections.abc import Collection, Mapping, Sequence
 
-from minik8s.kit.data.compact_event import CompactEvent
+from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import Clock
-from minik8s.node.runtime.engines.command import ExecSpec
-from minik8s.node.runtime.engines.engine import Bundle, EngineOptions, EngineUsage, Exit, Prepared, ProgramStartError
-from minik8s.node.runtime.engines.fake.behaviour import FakeBehaviour, assign
-from minik8s.node.runtime.engines.loopback import LoopbackAddresses
+from minik8s.node.runtime.engines.engine import (
+    ContainerBundle,
+    ContainerExit,
+    ContainerResourceUsage,
+    EngineOptions,
+    PreparedContainer,
+    ProgramStartError,
+)
+from minik8s.node.runtime.engines.exec_command import ExecSpec
+from minik8s.node.runtime.engines.fake.behaviour import FakeBehaviour, behaviour_from_annotations
+from minik8s.node.runtime.engines.loopback import LoopbackAddressAllocator
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
-from minik8s.node.runtime.images.no_images import NoImages, image_id
-from minik8s.node.runtime.state import SandboxRecord, State
+from minik8s.node.runtime.images.stub_image_service import StubImageService, image_id
+from minik8s.node.runtime.state import RuntimeStateStore, SandboxRecord
 from minik8s.wire.cri.api_pb2 import LinuxContainerResources, PodSandboxConfig
 
 LOG_LINE = "This container is simulated: its node has the engine `fake`.\n"
@@ -33,26 +40,26 @@ class FakeEngine:
     handlers: Sequence[str] = ("fake",)
     runs = "nothing"
 
-    def __init__(self, state: State, options: EngineOptions, clock: Clock) -> None:
-        self.images = NoImages(state.root, clock)
+    def __init__(self, state: RuntimeStateStore, options: EngineOptions, clock: Clock) -> None:
+        self.image_service = StubImageService(state.root, clock)
         self.info: Mapping[str, str] = {}
         self.warnings: Mapping[str, str] = {}
-        self._addresses = LoopbackAddresses(state, has_ipv6=True)
+        self._addresses = LoopbackAddressAllocator(state, has_ipv6=True)
         self._clock = clock
-        self._programs: dict[str, _Program] = {}
+        self._programs: dict[str, _SimulatedProgram] = {}
 
-    def network_fault(self) -> str:
-        return self._addresses.fault()
+    def network_error(self) -> str:
+        return self._addresses.network_error()
 
     def set_pod_cidr(self, pod_cidr: str) -> None:
         self._addresses.set_pod_cidr(pod_cidr)
 
     async def adopt_sandbox(self, record: SandboxRecord) -> bool:
-        self._addresses.adopt(record)
+        self._addresses.reserve_existing(record)
         return True
 
     async def start_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> Sequence[str]:
-        return self._addresses.take(record, config)
+        return self._addresses.allocate(record, config)
 
     async def stop_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> None:
         self._addresses.release(record)
@@ -60,75 +67,77 @@ class FakeEngine:
     def close(self) -> None:
         pass
 
-    def open_socket(self, record: SandboxRecord) -> tuple[socket.socket, str]:
+    def open_pod_socket(self, record: SandboxRecord) -> tuple[socket.socket, str]:
         return socket.socket(), record.ip or "127.0.0.1"
 
-    def sweep(self, container_ids: Collection[str]) -> None:
+    def remove_orphans(self, container_ids: Collection[str]) -> None:
         pass
 
-    def prepare(self, bundle: Bundle) -> Prepared:
-        return Prepared(image_id(bundle.config.image.image), exits_at_start=_part(bundle).exits_at_start)
+    def prepare_container(self, bundle: ContainerBundle) -> PreparedContainer:
+        return PreparedContainer(
+            image_id(bundle.config.image.image), exits_at_start=_container_behaviour(bundle).exits_at_start
+        )
 
-    def discard(self, bundle: Bundle) -> None:
+    def discard_container(self, bundle: ContainerBundle) -> None:
         pass
 
-    async def start(self, bundle: Bundle) -> "_Program":
-        part = _part(bundle)
+    async def start(self, bundle: ContainerBundle) -> "_SimulatedProgram":
+        part = _container_behaviour(bundle)
         if part.start_error:
             raise ProgramStartError(part.start_error)
-        program = self._programs[bundle.id] = _Program(part, LOG_LINE, self._clock)
+        program = self._programs[bundle.id] = _SimulatedProgram(part, LOG_LINE, self._clock)
         return program
 
-    def adopt(self, bundle: Bundle) -> "_Program":
+    def adopt_program(self, bundle: ContainerBundle) -> "_SimulatedProgram":
         """Returns a program that begins its run again."""
-        program = self._programs[bundle.id] = _Program(_part(bundle), "", self._clock)
+        program = self._programs[bundle.id] = _SimulatedProgram(_container_behaviour(bundle), "", self._clock)
         return program
 
-    def task(self, bundle: Bundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
+    def exec_spec(self, bundle: ContainerBundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
         """Returns a command that succeeds, and prints on stderr that nothing was executed; or a hook that fails."""
-        if error := _part(bundle).hook_error:
+        if error := _container_behaviour(bundle).hook_error:
             return ExecSpec(["/bin/sh", "-c", 'printf %s "$0" >&2; exit 1', error], bundle.home, {})
         return ExecSpec(["/bin/sh", "-c", 'echo "$0" >&2', EXEC_LINE], bundle.home, {})
 
-    def terminate(self, bundle: Bundle) -> bool:
-        self._end(bundle, 143)
+    def terminate(self, bundle: ContainerBundle) -> bool:
+        self._end_program(bundle, 143)
         return True
 
-    def kill(self, bundle: Bundle) -> None:
-        self._end(bundle, 137)
+    def kill(self, bundle: ContainerBundle) -> None:
+        self._end_program(bundle, 137)
 
-    def finish(self, bundle: Bundle) -> Exit | None:
+    def collect_exit(self, bundle: ContainerBundle) -> ContainerExit | None:
         program = self._programs.pop(bundle.id, None)
-        return Exit(program.exit_code, self._clock.now_s()) if program else None
+        return ContainerExit(program.exit_code, self._clock.now_s()) if program else None
 
-    def update(self, bundle: Bundle, resources: LinuxContainerResources) -> None:
+    def update_resources(self, bundle: ContainerBundle, resources: LinuxContainerResources) -> None:
         """Does nothing, as there is nothing to limit."""
 
-    def usage(self, bundles: Sequence[Bundle]) -> Mapping[str, EngineUsage]:
+    def usage(self, bundles: Sequence[ContainerBundle]) -> Mapping[str, ContainerResourceUsage]:
         """Returns the constant usage that the annotations specify."""
         running = [(bundle.id, program) for bundle in bundles if (program := self._programs.get(bundle.id))]
         return {name: program.usage() for name, program in running}
 
-    def written(self, bundle: Bundle) -> DiskUsage:
+    def writable_layer_usage(self, bundle: ContainerBundle) -> DiskUsage:
         """Returns zero, as nothing is written."""
         return DiskUsage()
 
-    def _end(self, bundle: Bundle, exit_code: int) -> None:
+    def _end_program(self, bundle: ContainerBundle, exit_code: int) -> None:
         if program := self._programs.get(bundle.id):
             program.end(exit_code)
 
 
-class _Program:
-    """A simulated program. Implements `Program`."""
+class _SimulatedProgram:
+    """A simulated program. Implements `RunningProgram`."""
 
     def __init__(self, part: FakeBehaviour, says: str, clock: Clock) -> None:
         self.exit_code = part.exit_code
-        self.outputs = {"stdout": _TextOutput(says.encode())}
+        self.outputs = {"stdout": _FixedTextOutput(says.encode())}
         self._part = part
         self._clock = clock
         self._started_s = clock.monotonic_s()
         self._loop = asyncio.get_running_loop()
-        self._ended = CompactEvent()
+        self._ended = LightweightAsyncEvent()
 
     async def wait(self) -> None:
         """Waits until the container is stopped, or until its duration has passed in cluster time (`minik8s clock`)."""
@@ -148,10 +157,10 @@ class _Program:
     def close(self) -> None:
         pass
 
-    def usage(self) -> EngineUsage:
+    def usage(self) -> ContainerResourceUsage:
         """Returns a constant load since the start."""
         cpu_ns, memory = self._part.cpu_milli * round(self._age_s * 1e6), self._part.memory_bytes
-        return EngineUsage(cpu_ns, memory, memory, memory, 0, 0)
+        return ContainerResourceUsage(cpu_ns, memory, memory, memory, 0, 0)
 
     def end(self, exit_code: int) -> None:
         """Ends the program. Can be called from any thread."""
@@ -159,7 +168,7 @@ class _Program:
         self._loop.call_soon_threadsafe(self._ended.set)
 
 
-class _TextOutput:
+class _FixedTextOutput:
     """An output stream that contains a single text."""
 
     def __init__(self, what: bytes) -> None:
@@ -173,7 +182,9 @@ class _TextOutput:
         pass
 
 
-def _part(bundle: Bundle) -> FakeBehaviour:
-    """Returns the behaviour of the container. Raises RuntimeFault."""
+def _container_behaviour(bundle: ContainerBundle) -> FakeBehaviour:
+    """Returns the behaviour of the container. Raises CriCallError."""
     config = bundle.config
-    return assign(config.metadata.name, config.metadata.attempt, config.annotations, bundle.sandbox.annotations)
+    return behaviour_from_annotations(
+        config.metadata.name, config.metadata.attempt, config.annotations, bundle.sandbox.annotations
+    )

@@ -6,12 +6,18 @@ import re
 import signal
 from pathlib import Path
 
-from minik8s.node.runtime.engines.engine import Bundle
+from minik8s.node.runtime.engines.engine import ContainerBundle
 from minik8s.node.runtime.engines.oci import devices, overlay, seccomp, users
-from minik8s.node.runtime.engines.oci.mounts import TTY_GROUP, render_mounts, with_edits
+from minik8s.node.runtime.engines.oci.mounts import TTY_GROUP, render_mounts, with_cdi_edits
 from minik8s.node.runtime.engines.oci.sandbox import CGROUP_PARENT, OciSandbox
-from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, Document, HostFeatures, granted, render
-from minik8s.node.runtime.errors import failed, invalid
+from minik8s.node.runtime.engines.oci.spec import (
+    ContainerIsolation,
+    Document,
+    HostFeatures,
+    granted_capabilities,
+    render_spec,
+)
+from minik8s.node.runtime.errors import invalid_argument, operation_failed
 from minik8s.node.runtime.images.image import Image
 from minik8s.wire.cri.api_pb2 import (
     LinuxContainerSecurityContext,
@@ -26,45 +32,51 @@ STOP_SIGNAL = "org.opencontainers.image.stopSignal"
 
 
 def make_bundle(
-    bundle: Bundle, image: Image, sandbox: OciSandbox, host: HostFeatures, *, target: str, has_cgroup: bool = True
+    bundle: ContainerBundle,
+    image: Image,
+    sandbox: OciSandbox,
+    host: HostFeatures,
+    *,
+    target: str,
+    has_cgroup: bool = True,
 ) -> users.ProcessUser:
     """Writes the files of the bundle, and returns the user of its program.
 
-    Raises RuntimeFault if the container can never run, and OSError.
+    Raises CriCallError if the container can never run, and OSError.
     `target` is the PID namespace of another container to join, or empty.
     """
     config = bundle.config
     security = config.linux.security_context
     if security.privileged and not sandbox.config.linux.security_context.privileged:
-        raise invalid("no privileged container allowed in sandbox")
+        raise invalid_argument("no privileged container allowed in sandbox")
     for volume in config.mounts:
         if not Path(volume.host_path).exists():  # as in containerd
             Path(volume.host_path).mkdir(parents=True)
     mounts = render_mounts(
         config.mounts,
-        sandbox.files(),
+        sandbox.etc_files(),
         is_privileged=security.privileged,
         is_readonly=security.readonly_rootfs,
-        has_tty_group=host.has(TTY_GROUP),
+        has_tty_group=host.has_id(TTY_GROUP),
     )
-    passwd, group = (read(image.layers, f"etc/{name}") for name in ("passwd", "group"))
+    passwd, group = (read_image_file(image.layers, f"etc/{name}") for name in ("passwd", "group"))
     user_name = users.requested_user(security, image.config.user)
     is_strict = security.supplemental_groups_policy == SupplementalGroupsPolicy.Strict
-    user = users.resolve(user_name, passwd, group, security.supplemental_groups, is_strict=is_strict)
+    user = users.resolve_user(user_name, passwd, group, security.supplemental_groups, is_strict=is_strict)
     described = devices.described_devices(bundle.edits.device_nodes, user.uid, user.gid)
     place = ContainerIsolation(
         hostname=sandbox.hostname,
-        namespaces=_namespaces(security, sandbox, target),
+        namespaces=_namespace_paths(security, sandbox, target),
         cgroup=f"{sandbox.cgroup_parent}/{bundle.id}" if has_cgroup else "",
         devices=devices.container_devices(config.devices, is_privileged=security.privileged, described=described),
-        seccomp=_seccomp(security, granted(config, host), host),
+        seccomp=_seccomp_profile(security, granted_capabilities(config, host), host),
     )
-    document = render(config, image.config, user, with_edits(mounts, bundle.edits), place, host)
+    document = render_spec(config, image.config, user, with_cdi_edits(mounts, bundle.edits), place, host)
     document["annotations"] = {STOP_SIGNAL: image.config.stop_signal or "SIGTERM"}
     if bundle.edits.hooks:
         document["hooks"] = bundle.edits.hooks
     (bundle.home / "config.json").write_text(json.dumps(document))
-    overlay.lay_out(bundle.home, image.layers)
+    overlay.create_directories(bundle.home, image.layers)
     return user
 
 
@@ -92,8 +104,8 @@ def cgroup_path(home: Path) -> str:
         return f"{CGROUP_PARENT}/{home.name}"
 
 
-def _namespaces(security: LinuxContainerSecurityContext, sandbox: OciSandbox, target: str) -> dict[str, str]:
-    joined = sandbox.namespaces()
+def _namespace_paths(security: LinuxContainerSecurityContext, sandbox: OciSandbox, target: str) -> dict[str, str]:
+    joined = sandbox.namespace_paths()
     match security.namespace_options.pid:
         case NamespaceMode.CONTAINER:
             joined["pid"] = ""
@@ -104,22 +116,24 @@ def _namespaces(security: LinuxContainerSecurityContext, sandbox: OciSandbox, ta
     return joined
 
 
-def _seccomp(security: LinuxContainerSecurityContext, capabilities: list[str], host: HostFeatures) -> Document | None:
+def _seccomp_profile(
+    security: LinuxContainerSecurityContext, capabilities: list[str], host: HostFeatures
+) -> Document | None:
     profile = security.seccomp
     if not security.HasField("seccomp") or profile.profile_type == SecurityProfile.Unconfined:
         return None
     if profile.profile_type == SecurityProfile.RuntimeDefault:
-        return seccomp.runtime_default(capabilities, host.machine)
+        return seccomp.runtime_default_profile(capabilities, host.machine)
     try:
         document = json.loads(Path(profile.localhost_ref).read_text())
     except (OSError, ValueError) as error:
-        raise failed(f'cannot load seccomp profile "{profile.localhost_ref}": {error}') from error
+        raise operation_failed(f'cannot load seccomp profile "{profile.localhost_ref}": {error}') from error
     if not isinstance(document, dict):
-        raise invalid(f'seccomp profile "{profile.localhost_ref}" is not a JSON object')
+        raise invalid_argument(f'seccomp profile "{profile.localhost_ref}" is not a JSON object')
     return document
 
 
-def read(layers: tuple[Path, ...], name: str) -> str:
+def read_image_file(layers: tuple[Path, ...], name: str) -> str:
     """Returns a text file of an image; "" if it does not exist. Links cannot lead out of their layer."""
     for layer in reversed(layers):
         path = layer / name

@@ -21,26 +21,26 @@ AUDIT_WRITE
 
 def from_mask(mask: int) -> tuple[str, ...]:
     """Returns the capabilities in a bit mask of /proc/PID/status."""
-    return tuple(name for number, name in enumerate(_names(_ALL.split())) if mask >> number & 1)
+    return tuple(name for number, name in enumerate(_normalize_names(_ALL.split())) if mask >> number & 1)
 
 
-def mask_of(names: Sequence[str]) -> int:
+def to_mask(names: Sequence[str]) -> int:
     """Returns the bit mask of these capabilities."""
-    return sum(1 << number for number, name in enumerate(_names(_ALL.split())) if name in names)
+    return sum(1 << number for number, name in enumerate(_normalize_names(_ALL.split())) if name in names)
 
 
-def granted(change: Capability, available: Sequence[str]) -> list[str]:
+def granted_capabilities(change: Capability, available: Sequence[str]) -> list[str]:
     """Returns the default capabilities after a pod's `add` and `drop`. `ALL` means all that the runtime itself has.
 
     As in containerd, `ALL` is applied first, then the names, with or without the prefix CAP_.
     """
-    add, drop = _names(change.add_capabilities), _names(change.drop_capabilities)
-    have = list(available) if "CAP_ALL" in add else _names(_DEFAULT.split())
+    add, drop = _normalize_names(change.add_capabilities), _normalize_names(change.drop_capabilities)
+    have = list(available) if "CAP_ALL" in add else _normalize_names(_DEFAULT.split())
     if "CAP_ALL" in drop:
         have = []
     have += [name for name in add if name != "CAP_ALL" and name not in have]
     return [name for name in have if name not in drop]
 
 
-def _names(names: Sequence[str]) -> list[str]:
+def _normalize_names(names: Sequence[str]) -> list[str]:
     return [f"CAP_{name.upper().removeprefix('CAP_')}" for name in names]

@@ -5,7 +5,7 @@ import signal
 from contextlib import suppress
 from pathlib import Path
 
-from minik8s.node.runtime.engines.engine import EngineUsage
+from minik8s.node.runtime.engines.engine import ContainerResourceUsage
 
 ROOT = Path("/sys/fs/cgroup")
 
@@ -15,7 +15,7 @@ def is_unified() -> bool:
     return (ROOT / "cgroup.controllers").exists()
 
 
-def missing() -> frozenset[str]:
+def missing_controllers() -> frozenset[str]:
     """Returns the controllers whose limits are not available. With version 2, each one may be delegated or not.
 
     With version 1, `swap` may be missing: the kernel only counts it with `swapaccount=1`.
@@ -27,7 +27,7 @@ def missing() -> frozenset[str]:
     }
 
 
-def expand(path: str) -> str:
+def expand_slice_path(path: str) -> str:
     """Returns the full path of a systemd slice: `a-b.slice` is within `a.slice`."""
     name = path.removesuffix(".slice")
     if "/" in path or name == path:
@@ -36,7 +36,7 @@ def expand(path: str) -> str:
     return "".join(f"/{'-'.join(steps[:number])}.slice" for number in range(1, len(steps) + 1))
 
 
-def create_weighted(path: str, cpus: int) -> None:
+def create_weighted_cgroup(path: str, cpus: int) -> None:
     """Creates a top-level cgroup whose containers together weigh as much as `cpus` busy processes outside of it.
 
     Does nothing on machines that do not let this process do so.
@@ -52,33 +52,33 @@ def create_weighted(path: str, cpus: int) -> None:
 
 def was_oom_killed(path: str) -> bool:
     """Returns whether the kernel has killed a process of the cgroup because of its memory limit."""
-    place = _directory("memory", path) / ("memory.events" if is_unified() else "memory.oom_control")
+    place = _controller_directory("memory", path) / ("memory.events" if is_unified() else "memory.oom_control")
     with suppress(OSError):
-        return _counts(place).get("oom_kill", 0) > 0
+        return _read_counters(place).get("oom_kill", 0) > 0
     return False
 
 
-def usage(path: str) -> EngineUsage | None:
+def usage(path: str) -> ContainerResourceUsage | None:
     """Returns the resource usage of the cgroup; None if it does not exist."""
-    memory = _directory("memory", path)
+    memory = _controller_directory("memory", path)
     try:
-        stat = _counts(memory / "memory.stat")
+        stat = _read_counters(memory / "memory.stat")
         if is_unified():
-            cpu_ns = _counts(memory / "cpu.stat")["usage_usec"] * 1000
+            cpu_ns = _read_counters(memory / "cpu.stat")["usage_usec"] * 1000
             used, file, rss = int((memory / "memory.current").read_text()), stat["inactive_file"], stat["anon"]
         else:
-            cpu_ns = int((_directory("cpuacct", path) / "cpuacct.usage").read_text())
+            cpu_ns = int((_controller_directory("cpuacct", path) / "cpuacct.usage").read_text())
             used = int((memory / "memory.usage_in_bytes").read_text())
             file, rss = stat["total_inactive_file"], stat["total_rss"]
     except OSError:
         return None
-    return EngineUsage(cpu_ns, used, max(0, used - file), rss, stat["pgfault"], stat["pgmajfault"])
+    return ContainerResourceUsage(cpu_ns, used, max(0, used - file), rss, stat["pgfault"], stat["pgmajfault"])
 
 
 def kill(path: str) -> None:
     """Sends SIGKILL to every process in the cgroup."""
     with suppress(OSError):
-        for pid in (_directory("memory", path) / "cgroup.procs").read_text().split():
+        for pid in (_controller_directory("memory", path) / "cgroup.procs").read_text().split():
             with suppress(ProcessLookupError):
                 os.kill(int(pid), signal.SIGKILL)
 
@@ -90,10 +90,10 @@ def remove(path: str) -> None:
             place.rmdir()
 
 
-def _directory(controller: str, path: str) -> Path:
+def _controller_directory(controller: str, path: str) -> Path:
     return ROOT / ("" if is_unified() else controller) / path.strip("/")
 
 
-def _counts(place: Path) -> dict[str, int]:
+def _read_counters(place: Path) -> dict[str, int]:
     """Parses a file with names and numbers. Raises OSError."""
     return {name: int(number) for name, number in (line.split() for line in place.read_text().splitlines())}

@@ -32,13 +32,13 @@ class NetworkConfigList(msgspec.Struct, frozen=True):
     can_check: bool = True
 
     @property
-    def tells_results(self) -> bool:
+    def supports_prev_result(self) -> bool:
         """Whether plugins get their previous result with DEL, and support CHECK: from version 0.4."""
         numbers = [int(number) for number in self.version.split(".") if number.isdecimal()]
         return numbers >= [0, 4]
 
 
-class Attachment(msgspec.Struct, frozen=True):
+class PodAttachment(msgspec.Struct, frozen=True):
     """A pod that is attached to a network: its network namespace, and the arguments for plugins."""
 
     container_id: str
@@ -62,18 +62,21 @@ def parse(text: str) -> NetworkConfigList:
     if not all(isinstance(plugin, dict) and isinstance(plugin.get("type"), str) for plugin in plugins):
         raise CniError("error parsing configuration list: a plugin has no type")
     return NetworkConfigList(
-        document["name"], _version(document), plugins, can_check=not document.get("disableCheck", False)
+        document["name"],
+        _newest_supported_version(document),
+        plugins,
+        can_check=not document.get("disableCheck", False),
     )
 
 
-def _version(document: Document) -> str:
+def _newest_supported_version(document: Document) -> str:
     """Returns the newest supported version that the configuration offers."""
     offered = document.get("cniVersions")
     supported = [version for version in VERSIONS if isinstance(offered, list) and version in offered]
     return supported[-1] if supported else str(document.get("cniVersion", "0.1.0"))
 
 
-def bandwidth(annotations: Mapping[str, str]) -> Document:
+def bandwidth_limits(annotations: Mapping[str, str]) -> Document:
     """Returns the bandwidth limits in a pod's annotations for plugins; {} if there are none. Raises CniError."""
     limits: Document = {}
     for direction in ("ingress", "egress"):
@@ -81,7 +84,7 @@ def bandwidth(annotations: Mapping[str, str]) -> Document:
         if not (text := annotations.get(name)):
             continue
         try:
-            rate = quantity.whole(text)
+            rate = quantity.integer_value(text)
         except ValueError as error:
             raise CniError(f'annotation {name}: "{text}" is not a quantity: {error}') from error
         if not _RATE_MIN <= rate <= _RATE_MAX:
@@ -104,7 +107,7 @@ def default_network(pod_cidr: str, state_directory: str) -> NetworkConfigList:
     return NetworkConfigList("minik8s", VERSION, [bridge | {"ipam": addresses}, portmap])
 
 
-def requests(network: NetworkConfigList, command: str, pod: Attachment) -> Iterator[tuple[str, Document]]:
+def plugin_requests(network: NetworkConfigList, command: str, pod: PodAttachment) -> Iterator[tuple[str, Document]]:
     """Yields the program and the configuration of each plugin, in the order of the command.
 
     The caller adds `prevResult`.
@@ -118,7 +121,7 @@ def requests(network: NetworkConfigList, command: str, pod: Attachment) -> Itera
         yield plugin["type"], document | ({"runtimeConfig": capabilities} if capabilities else {})
 
 
-def environment(command: str, pod: Attachment, path: str) -> dict[str, str]:
+def plugin_environment(command: str, pod: PodAttachment, path: str) -> dict[str, str]:
     """Returns the environment variables for every plugin."""
     return {
         "CNI_COMMAND": command,
@@ -141,7 +144,7 @@ def error_message(plugin: str, stdout: bytes, stderr: bytes) -> str:
     return f'plugin type="{plugin}" failed: {message or "no error message"}'
 
 
-def addresses(result: Document) -> tuple[str, ...]:
+def pod_addresses(result: Document) -> tuple[str, ...]:
     """Returns the pod's IP addresses without prefix lengths. Leaves out interfaces outside the pod.
 
     Plugins of the versions 0.1 and 0.2 return one address per family.

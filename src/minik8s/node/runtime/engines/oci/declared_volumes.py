@@ -12,10 +12,10 @@ from minik8s.node.runtime.engines.oci.image_copies import VOLUMES
 from minik8s.wire.cri.api_pb2 import Mount
 
 
-def make(home: Path, declared: Iterable[str], mounts: Iterable[Mount]) -> list[Mount]:
+def create_volume_mounts(home: Path, declared: Iterable[str], mounts: Iterable[Mount]) -> list[Mount]:
     """Returns the mounts for an image's volumes, except where the pod mounts its own volume. Raises OSError."""
-    taken = {"/", *(_normal(mount.container_path) for mount in mounts)}
-    paths = [path for path in dict.fromkeys(map(_normal, declared)) if path not in taken]
+    taken = {"/", *(_normalize_path(mount.container_path) for mount in mounts)}
+    paths = [path for path in dict.fromkeys(map(_normalize_path, declared)) if path not in taken]
     if not paths:
         return []
     (home / VOLUMES).mkdir()
@@ -26,5 +26,5 @@ def make(home: Path, declared: Iterable[str], mounts: Iterable[Mount]) -> list[M
     return [Mount(container_path=path, host_path=str(place)) for path, place in places.items()]
 
 
-def _normal(path: str) -> str:
+def _normalize_path(path: str) -> str:
     return os.path.normpath(f"/{path.lstrip('/')}")

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from minik8s.node.runtime.cdi import DeviceNode
 from minik8s.node.runtime.engines.oci.spec import DeviceFile
-from minik8s.node.runtime.errors import invalid
+from minik8s.node.runtime.errors import invalid_argument
 from minik8s.wire.cri import api_pb2 as cri
 
 # Every container has its own instances of these.
@@ -19,24 +19,24 @@ def container_devices(
 ) -> list[DeviceFile]:
     """Returns the devices of a container: the requested and described ones, and if it is privileged, all of the host.
 
-    Raises RuntimeFault.
+    Raises CriCallError.
     """
     devices = {device.path: device for device in all_devices()} if is_privileged else {}
     return list((devices | {device.path: device for device in (*requested_devices(requested), *described)}).values())
 
 
 def requested_devices(devices: Iterable[cri.Device]) -> Iterator[DeviceFile]:
-    """Yields the requested devices. A directory stands for all device files in it. Raises RuntimeFault."""
+    """Yields the requested devices. A directory stands for all device files in it. Raises CriCallError."""
     for device in devices:
         source = Path(device.host_path).resolve()
         target = device.container_path or device.host_path
         access = device.permissions or "rwm"
         if source.is_dir():
-            yield from _below(source, target, access)
-        elif device_file := _device(source, target, access):
+            yield from _devices_in_directory(source, target, access)
+        elif device_file := _read_device_file(source, target, access):
             yield device_file
         else:
-            raise invalid(f'device "{device.host_path}" is not a device of this host')
+            raise invalid_argument(f'device "{device.host_path}" is not a device of this host')
 
 
 def described_devices(nodes: Iterable[DeviceNode], uid: int, gid: int) -> Iterator[DeviceFile]:
@@ -49,22 +49,22 @@ def described_devices(nodes: Iterable[DeviceNode], uid: int, gid: int) -> Iterat
 
 def all_devices() -> Iterator[DeviceFile]:
     """Yields the devices of a privileged container."""
-    return _below(Path("/dev"), "/dev", "rwm")
+    return _devices_in_directory(Path("/dev"), "/dev", "rwm")
 
 
-def _below(source: Path, target: str, access: str) -> Iterator[DeviceFile]:
+def _devices_in_directory(source: Path, target: str, access: str) -> Iterator[DeviceFile]:
     for entry in sorted(source.iterdir()):
         if str(source) == "/dev" and entry.name in _OWN:
             continue
         if entry.is_symlink():
             continue
         if entry.is_dir():
-            yield from _below(entry, f"{target}/{entry.name}", access)
-        elif device_file := _device(entry, f"{target}/{entry.name}", access):
+            yield from _devices_in_directory(entry, f"{target}/{entry.name}", access)
+        elif device_file := _read_device_file(entry, f"{target}/{entry.name}", access):
             yield device_file
 
 
-def _device(source: Path, target: str, access: str) -> DeviceFile | None:
+def _read_device_file(source: Path, target: str, access: str) -> DeviceFile | None:
     try:
         about = source.stat()
     except OSError:

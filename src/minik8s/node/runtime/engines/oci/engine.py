@@ -23,11 +23,17 @@ from minik8s.kit.linux import kernel
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
-from minik8s.node.runtime.addresses import check_cidrs
-from minik8s.node.runtime.engines import shim, threads
-from minik8s.node.runtime.engines.command import ExecSpec, parent
-from minik8s.node.runtime.engines.engine import Bundle, EngineOptions, EngineUsage, Exit, Prepared, ProgramStartError
-from minik8s.node.runtime.engines.launch import ShimmedProgram, find, launch, read_exit
+from minik8s.node.runtime.engines import shim, uncancellable_threads
+from minik8s.node.runtime.engines.engine import (
+    ContainerBundle,
+    ContainerExit,
+    ContainerResourceUsage,
+    EngineOptions,
+    PreparedContainer,
+    ProgramStartError,
+)
+from minik8s.node.runtime.engines.exec_command import ExecSpec, parent_pid
+from minik8s.node.runtime.engines.launch import ShimmedProgram, find_running_program, launch, read_exit
 from minik8s.node.runtime.engines.oci import (
     capabilities,
     cgroup,
@@ -40,16 +46,17 @@ from minik8s.node.runtime.engines.oci import (
 )
 from minik8s.node.runtime.engines.oci.bundle import cgroup_path, make_bundle, stop_signal
 from minik8s.node.runtime.engines.oci.cni import CniError
-from minik8s.node.runtime.engines.oci.network import PodNetworks
+from minik8s.node.runtime.engines.oci.network import CniNetworkManager
 from minik8s.node.runtime.engines.oci.resources import render_resources
-from minik8s.node.runtime.engines.oci.runc import PATH, Runc, check_program, find_program, last_error
+from minik8s.node.runtime.engines.oci.runc import PATH, Runc, check_program, find_program, last_logged_error
 from minik8s.node.runtime.engines.oci.sandbox import CGROUP_PARENT, OciSandbox
-from minik8s.node.runtime.engines.oci.spec import HostFeatures, granted
+from minik8s.node.runtime.engines.oci.spec import HostFeatures, granted_capabilities
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
-from minik8s.node.runtime.errors import RuntimeFault, not_now
+from minik8s.node.runtime.errors import CriCallError, failed_precondition
 from minik8s.node.runtime.images.service import ImageService
 from minik8s.node.runtime.images.store import ImageStore
-from minik8s.node.runtime.state import NetworkRecord, SandboxRecord, State
+from minik8s.node.runtime.pod_addresses import check_cidrs
+from minik8s.node.runtime.state import NetworkRecord, RuntimeStateStore, SandboxRecord
 from minik8s.wire.cri.api_pb2 import ContainerConfig, LinuxContainerResources, NamespaceMode, PodSandboxConfig
 
 log = get_logger(__name__)
@@ -70,7 +77,7 @@ class OciEngine:
     name = "oci"
     runs = "images"
 
-    def __init__(self, state: State, options: EngineOptions, clock: Clock) -> None:
+    def __init__(self, state: RuntimeStateStore, options: EngineOptions, clock: Clock) -> None:
         if os.getuid() != 0:
             raise StartError("the engine oci needs root, for namespaces, mounts and cgroups; --engine process does not")
         self._state = state
@@ -83,27 +90,27 @@ class OciEngine:
             for name, own in options.runtime_handlers.items()
         }
         self.handlers: Sequence[str] = tuple(dict.fromkeys(("runc", *self._handlers)))
-        self._host = _this_host()
+        self._host = _detect_host_features()
         self.warnings = {} if self._has_cgroups else {"NoCgroups": f"limits of pods {NO_LIMITS}"}
         if self._has_cgroups and (missing := _USUAL.intersection(self._host.missing)):
             self.warnings["NoCgroups"] = f"limits of {' and '.join(sorted(missing))} {NO_LIMITS}"
         if self._has_cgroups and not self._runc.keeps_cgroups:
             self.warnings["NoOOMKilled"] = NO_REASONS
-        self._network = PodNetworks(options.cni_bin_dir, options.cni_conf_dir, state.root / "addresses")
-        self._network.pod_cidr = state.network().pod_cidr
+        self._network = CniNetworkManager(options.cni_bin_dir, options.cni_conf_dir, state.root / "addresses")
+        self._network.pod_cidr = state.load_network().pod_cidr
         images = options.image_dir or state.root / "images"
         self._store = ImageStore(images, options.registries, options.image_pool, options.image_limits)
         self._images = ImageService(self._store, clock, options.registry_network)
-        if why := overlay.fault(state.root):
+        if why := overlay.support_error(state.root):
             self.warnings["NoOverlays"] = f"{COPIES}: {why}"
         self._commands = 0
 
     @property
-    def images(self) -> object:
+    def image_service(self) -> object:
         return self._images
 
-    def network_fault(self) -> str:
-        return self._network.fault()
+    def network_error(self) -> str:
+        return self._network.network_error()
 
     def set_pod_cidr(self, pod_cidr: str) -> None:
         if pod_cidr != self._network.pod_cidr:
@@ -111,41 +118,44 @@ class OciEngine:
             self._state.save_network(NetworkRecord(pod_cidr=pod_cidr))
             self._network.pod_cidr = pod_cidr
 
-    def sweep(self, container_ids: Collection[str]) -> None:
-        current_holders = set(map(self._holder, container_ids))
+    def remove_orphans(self, container_ids: Collection[str]) -> None:
+        current_holders = set(map(self._image_holder_name, container_ids))
         for holder in self._store.holders():
             # RUNTIME.CONTAINER, or RUNTIME.CONTAINER.VOLUME
-            if holder.startswith(self._holder("")) and ".".join(holder.split(".")[:2]) not in current_holders:
-                self._store.release(holder)
+            if (
+                holder.startswith(self._image_holder_name(""))
+                and ".".join(holder.split(".")[:2]) not in current_holders
+            ):
+                self._store.release_image(holder)
 
     async def adopt_sandbox(self, record: SandboxRecord) -> bool:
-        sandbox = self._sandbox(record.id, PodSandboxConfig.FromString(record.config))
+        sandbox = self._oci_sandbox(record.id, PodSandboxConfig.FromString(record.config))
         if not sandbox.exists():
             return False
         try:
-            await asyncio.to_thread(sandbox.check, self._network)
+            await asyncio.to_thread(sandbox.check_network, self._network)
         except CniError as error:
             log.warning("pod has lost its network", sandbox=record.id, error=str(error))
         return True
 
     async def start_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> Sequence[str]:
-        sandbox = self._sandbox(record.id, config)
+        sandbox = self._oci_sandbox(record.id, config)
         return await asyncio.to_thread(sandbox.start, self._network, self._runc)
 
     async def stop_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> None:
-        sandbox = self._sandbox(record.id, config)
+        sandbox = self._oci_sandbox(record.id, config)
         await asyncio.to_thread(sandbox.stop, self._network, self._runc)
 
     def close(self) -> None:
         cgroup.remove(CGROUP_PARENT)
 
-    def open_socket(self, record: SandboxRecord) -> tuple[socket.socket, str]:
+    def open_pod_socket(self, record: SandboxRecord) -> tuple[socket.socket, str]:
         network = self._state.sandbox_directory(record.id) / "ns/net"
         return namespaces.open_socket(network) if network.exists() else socket.socket(), "127.0.0.1"
 
-    def prepare(self, bundle: Bundle) -> Prepared:
-        image = self._store.hold(bundle.config.image.image, self._holder(bundle.id))
-        sandbox = self._sandbox(bundle.sandbox_id, bundle.sandbox)
+    def prepare_container(self, bundle: ContainerBundle) -> PreparedContainer:
+        image = self._store.hold_image(bundle.config.image.image, self._image_holder_name(bundle.id))
+        sandbox = self._oci_sandbox(bundle.sandbox_id, bundle.sandbox)
         config = ContainerConfig()
         config.CopyFrom(bundle.config)
         del config.mounts[:]
@@ -153,109 +163,109 @@ class OciEngine:
             image_volumes.mount(
                 bundle.home,
                 bundle.config.mounts,
-                lambda name, number: self._store.hold(name, self._holder(f"{bundle.id}.{number}")),
+                lambda name, number: self._store.hold_image(name, self._image_holder_name(f"{bundle.id}.{number}")),
             )
         )
-        config.mounts.extend(declared_volumes.make(bundle.home, image.config.volumes, config.mounts))
-        target = self._target(bundle.config)
+        config.mounts.extend(declared_volumes.create_volume_mounts(bundle.home, image.config.volumes, config.mounts))
+        target = self._target_pid_namespace(bundle.config)
         whole = replace(bundle, config=config)
         user = make_bundle(whole, image, sandbox, self._host, target=target, has_cgroup=self._has_cgroups)
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
-        return Prepared(next(iter(image.repo_digests), image.id), user.uid, user.groups)
+        return PreparedContainer(next(iter(image.repo_digests), image.id), user.uid, user.groups)
 
-    def discard(self, bundle: Bundle) -> None:
-        self.finish(bundle)
-        self._store.release(self._holder(bundle.id))
+    def discard_container(self, bundle: ContainerBundle) -> None:
+        self.collect_exit(bundle)
+        self._store.release_image(self._image_holder_name(bundle.id))
         for number, mount in enumerate(bundle.config.mounts):
             if mount.image.image:
-                self._store.release(self._holder(f"{bundle.id}.{number}"))
+                self._store.release_image(self._image_holder_name(f"{bundle.id}.{number}"))
 
-    async def start(self, bundle: Bundle) -> ShimmedProgram:
-        task = ExecSpec(self._runtime(bundle).run(bundle.id, bundle.home), bundle.home, {"PATH": PATH})
+    async def start(self, bundle: ContainerBundle) -> ShimmedProgram:
+        task = ExecSpec(self._runtime_for(bundle).run_command_line(bundle.id, bundle.home), bundle.home, {"PATH": PATH})
         program = None
         try:
-            await threads.complete(self._mount_root, bundle)
+            await uncancellable_threads.run_to_completion(self._mount_root, bundle)
             program = await launch(bundle.home, task, has_terminal=bundle.config.tty)
-            await _started(bundle.home, program)
+            await _wait_until_started(bundle.home, program)
         except BaseException:
-            await asyncio.to_thread(self.finish, bundle)
+            await asyncio.to_thread(self.collect_exit, bundle)
             if program:
                 await program.wait()
                 program.close()
             raise
         return program
 
-    def adopt(self, bundle: Bundle) -> ShimmedProgram | None:
-        return find(bundle.home, has_terminal=bundle.config.tty)
+    def adopt_program(self, bundle: ContainerBundle) -> ShimmedProgram | None:
+        return find_running_program(bundle.home, has_terminal=bundle.config.tty)
 
-    def task(self, bundle: Bundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
+    def exec_spec(self, bundle: ContainerBundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
         self._commands += 1
         pid_file = bundle.home / f"command-{self._commands}"
-        command = self._runtime(bundle).execute(bundle.id, argv, pid_file, has_terminal=has_terminal)
+        command = self._runtime_for(bundle).exec_command_line(bundle.id, argv, pid_file, has_terminal=has_terminal)
         return ExecSpec(command, bundle.home, {"PATH": PATH}, pid_file)
 
-    def terminate(self, bundle: Bundle) -> bool:
-        if program := _first(bundle.home):
+    def terminate(self, bundle: ContainerBundle) -> bool:
+        if program := _init_pid(bundle.home):
             with suppress(OSError):
                 os.kill(program, stop_signal(bundle.home))
         return True
 
-    def kill(self, bundle: Bundle) -> None:
+    def kill(self, bundle: ContainerBundle) -> None:
         if path := cgroup_path(bundle.home):
             cgroup.kill(path)
-        elif first := _first(bundle.home):
+        elif first := _init_pid(bundle.home):
             processes.kill(first)
 
-    def finish(self, bundle: Bundle) -> Exit | None:
+    def collect_exit(self, bundle: ContainerBundle) -> ContainerExit | None:
         end = read_exit(bundle.home)
         path = cgroup_path(bundle.home)
         if end and path and cgroup.was_oom_killed(path):
             end = replace(end, reason="OOMKilled")
         try:
             try:
-                self._runtime(bundle).delete(bundle.id)
+                self._runtime_for(bundle).delete(bundle.id)
             finally:
                 overlay.unmount(bundle.home)
                 image_volumes.unmount(bundle.home)
-        except (OSError, RuntimeFault) as error:
+        except (OSError, CriCallError) as error:
             log.warning("failed to clean up container", container=bundle.id, error=str(error))
         return end
 
-    def update(self, bundle: Bundle, resources: LinuxContainerResources) -> None:
-        self._runtime(bundle).update(bundle.id, render_resources(resources, self._host.missing))
+    def update_resources(self, bundle: ContainerBundle, resources: LinuxContainerResources) -> None:
+        self._runtime_for(bundle).update(bundle.id, render_resources(resources, self._host.missing))
 
-    def usage(self, bundles: Sequence[Bundle]) -> Mapping[str, EngineUsage]:
-        usages = {bundle.id: _usage(bundle.home) for bundle in bundles}
+    def usage(self, bundles: Sequence[ContainerBundle]) -> Mapping[str, ContainerResourceUsage]:
+        usages = {bundle.id: _container_usage(bundle.home) for bundle in bundles}
         return {name: usage for name, usage in usages.items() if usage}
 
-    def written(self, bundle: Bundle) -> DiskUsage:
-        return overlay.written(bundle.home)
+    def writable_layer_usage(self, bundle: ContainerBundle) -> DiskUsage:
+        return overlay.writable_layer_usage(bundle.home)
 
-    def _mount_root(self, bundle: Bundle) -> None:
+    def _mount_root(self, bundle: ContainerBundle) -> None:
         """Mounts the container's root directory. Raises ProgramStartError."""
         # A process that can mount file systems can make a read-only root writable. Hooks of devices write to it, too.
         is_fixed = bundle.config.linux.security_context.readonly_rootfs and not bundle.config.CDI_devices
-        is_fixed = is_fixed and "CAP_SYS_ADMIN" not in granted(bundle.config, self._host)
+        is_fixed = is_fixed and "CAP_SYS_ADMIN" not in granted_capabilities(bundle.config, self._host)
         try:
             overlay.mount(bundle.home, is_fixed=is_fixed)
-            image_copies.fill_volumes(bundle.home)
+            image_copies.copy_to_volumes(bundle.home)
         except OSError as error:
             raise ProgramStartError(
                 f"cannot create the container's root directory in {bundle.home}: {error}"
             ) from error
 
-    def _runtime(self, bundle: Bundle) -> Runc:
+    def _runtime_for(self, bundle: ContainerBundle) -> Runc:
         """Returns the OCI runtime of the container, or the default one if its handler is no longer configured."""
         return self._handlers.get(bundle.runtime_handler, self._runc)
 
-    def _holder(self, container_id: str) -> str:
+    def _image_holder_name(self, container_id: str) -> str:
         """Returns a container's name in the image store, which other runtimes may share."""
         return f"{hashlib.sha256(bytes(self._state.root)).hexdigest()[:16]}.{container_id}"
 
-    def _sandbox(self, sandbox_id: str, config: PodSandboxConfig) -> OciSandbox:
+    def _oci_sandbox(self, sandbox_id: str, config: PodSandboxConfig) -> OciSandbox:
         return OciSandbox(sandbox_id, self._state.sandbox_directory(sandbox_id), config)
 
-    def _target(self, config: ContainerConfig) -> str:
+    def _target_pid_namespace(self, config: ContainerConfig) -> str:
         """Returns the PID namespace of the target container of an ephemeral container, or ""."""
         options = config.linux.security_context.namespace_options
         if options.pid != NamespaceMode.TARGET:
@@ -263,27 +273,27 @@ class OciEngine:
         try:
             return f"/proc/{int((self._state.container_directory(options.target_id) / 'init').read_text())}/ns/pid"
         except (OSError, ValueError) as error:
-            raise not_now(f'target container "{options.target_id}" is not running') from error
+            raise failed_precondition(f'target container "{options.target_id}" is not running') from error
 
 
-def _first(home: Path) -> int:
+def _init_pid(home: Path) -> int:
     """Returns the PID of the container's first process; 0 if it has ended, as the PID may be reused."""
     runc = shim.read_identity(home / "pid")
     with suppress(OSError, ValueError):
         program = int((home / "init").read_text())
-        if runc and parent(program) == runc.pid:
+        if runc and parent_pid(program) == runc.pid:
             return program
     return 0
 
 
-def _usage(home: Path) -> EngineUsage | None:
+def _container_usage(home: Path) -> ContainerResourceUsage | None:
     if path := cgroup_path(home):
         return cgroup.usage(path)
-    first = _first(home)
+    first = _init_pid(home)
     return processes.usage(first) if first else None
 
 
-async def _started(home: Path, program: ShimmedProgram) -> None:
+async def _wait_until_started(home: Path, program: ShimmedProgram) -> None:
     """Waits until runc reports the program's PID. Raises ProgramStartError."""
     try:
         async with asyncio.timeout(START_TIMEOUT_S):
@@ -293,18 +303,18 @@ async def _started(home: Path, program: ShimmedProgram) -> None:
                 if (home / "init").exists():
                     return
                 if is_over:
-                    raise ProgramStartError(f"OCI runtime create failed: {last_error(home / 'runc.log')}")
+                    raise ProgramStartError(f"OCI runtime create failed: {last_logged_error(home / 'runc.log')}")
                 await asyncio.sleep(POLL_S)
     except TimeoutError as error:
         raise ProgramStartError(f"the container did not start in {START_TIMEOUT_S:g} s") from error
 
 
-def _this_host() -> HostFeatures:
+def _detect_host_features() -> HostFeatures:
     lines = (line.split() for line in Path("/proc/self/status").read_text().splitlines())
     status = {line[0]: line[1] for line in lines if len(line) > 1}
     have = capabilities.from_mask(int(status["CapPrm:"], 16) & int(status["CapBnd:"], 16))
     own_score = int(Path("/proc/self/oom_score_adj").read_text())
     # In a user namespace, the OOM score of a process cannot be decreased.
-    is_free = "CAP_SYS_RESOURCE" in have and not kernel.is_confined()
-    ids = min(map(kernel.ids_count, ("uid", "gid")))
-    return HostFeatures(os.uname().machine, have, -1000 if is_free else own_score, ids, cgroup.missing())
+    is_free = "CAP_SYS_RESOURCE" in have and not kernel.is_in_user_namespace()
+    ids = min(map(kernel.mapped_id_count, ("uid", "gid")))
+    return HostFeatures(os.uname().machine, have, -1000 if is_free else own_score, ids, cgroup.missing_controllers())

@@ -33,30 +33,30 @@ _OPAQUE = ("trusted.overlay.opaque", "user.overlay.opaque")
 Copy = Callable[[Path, Path], None]
 
 
-def fill(home: Path, *, with_links: bool = False) -> None:
+def copy_rootfs(home: Path, *, with_links: bool = False) -> None:
     """Copies the merged layers in HOME/layers to HOME/rootfs. Raises OSError."""
     (home / "rootfs").chmod(0o755)
-    _merge(_layers(home), home / "rootfs", _link if with_links else _copy, {})
+    _copy_merged_directory(_layer_directories(home), home / "rootfs", _link_file if with_links else _copy_file, {})
     (home / FINISHED).touch()
 
 
-def fill_volumes(home: Path) -> None:
+def copy_to_volumes(home: Path) -> None:
     """Copies the image's files to its VOLUMEs, if there are any. Raises OSError."""
     if not (home / VOLUMES).exists():
         return
     for number, path in enumerate(json.loads((home / VOLUMES / "paths").read_text())):
-        if directories := _directories(_layers(home), path):
+        if directories := _merged_directories(_layer_directories(home), path):
             target = home / VOLUMES / str(number)
-            _merge(directories, target, _copy, {})
-            _liken(directories[0], target)
+            _copy_merged_directory(directories, target, _copy_file, {})
+            _copy_attributes(directories[0], target)
 
 
-def _layers(home: Path) -> list[Path]:
+def _layer_directories(home: Path) -> list[Path]:
     """Returns the directories of the layers, highest first."""
     return [link.resolve() for link in sorted((home / "layers").iterdir(), key=lambda link: int(link.name))]
 
 
-def _directories(layers: list[Path], path: str) -> list[Path]:
+def _merged_directories(layers: list[Path], path: str) -> list[Path]:
     """Returns the directories of all layers that are merged at a path of the image; none if it is not a directory.
 
     Links cannot leave the image.
@@ -69,7 +69,7 @@ def _directories(layers: list[Path], path: str) -> list[Path]:
         if part == "..":
             trail = trail[:-1] or trail
             continue
-        visible = _visible([place / part for place in trail[-1]])
+        visible = _visible_entries([place / part for place in trail[-1]])
         if visible and visible[0].is_symlink() and links < _LINKS_MAX:
             links += 1
             target = str(visible[0].readlink())
@@ -82,13 +82,15 @@ def _directories(layers: list[Path], path: str) -> list[Path]:
     return trail[-1]
 
 
-def _merge(layers: Sequence[Path], target: Path, copy: Copy, copied: dict[tuple[int, int], Path]) -> None:
+def _copy_merged_directory(
+    layers: Sequence[Path], target: Path, copy: Copy, copied: dict[tuple[int, int], Path]
+) -> None:
     """Copies the merged content of a directory in all layers (highest first).
 
     `copied` has the files with several hard links.
     """
     for name in dict.fromkeys(path.name for layer in layers for path in layer.iterdir()):
-        visible = _visible([layer / name for layer in layers])
+        visible = _visible_entries([layer / name for layer in layers])
         if not visible:
             continue
         place, about = target / name, visible[0].lstat()
@@ -101,15 +103,15 @@ def _merge(layers: Sequence[Path], target: Path, copy: Copy, copied: dict[tuple[
             continue
         if stat.S_ISDIR(about.st_mode):
             place.mkdir()
-            _merge(visible, place, copy, copied)
+            _copy_merged_directory(visible, place, copy, copied)
         elif stat.S_ISLNK(about.st_mode):
             place.symlink_to(visible[0].readlink())
         else:
             os.mknod(place, about.st_mode, about.st_rdev)
-        _liken(visible[0], place)
+        _copy_attributes(visible[0], place)
 
 
-def _visible(paths: Sequence[Path]) -> list[Path]:
+def _visible_entries(paths: Sequence[Path]) -> list[Path]:
     """Returns what is visible at a path: one file, or the directories to merge; nothing if it was deleted."""
     visible: list[Path] = []
     for path in paths:
@@ -127,23 +129,23 @@ def _visible(paths: Sequence[Path]) -> list[Path]:
     return visible
 
 
-def _copy(source: Path, target: Path) -> None:
+def _copy_file(source: Path, target: Path) -> None:
     with source.open("rb") as original, target.open("xb") as duplicate:
         try:
             fcntl.ioctl(duplicate, _FICLONE, original.fileno())
         except OSError:
             shutil.copyfileobj(original, duplicate, _CHUNK_BYTES)
-    _liken(source, target)
+    _copy_attributes(source, target)
 
 
-def _link(source: Path, target: Path) -> None:
+def _link_file(source: Path, target: Path) -> None:
     try:
         target.hardlink_to(source)
     except OSError:  # another file system, or too many links
-        _copy(source, target)
+        _copy_file(source, target)
 
 
-def _liken(source: Path, target: Path) -> None:
+def _copy_attributes(source: Path, target: Path) -> None:
     """Copies owner, mode, times and extended attributes, in an order in which none resets another."""
     about = source.lstat()
     os.chown(target, about.st_uid, about.st_gid, follow_symlinks=False)
@@ -152,6 +154,6 @@ def _liken(source: Path, target: Path) -> None:
 
 if __name__ == "__main__":
     if "volumes" in sys.argv[2:]:
-        fill_volumes(Path(sys.argv[1]))
+        copy_to_volumes(Path(sys.argv[1]))
     else:
-        fill(Path(sys.argv[1]), with_links="links" in sys.argv[2:])
+        copy_rootfs(Path(sys.argv[1]), with_links="links" in sys.argv[2:])

@@ -7,18 +7,18 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from minik8s.node.runtime.engines.oci import overlay
-from minik8s.node.runtime.errors import RuntimeFault, failed
+from minik8s.node.runtime.errors import CriCallError, operation_failed
 from minik8s.node.runtime.images.image import Image
 from minik8s.wire.cri.api_pb2 import Mount
 
-FAULT = "ImageVolumeMountFailed"
+FAILURE_REASON = "ImageVolumeMountFailed"
 """The prefix of error messages that the kubelet expects for image volumes."""
 
 
 def mount(home: Path, mounts: Sequence[Mount], hold: Callable[[str, int], Image]) -> list[Mount]:
     """Mounts the images in `mounts`, and returns all mounts with their host paths.
 
-    `hold` finds an image and keeps it. Raises RuntimeFault. Call `unmount` after a failure, too.
+    `hold` finds an image and keeps it. Raises CriCallError. Call `unmount` after a failure, too.
     """
     result = []
     for number, requested in enumerate(mounts):
@@ -27,13 +27,15 @@ def mount(home: Path, mounts: Sequence[Mount], hold: Callable[[str, int], Image]
             continue
         place = home / "volumes" / str(number)
         try:
-            overlay.lay_out(place, hold(requested.image.image, number).layers)
+            overlay.create_directories(place, hold(requested.image.image, number).layers)
             overlay.mount(place, is_readonly=True)
-        except (OSError, RuntimeFault) as error:
-            raise failed(f'{FAULT}: cannot mount the image "{requested.image.image}": {error}') from error
+        except (OSError, CriCallError) as error:
+            raise operation_failed(
+                f'{FAILURE_REASON}: cannot mount the image "{requested.image.image}": {error}'
+            ) from error
         volume = Mount()
         volume.CopyFrom(requested)
-        volume.host_path, volume.readonly = str(_inside(place / "rootfs", requested)), True
+        volume.host_path, volume.readonly = str(_resolve_image_sub_path(place / "rootfs", requested)), True
         result.append(volume)
     return result
 
@@ -44,9 +46,11 @@ def unmount(home: Path) -> None:
         overlay.unmount(place)
 
 
-def _inside(root: Path, image_mount: Mount) -> Path:
+def _resolve_image_sub_path(root: Path, image_mount: Mount) -> Path:
     """Returns the requested subdirectory of an image. Links cannot lead out of the image."""
     path = (root / image_mount.image_sub_path.lstrip("/")).resolve()
     if path.exists() and path.is_relative_to(root.resolve()):
         return path
-    raise failed(f'{FAULT}: the image "{image_mount.image.image}" has no path "{image_mount.image_sub_path}"')
+    raise operation_failed(
+        f'{FAILURE_REASON}: the image "{image_mount.image.image}" has no path "{image_mount.image_sub_path}"'
+    )

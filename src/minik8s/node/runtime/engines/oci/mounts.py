@@ -6,8 +6,8 @@ from typing import Any
 
 import msgspec
 
-from minik8s.node.runtime.cdi import OciEdits
-from minik8s.node.runtime.errors import invalid
+from minik8s.node.runtime.cdi import OciContainerEdits
+from minik8s.node.runtime.errors import invalid_argument
 from minik8s.wire.cri.api_pb2 import Mount, MountPropagation
 
 Document = dict[str, Any]
@@ -39,15 +39,17 @@ def render_mounts(
     is_readonly: bool,
     has_tty_group: bool = True,
 ) -> Mounts:
-    """Returns the mounts, outer ones first, so that /data/sub is within /data. Raises RuntimeFault.
+    """Returns the mounts, outer ones first, so that /data/sub is within /data. Raises CriCallError.
 
     `files` maps container paths to host paths of the pod's own files. Volumes replace other mounts at the same path.
     """
-    volume_mounts = [_volume(volume) for volume in sorted(volumes, key=lambda volume: _depth(volume.container_path))]
+    volume_mounts = [
+        _volume_mount(volume) for volume in sorted(volumes, key=lambda volume: _path_depth(volume.container_path))
+    ]
     taken = {entry["destination"] for entry in volume_mounts}
-    entries = _kernel("rw" if is_privileged else "ro", has_tty_group=has_tty_group)
+    entries = _kernel_mounts("rw" if is_privileged else "ro", has_tty_group=has_tty_group)
     entries += [
-        _bind(place, source, "rprivate", is_readonly=is_readonly and place != SHARED_MEMORY)
+        _bind_mount(place, source, "rprivate", is_readonly=is_readonly and place != SHARED_MEMORY)
         for place, source in files.items()
     ]
     entries = [entry for entry in entries if entry["destination"] not in taken]
@@ -62,7 +64,7 @@ def render_mounts(
     return Mounts(entries + volume_mounts, root)
 
 
-def with_edits(mounts: Mounts, edits: OciEdits) -> Mounts:
+def with_cdi_edits(mounts: Mounts, edits: OciContainerEdits) -> Mounts:
     """Returns the mounts with the options and file systems of the container's CDI devices."""
     replaced = {each["destination"] for each in edits.file_systems}
     entries = [
@@ -71,11 +73,11 @@ def with_edits(mounts: Mounts, edits: OciEdits) -> Mounts:
         if entry["destination"] not in replaced
     ]
     if edits.file_systems:
-        entries = sorted([*entries, *edits.file_systems], key=lambda entry: _depth(entry["destination"]))
+        entries = sorted([*entries, *edits.file_systems], key=lambda entry: _path_depth(entry["destination"]))
     return Mounts(entries, mounts.root_propagation)
 
 
-def _kernel(access: str, *, has_tty_group: bool) -> list[Document]:
+def _kernel_mounts(access: str, *, has_tty_group: bool) -> list[Document]:
     def entry(place: str, kind: str, *options: str) -> Document:
         return {"destination": place, "type": kind, "source": kind, "options": list(options)}
 
@@ -90,20 +92,20 @@ def _kernel(access: str, *, has_tty_group: bool) -> list[Document]:
     ]
 
 
-def _volume(volume: Mount) -> Document:
+def _volume_mount(volume: Mount) -> Document:
     place = PurePosixPath("/", volume.container_path)
     if ".." in place.parts or place == PurePosixPath("/"):
-        raise invalid(f'mount path "{volume.container_path}" is not a path within the container')
-    entry = _bind(str(place), volume.host_path, _PROPAGATIONS[volume.propagation], is_readonly=volume.readonly)
+        raise invalid_argument(f'mount path "{volume.container_path}" is not a path within the container')
+    entry = _bind_mount(str(place), volume.host_path, _PROPAGATIONS[volume.propagation], is_readonly=volume.readonly)
     if volume.recursive_read_only:
         entry["options"][-1] = "rro"  # includes nested mounts
     return entry
 
 
-def _bind(place: str, source: str, propagation: str, *, is_readonly: bool) -> Document:
+def _bind_mount(place: str, source: str, propagation: str, *, is_readonly: bool) -> Document:
     options = ["rbind", propagation, "ro" if is_readonly else "rw"]
     return {"destination": place, "type": "bind", "source": source, "options": options}
 
 
-def _depth(path: str) -> int:
+def _path_depth(path: str) -> int:
     return len(PurePosixPath(path).parts)

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from minik8s.api.nodes import sysctls as api_sysctls
 from minik8s.kit.linux import kernel
-from minik8s.node.runtime.errors import failed, invalid
+from minik8s.node.runtime.errors import invalid_argument, operation_failed
 
 KINDS = {"net": kernel.CLONE_NEWNET, "ipc": kernel.CLONE_NEWIPC, "uts": kernel.CLONE_NEWUTS}
 
@@ -21,10 +21,10 @@ _OF_KIND = {"Net": "net", "IPC": "ipc"}
 _SIOCGIFFLAGS, _SIOCSIFFLAGS, _IFF_UP = 0x8913, 0x8914, 1
 
 
-def make(directory: Path, kinds: tuple[str, ...], *, hostname: str, sysctls: Mapping[str, str]) -> None:
+def create_namespaces(directory: Path, kinds: tuple[str, ...], *, hostname: str, sysctls: Mapping[str, str]) -> None:
     """Creates namespaces of these kinds and mounts them on files in `directory`.
 
-    Raises OSError, and RuntimeFault for sysctls that are not in these namespaces or have an invalid value.
+    Raises OSError, and CriCallError for sysctls that are not in these namespaces or have an invalid value.
     """
     settings = {name: (sysctl_path(name, kinds), value) for name, value in sysctls.items()}
     directory.mkdir(parents=True, exist_ok=True)
@@ -36,12 +36,12 @@ def make(directory: Path, kinds: tuple[str, ...], *, hostname: str, sysctls: Map
         if "uts" in kinds and hostname:
             socket.sethostname(hostname)
         if "net" in kinds:
-            _raise_loopback()
+            _bring_up_loopback()
         for name, (path, value) in settings.items():
             try:
                 path.write_text(value)
             except OSError as error:
-                raise failed(f'cannot set sysctl "{name}" to "{value}": {error.strerror}') from error
+                raise operation_failed(f'cannot set sysctl "{name}" to "{value}": {error.strerror}') from error
         for kind in kinds:
             kernel.mount(f"/proc/thread-self/ns/{kind}", directory / kind, flags=kernel.MS_BIND)
 
@@ -49,14 +49,14 @@ def make(directory: Path, kinds: tuple[str, ...], *, hostname: str, sysctls: Map
 
 
 def sysctl_path(name: str, kinds: Collection[str]) -> Path:
-    """Returns the path of a sysctl that is in one of these namespaces. Raises RuntimeFault for all others."""
-    parts = api_sysctls.path(name).split("/")
-    if {"", ".", ".."} & set(parts) or _OF_KIND.get(api_sysctls.namespace(name)) not in kinds:
-        raise invalid(f'sysctl "{name}" is not in a separate kernel namespace')
+    """Returns the path of a sysctl that is in one of these namespaces. Raises CriCallError for all others."""
+    parts = api_sysctls.proc_sys_path(name).split("/")
+    if {"", ".", ".."} & set(parts) or _OF_KIND.get(api_sysctls.kernel_namespace(name)) not in kinds:
+        raise invalid_argument(f'sysctl "{name}" is not in a separate kernel namespace')
     return Path("/proc/sys", *parts)
 
 
-def exist(directory: Path) -> bool:
+def namespaces_exist(directory: Path) -> bool:
     """Returns whether the namespaces exist. After a reboot only the files are left."""
     return all(kernel.is_mounted(file) for file in directory.iterdir()) if directory.is_dir() else False
 
@@ -74,13 +74,13 @@ def open_socket(network: Path) -> socket.socket:
     """Returns a TCP socket in that network namespace, for use in the current process. Raises OSError."""
 
     def make_socket() -> socket.socket:
-        kernel.enter(network)
+        kernel.enter_namespace(network)
         return socket.socket()
 
     return kernel.in_new_thread(make_socket)
 
 
-def _raise_loopback() -> None:
+def _bring_up_loopback() -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
         request = struct.pack("16sh14x", b"lo", 0)
         flags = struct.unpack("16sh14x", fcntl.ioctl(control, _SIOCGIFFLAGS, request))[1]

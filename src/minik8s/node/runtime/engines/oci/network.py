@@ -9,11 +9,11 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from minik8s.node.runtime.engines.oci import cni
-from minik8s.node.runtime.engines.oci.cni import Attachment, CniError, Document, NetworkConfigList
-from minik8s.node.runtime.engines.oci.plugins import calling
+from minik8s.node.runtime.engines.oci.cni import CniError, Document, NetworkConfigList, PodAttachment
+from minik8s.node.runtime.engines.oci.plugins import invoke
 
 
-class PodNetworks:
+class CniNetworkManager:
     """Runs the CNI plugins for pods, with the configuration in a directory, or else the default network."""
 
     def __init__(self, bin_directory: Path, conf_directory: Path, state_directory: Path) -> None:
@@ -39,54 +39,58 @@ class PodNetworks:
             )
         return cni.default_network(self.pod_cidr, str(self._state))
 
-    def fault(self) -> str:
+    def network_error(self) -> str:
         """Returns the reason why pods cannot be attached now; "" if they can."""
         try:
             network = self.configuration()
         except CniError as error:
             return str(error)
         errors = [
-            message for plugin in network.plugins if (message := calling.fault(self._bin, plugin, network.version))
+            message
+            for plugin in network.plugins
+            if (message := invoke.plugin_config_error(self._bin, plugin, network.version))
         ]
         if not errors:
             return ""
         return f"{'; '.join(errors)}: install containernetworking-plugins, or set --cni-bin-dir"
 
-    def add(self, pod: Attachment, record: Path) -> tuple[str, ...]:
-        """Attaches a pod and returns its addresses. Raises CniError. Call `delete` after a failure, too."""
+    def attach_pod(self, pod: PodAttachment, record: Path) -> tuple[str, ...]:
+        """Attaches a pod and returns its addresses. Raises CniError. Call `detach_pod` after a failure, too."""
         network = self.configuration()
-        own = [plugin["type"] for plugin in network.plugins if calling.is_ours(self._bin, plugin["type"])]
-        _write(record, network, {}, own)
+        own = [plugin["type"] for plugin in network.plugins if invoke.uses_builtin_plugin(self._bin, plugin["type"])]
+        _write_network_record(record, network, {}, own)
         result: Document = {}
-        for plugin, document in cni.requests(network, "ADD", pod):
+        for plugin, document in cni.plugin_requests(network, "ADD", pod):
             if result:
                 document["prevResult"] = result
-            result = self._run("ADD", plugin, document, pod) or result
-        _write(record, network, result, own)
-        return cni.addresses(result)
+            result = self._call_plugin("ADD", plugin, document, pod) or result
+        _write_network_record(record, network, result, own)
+        return cni.pod_addresses(result)
 
-    def delete(self, pod: Attachment, record: Path) -> None:
+    def detach_pod(self, pod: PodAttachment, record: Path) -> None:
         """Detaches a pod from the networks in `record`, if there are any. Raises CniError."""
-        if attachment := _read(record):
+        if attachment := _read_network_record(record):
             network, result, own = attachment
-            previous = {"prevResult": result} if result and network.tells_results else {}
-            for plugin, document in cni.requests(network, "DEL", pod):
-                self._run("DEL", plugin, document | previous, pod, own)
+            previous = {"prevResult": result} if result and network.supports_prev_result else {}
+            for plugin, document in cni.plugin_requests(network, "DEL", pod):
+                self._call_plugin("DEL", plugin, document | previous, pod, own)
             record.unlink()
 
-    def check(self, pod: Attachment, record: Path) -> None:
+    def check_pod(self, pod: PodAttachment, record: Path) -> None:
         """Raises CniError if the pod's network is no longer as it was set up."""
-        attachment = _read(record)
-        if attachment and attachment[0].can_check and attachment[0].tells_results:
+        attachment = _read_network_record(record)
+        if attachment and attachment[0].can_check and attachment[0].supports_prev_result:
             network, result, own = attachment
-            for plugin, document in cni.requests(network, "CHECK", pod):
-                self._run("CHECK", plugin, document | {"prevResult": result}, pod, own)
+            for plugin, document in cni.plugin_requests(network, "CHECK", pod):
+                self._call_plugin("CHECK", plugin, document | {"prevResult": result}, pod, own)
 
-    def _run(self, command: str, plugin: str, document: Document, pod: Attachment, own: Sequence[str] = ()) -> Document:
-        return calling.call(plugin, document, cni.environment(command, pod, str(self._bin)), was_ours=own)
+    def _call_plugin(
+        self, command: str, plugin: str, document: Document, pod: PodAttachment, own: Sequence[str] = ()
+    ) -> Document:
+        return invoke.call_plugin(plugin, document, cni.plugin_environment(command, pod, str(self._bin)), was_ours=own)
 
 
-def _write(record: Path, network: NetworkConfigList, result: Document, own: Sequence[str]) -> None:
+def _write_network_record(record: Path, network: NetworkConfigList, result: Document, own: Sequence[str]) -> None:
     document: Document = {"name": network.name, "cniVersion": network.version, "plugins": network.plugins}
     document |= {"disableCheck": not network.can_check, "result": result, "own": own}
     scratch = record.with_suffix(".new")
@@ -94,7 +98,7 @@ def _write(record: Path, network: NetworkConfigList, result: Document, own: Sequ
     scratch.replace(record)
 
 
-def _read(record: Path) -> tuple[NetworkConfigList, Document, Sequence[str]] | None:
+def _read_network_record(record: Path) -> tuple[NetworkConfigList, Document, Sequence[str]] | None:
     """Returns the stored configuration, its result, and which plugins were built-in ones."""
     try:
         text = record.read_text()

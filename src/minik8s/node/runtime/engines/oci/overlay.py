@@ -15,10 +15,10 @@ from pathlib import Path
 
 from minik8s.kit.linux import kernel
 from minik8s.node.runtime.engines.oci import image_copies
-from minik8s.node.runtime.engines.writable_layer import DiskUsage, below, since
+from minik8s.node.runtime.engines.writable_layer import DiskUsage, directory_usage, usage_since
 
 
-def lay_out(home: Path, layers: Sequence[Path]) -> None:
+def create_directories(home: Path, layers: Sequence[Path]) -> None:
     """Creates the directories. `layers` begins with the lowest."""
     for name in ("upper", "work", "rootfs", "layers"):
         (home / name).mkdir(parents=True)
@@ -33,32 +33,32 @@ def mount(home: Path, *, is_readonly: bool = False, is_fixed: bool = False) -> N
     If `is_fixed`, no process can write to the result, so that copies can be hard links to the image.
     """
     try:
-        _mount(home, is_readonly=is_readonly)
+        _mount_with_relative_paths(home, is_readonly=is_readonly)
     except OSError:
-        image_copies.fill(home, with_links=is_fixed)
+        image_copies.copy_rootfs(home, with_links=is_fixed)
 
 
-def fault(place: Path) -> str:
+def support_error(place: Path) -> str:
     """Returns the reason why overlays cannot be mounted on the file system of a directory; "" if they can."""
     try:
         place.mkdir(parents=True, exist_ok=True, mode=0o700)
         with tempfile.TemporaryDirectory(dir=place) as scratch:
             home = Path(scratch)
             (home / "empty").mkdir()
-            lay_out(home / "try", [home / "empty"])
-            _mount(home / "try", is_readonly=False)
+            create_directories(home / "try", [home / "empty"])
+            _mount_with_relative_paths(home / "try", is_readonly=False)
             unmount(home / "try")
     except OSError as error:  # A full disk is reported here, too, and does not prevent the start of the runtime.
         return error.strerror or str(error)
     return ""
 
 
-def written(home: Path) -> DiskUsage:
+def writable_layer_usage(home: Path) -> DiskUsage:
     """Returns the size of the files that were written to an overlay or to a copy."""
-    return below(home / "upper") + since(home / image_copies.FINISHED, home / "rootfs")
+    return directory_usage(home / "upper") + usage_since(home / image_copies.FINISHED, home / "rootfs")
 
 
-def _mount(home: Path, *, is_readonly: bool) -> None:
+def _mount_with_relative_paths(home: Path, *, is_readonly: bool) -> None:
     """Mounts the overlay with relative paths, in a thread with its own working directory."""
 
     def mount_here() -> None:
@@ -67,7 +67,7 @@ def _mount(home: Path, *, is_readonly: bool) -> None:
         lower = ":".join(sorted((link.name for link in Path().iterdir()), key=int))
         # A read-only overlay needs at least two layers: the second one is the empty `upper`.
         data = f"lowerdir={lower}:../upper" if is_readonly else f"lowerdir={lower},upperdir=../upper,workdir=../work"
-        if kernel.is_confined():
+        if kernel.is_in_user_namespace():
             data += ",userxattr"  # the kind of attributes that layer.py can set
         kernel.mount("overlay", "../rootfs", "overlay", data=data)
 

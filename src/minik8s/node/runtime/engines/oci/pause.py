@@ -9,7 +9,7 @@ from pathlib import Path
 
 from minik8s.node.runtime.engines import shim
 from minik8s.node.runtime.engines.oci.runc import Runc
-from minik8s.node.runtime.errors import not_now
+from minik8s.node.runtime.errors import failed_precondition
 
 _PROGRAMS = ("/bin", "/lib", "/lib64", "/usr", "/nix")  # those that exist on the host
 
@@ -17,7 +17,7 @@ _PROGRAMS = ("/bin", "/lib", "/lib64", "/usr", "/nix")  # those that exist on th
 def start(runc: Runc, container_id: str, home: Path, cgroup: str) -> None:
     """Starts the pause container in the directory `home`; without a cgroup if `cgroup` is "".
 
-    Raises RuntimeFault, OSError.
+    Raises CriCallError, OSError.
     """
     (home / "rootfs").mkdir(parents=True)
     places = [place for place in _PROGRAMS if Path(place).is_dir()]
@@ -47,19 +47,19 @@ def start(runc: Runc, container_id: str, home: Path, cgroup: str) -> None:
 
 
 def stop(runc: Runc, container_id: str, home: Path) -> None:
-    """Ends the pause container, and with it all processes of the namespace. Raises RuntimeFault."""
+    """Ends the pause container, and with it all processes of the namespace. Raises CriCallError."""
     runc.delete(container_id)
     (home / "init").unlink(missing_ok=True)
 
 
-def namespace(home: Path) -> str:
-    """Returns the path of the PID namespace. Raises RuntimeFault if the process has ended, as its PID may be reused."""
-    if not exists(home):
-        raise not_now("the first process of the pod's shared PID namespace has ended")
+def pid_namespace_path(home: Path) -> str:
+    """Returns the path of the PID namespace. Raises CriCallError if the process has ended, as its PID may be reused."""
+    if not is_running(home):
+        raise failed_precondition("the first process of the pod's shared PID namespace has ended")
     return f"/proc/{(home / 'init').read_text()}/ns/pid"
 
 
-def exists(home: Path) -> bool:
+def is_running(home: Path) -> bool:
     """Returns whether the process is running."""
     first = shim.read_identity(home / "pid")
     return first is not None and first.is_alive()

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from minik8s.api.syntax.names import dns_label_faults
+from minik8s.api.syntax.names import dns_label_errors
 from minik8s.kit.process.run import StartError
-from minik8s.node.runtime.errors import failed
+from minik8s.node.runtime.errors import operation_failed
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 CALL_TIMEOUT_S = 60.0
@@ -21,49 +21,57 @@ class Runc:
     def __init__(self, program: str, root: Path) -> None:
         self._program = program
         self._root = root
-        self.keeps_cgroups = _can_keep(program)
+        self.keeps_cgroups = _supports_keep_flag(program)
         """Whether a container's cgroup is kept after its end, so that OOM kills can be detected."""
 
-    def run(self, container_id: str, bundle: Path) -> list[str]:
+    def run_command_line(self, container_id: str, bundle: Path) -> list[str]:
         """Returns the command that runs a container and ends with it. Call `delete` afterwards."""
         log = ("--log", str(bundle / "runc.log"), "--log-format", "json")
         options = ("--bundle", str(bundle), "--pid-file", str(bundle / "init"))
-        return self._command(*log, "run", *(["--keep"] if self.keeps_cgroups else []), *options, container_id)
+        return self._command_line(*log, "run", *(["--keep"] if self.keeps_cgroups else []), *options, container_id)
 
     def run_detached(self, container_id: str, bundle: Path) -> None:
-        """Runs a container in the background; its PID is written to `bundle/init`. Raises RuntimeFault."""
-        self._call("run", "--detach", "--bundle", str(bundle), "--pid-file", str(bundle / "init"), container_id)
+        """Runs a container in the background; its PID is written to `bundle/init`. Raises CriCallError."""
+        self._run_checked("run", "--detach", "--bundle", str(bundle), "--pid-file", str(bundle / "init"), container_id)
 
-    def execute(self, container_id: str, argv: Sequence[str], pid_file: Path, *, has_terminal: bool) -> list[str]:
+    def exec_command_line(
+        self, container_id: str, argv: Sequence[str], pid_file: Path, *, has_terminal: bool
+    ) -> list[str]:
         """Returns the command that runs `argv` in a container with the environment of the container's program."""
         terminal = ("--tty", "--env", "TERM=xterm") if has_terminal else ()
         # Errors are written to both the log and stderr; only the latter is needed.
-        return self._command("--log", "/dev/null", "exec", "--pid-file", str(pid_file), *terminal, container_id, *argv)
+        return self._command_line(
+            "--log", "/dev/null", "exec", "--pid-file", str(pid_file), *terminal, container_id, *argv
+        )
 
     def update(self, container_id: str, resources: dict[str, Any]) -> None:
-        """Changes resource limits. Raises RuntimeFault."""
-        self._call("update", "--resources", "/dev/stdin", container_id, input_bytes=json.dumps(resources).encode())
+        """Changes resource limits. Raises CriCallError."""
+        self._run_checked(
+            "update", "--resources", "/dev/stdin", container_id, input_bytes=json.dumps(resources).encode()
+        )
 
     def delete(self, container_id: str) -> None:
-        """Kills and deletes a container if it exists. Raises RuntimeFault."""
+        """Kills and deletes a container if it exists. Raises CriCallError."""
         if (self._root / container_id).exists():
-            self._call("delete", "--force", container_id)
+            self._run_checked("delete", "--force", container_id)
 
-    def _command(self, *arguments: str) -> list[str]:
+    def _command_line(self, *arguments: str) -> list[str]:
         return [self._program, "--root", str(self._root), *arguments]
 
-    def _call(self, *arguments: str, input_bytes: bytes = b"") -> None:
+    def _run_checked(self, *arguments: str, input_bytes: bytes = b"") -> None:
         # No pipes, as a detached container would keep them open.
-        command = self._command("--log", str(self._root.with_suffix(".log")), "--log-format", "json", *arguments)
+        command = self._command_line("--log", str(self._root.with_suffix(".log")), "--log-format", "json", *arguments)
         try:
             done = subprocess.run(
                 command, input=input_bytes, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env={"PATH": PATH},
                 timeout=CALL_TIMEOUT_S, check=False,
             )  # fmt: skip
         except (OSError, subprocess.TimeoutExpired) as error:
-            raise failed(f"{arguments[0]}: {error}") from error
+            raise operation_failed(f"{arguments[0]}: {error}") from error
         if done.returncode != 0:
-            raise failed(f"OCI runtime {arguments[0]} failed: {last_error(self._root.with_suffix('.log'))}")
+            raise operation_failed(
+                f"OCI runtime {arguments[0]} failed: {last_logged_error(self._root.with_suffix('.log'))}"
+            )
 
 
 def find_program() -> str:
@@ -76,14 +84,14 @@ def find_program() -> str:
 
 def check_program(handler: str, program: str) -> str:
     """Returns the absolute path of a runtime handler's program. Raises StartError."""
-    if errors := dns_label_faults(handler):
+    if errors := dns_label_errors(handler):
         raise StartError(f"{handler!r} cannot be the handler of a RuntimeClass: {errors[0]}")
     if path := shutil.which(program, path=PATH):
         return str(Path(path).absolute())
     raise StartError(f"the program {program!r} of the runtime handler {handler!r} does not exist or is not executable")
 
 
-def _can_keep(program: str) -> bool:
+def _supports_keep_flag(program: str) -> bool:
     """Returns whether the program supports `--keep`. crun before 1.15 does not."""
     if Path(program).name == "runc":
         return True
@@ -91,7 +99,7 @@ def _can_keep(program: str) -> bool:
     return b"--keep" in done.stdout
 
 
-def last_error(log: Path) -> str:
+def last_logged_error(log: Path) -> str:
     """Returns the last message in the program's log."""
     try:
         line = log.read_text(errors="replace").strip().rpartition("\n")[2]

@@ -16,12 +16,12 @@ import socket
 from pathlib import Path
 
 from minik8s.kit.linux import kernel
-from minik8s.node.runtime.engines.oci import cgroup, cni, files, namespaces, pause
-from minik8s.node.runtime.engines.oci.cni import Attachment, CniError
+from minik8s.node.runtime.engines.oci import cgroup, cni, etc_files, namespaces, pause
+from minik8s.node.runtime.engines.oci.cni import CniError, PodAttachment
 from minik8s.node.runtime.engines.oci.mounts import SHARED_MEMORY
-from minik8s.node.runtime.engines.oci.network import PodNetworks
+from minik8s.node.runtime.engines.oci.network import CniNetworkManager
 from minik8s.node.runtime.engines.oci.runc import Runc
-from minik8s.node.runtime.errors import failed
+from minik8s.node.runtime.errors import operation_failed
 from minik8s.wire.cri.api_pb2 import NamespaceMode, PodSandboxConfig, Protocol
 
 CGROUP_PARENT = "/minik8s"
@@ -40,42 +40,42 @@ class OciSandbox:
         self.id = sandbox_id
         self.home = home
         self.config = config
-        self.cgroup_parent = cgroup.expand(config.linux.cgroup_parent) or CGROUP_PARENT
+        self.cgroup_parent = cgroup.expand_slice_path(config.linux.cgroup_parent) or CGROUP_PARENT
         self._has_hostname = self.has_network or bool(config.hostname)
         self.hostname = config.hostname or socket.gethostname()
 
-    def start(self, network: PodNetworks, runc: Runc) -> tuple[str, ...]:
-        """Creates the resources and returns the pod's addresses. Raises RuntimeFault, OSError.
+    def start(self, network: CniNetworkManager, runc: Runc) -> tuple[str, ...]:
+        """Creates the resources and returns the pod's addresses. Raises CriCallError, OSError.
 
         Call `stop` after a failure, too.
         """
         has = {"net": self.has_network, "uts": self._has_hostname, "ipc": self._has_ipc}
         kinds = tuple(kind for kind, is_own in has.items() if is_own)
         sysctls = (_network_sysctls() if self.has_network else {}) | dict(self.config.linux.sysctls)
-        namespaces.make(self.home / "ns", kinds, hostname=self.hostname, sysctls=sysctls)
+        namespaces.create_namespaces(self.home / "ns", kinds, hostname=self.hostname, sysctls=sysctls)
         if self._has_ipc:
             (self.home / "shm").mkdir()
             kernel.mount("shm", self.home / "shm", "tmpfs", kernel.MS_NOSUID_NODEV_NOEXEC, "mode=1777,size=65536k")
         if f"{self.cgroup_parent}/".startswith(f"{CGROUP_PARENT}/") and kernel.may_create_cgroups():
-            cgroup.create_weighted(CGROUP_PARENT, os.cpu_count() or 1)
+            cgroup.create_weighted_cgroup(CGROUP_PARENT, os.cpu_count() or 1)
         if self._has_pid:
             group = f"{self.cgroup_parent}/{self.id}" if kernel.may_create_cgroups() else ""
             pause.start(runc, self.id, self.home / "pause", group)
         addresses: tuple[str, ...] = ()
         if self.has_network:
             try:
-                addresses = network.add(self._attachment(), self.home / "cni.json")
+                addresses = network.attach_pod(self._network_attachment(), self.home / "cni.json")
             except CniError as error:
-                raise failed(f"failed to setup network for sandbox {self.id}: {error}") from error
-        self._write_files(addresses)
+                raise operation_failed(f"failed to setup network for sandbox {self.id}: {error}") from error
+        self._write_etc_files(addresses)
         return addresses
 
-    def stop(self, network: PodNetworks, runc: Runc) -> None:
-        """Removes all existing resources. Raises RuntimeFault, OSError; it can be called again then."""
+    def stop(self, network: CniNetworkManager, runc: Runc) -> None:
+        """Removes all existing resources. Raises CriCallError, OSError; it can be called again then."""
         try:
-            network.delete(self._attachment(has_bandwidth=False), self.home / "cni.json")
+            network.detach_pod(self._network_attachment(has_bandwidth=False), self.home / "cni.json")
         except CniError as error:
-            raise failed(f"failed to destroy network for sandbox {self.id}: {error}") from error
+            raise operation_failed(f"failed to destroy network for sandbox {self.id}: {error}") from error
         if self._has_pid:
             pause.stop(runc, self.id, self.home / "pause")
         kernel.unmount(self.home / "shm")
@@ -83,36 +83,38 @@ class OciSandbox:
 
     def exists(self) -> bool:
         """Returns whether the sandbox is complete. After a reboot only files are left."""
-        return namespaces.exist(self.home / "ns") and (not self._has_pid or pause.exists(self.home / "pause"))
+        return namespaces.namespaces_exist(self.home / "ns") and (
+            not self._has_pid or pause.is_running(self.home / "pause")
+        )
 
-    def check(self, network: PodNetworks) -> None:
+    def check_network(self, network: CniNetworkManager) -> None:
         """Raises CniError if the pod has lost its network."""
-        network.check(self._attachment(), self.home / "cni.json")
+        network.check_pod(self._network_attachment(), self.home / "cni.json")
 
-    def namespaces(self) -> dict[str, str]:
+    def namespace_paths(self) -> dict[str, str]:
         """Returns the namespaces that containers join, by their names in the OCI runtime specification."""
         names = {"ipc": "ipc", "uts": "uts", "network": "net"}
         paths = {kind: self.home / "ns" / name for kind, name in names.items()}
         joined = {kind: str(path) for kind, path in paths.items() if path.exists()}
-        return joined | ({"pid": pause.namespace(self.home / "pause")} if self._has_pid else {})
+        return joined | ({"pid": pause.pid_namespace_path(self.home / "pause")} if self._has_pid else {})
 
-    def files(self) -> dict[str, str]:
+    def etc_files(self) -> dict[str, str]:
         """Returns the pod's files: path in the container → path on the host."""
         shared = {f"/etc/{name}": str(self.home / name) for name in ("hostname", "hosts", "resolv.conf")}
         return shared | {SHARED_MEMORY: str(self.home / "shm") if self._has_ipc else SHARED_MEMORY}
 
-    def _write_files(self, addresses: tuple[str, ...]) -> None:
+    def _write_etc_files(self, addresses: tuple[str, ...]) -> None:
         texts = {
             "hostname": f"{self.hostname}\n",
-            "hosts": files.hosts(self.hostname, addresses) if self.has_network else "",
-            "resolv.conf": files.resolv_conf(self.config.dns_config),
+            "hosts": etc_files.render_hosts(self.hostname, addresses) if self.has_network else "",
+            "resolv.conf": etc_files.render_resolv_conf(self.config.dns_config),
         }
         for name, text in texts.items():
             host = Path("/etc", name)
             (self.home / name).write_text(text or (host.read_text() if host.exists() else ""))
             (self.home / name).chmod(0o644)
 
-    def _attachment(self, *, has_bandwidth: bool = True) -> Attachment:
+    def _network_attachment(self, *, has_bandwidth: bool = True) -> PodAttachment:
         """Returns the network attachment.
 
         Raises CniError for invalid bandwidth annotations, which are ignored for DEL.
@@ -129,8 +131,8 @@ class OciSandbox:
             for port in self.config.port_mappings
             if port.host_port > 0
         ]
-        bandwidth = cni.bandwidth(self.config.annotations) if has_bandwidth else {}
-        return Attachment(
+        bandwidth = cni.bandwidth_limits(self.config.annotations) if has_bandwidth else {}
+        return PodAttachment(
             self.id,
             str(netns) if kernel.is_mounted(netns) else "",
             {
@@ -150,5 +152,5 @@ class OciSandbox:
 
 def _network_sysctls() -> dict[str, str]:
     """Returns sysctls as in containerd 2: unprivileged programs can listen on port 80 and use ping."""
-    last_group = min(kernel.ids_count("gid") - 1, _GROUP_MAX)
+    last_group = min(kernel.mapped_id_count("gid") - 1, _GROUP_MAX)
     return {"net.ipv4.ip_unprivileged_port_start": "0", "net.ipv4.ping_group_range": f"0 {last_group}"}

@@ -85,26 +85,26 @@ AF_ALG, AF_VSOCK = 38, 40
 ENOSYS = 38
 
 
-def runtime_default(capabilities: Collection[str], machine: str) -> Rule:
+def runtime_default_profile(capabilities: Collection[str], machine: str) -> Rule:
     """Returns the profile for a program with these capabilities. `machine` is the name from uname."""
     names = f"{ALWAYS} {FOR_MACHINE.get(machine, '')}".split()
     for capability, calls in FOR_CAPABILITY.items():
         if capability in capabilities:
             names += calls.split()
-    rules = [_allow(dict.fromkeys(names))]
-    rules += [_allow(["personality"], value=value, op="SCMP_CMP_EQ") for value in PERSONALITIES]
+    rules = [_allow_rule(dict.fromkeys(names))]
+    rules += [_allow_rule(["personality"], value=value, op="SCMP_CMP_EQ") for value in PERSONALITIES]
     # Allow all address families except two, as ranges: runc treats several conditions on one argument as alternatives.
-    rules.append(_allow(["socket"], value=AF_ALG, op="SCMP_CMP_LT"))
-    rules.append(_allow(["socket"], value=AF_ALG + 1, op="SCMP_CMP_EQ"))
-    rules.append(_allow(["socket"], value=AF_VSOCK, op="SCMP_CMP_GT"))
+    rules.append(_allow_rule(["socket"], value=AF_ALG, op="SCMP_CMP_LT"))
+    rules.append(_allow_rule(["socket"], value=AF_ALG + 1, op="SCMP_CMP_EQ"))
+    rules.append(_allow_rule(["socket"], value=AF_VSOCK, op="SCMP_CMP_GT"))
     if "CAP_SYS_ADMIN" not in capabilities:
-        rules.append(_allow(["clone"], value=NEW_NAMESPACES, valueTwo=0, op="SCMP_CMP_MASKED_EQ"))
+        rules.append(_allow_rule(["clone"], value=NEW_NAMESPACES, valueTwo=0, op="SCMP_CMP_MASKED_EQ"))
         # The flags of clone3 cannot be checked. With ENOSYS, C libraries fall back to clone.
         rules.append({"names": ["clone3"], "action": "SCMP_ACT_ERRNO", "errnoRet": ENOSYS})
     architectures = list(ARCHITECTURES.get(machine, ()))
     return {"defaultAction": "SCMP_ACT_ERRNO", "architectures": architectures, "syscalls": rules}
 
 
-def _allow(names: Iterable[str], **condition: object) -> Rule:
+def _allow_rule(names: Iterable[str], **condition: object) -> Rule:
     conditions = [{"index": 0, **condition}] if condition else []
     return {"names": list(names), "action": "SCMP_ACT_ALLOW", "args": conditions}

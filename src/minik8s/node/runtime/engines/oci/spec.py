@@ -14,7 +14,7 @@ from minik8s.node.runtime.engines.oci import capabilities
 from minik8s.node.runtime.engines.oci.mounts import Mounts
 from minik8s.node.runtime.engines.oci.resources import render_resources
 from minik8s.node.runtime.engines.oci.users import ProcessUser
-from minik8s.node.runtime.errors import invalid
+from minik8s.node.runtime.errors import invalid_argument
 from minik8s.wire.cri.api_pb2 import ContainerConfig
 
 Document = dict[str, Any]
@@ -44,7 +44,7 @@ class HostFeatures(msgspec.Struct, frozen=True):
     ids: int = 2**32 - 1  # the number of user and group IDs
     missing: Collection[str] = ()  # unavailable cgroup controllers
 
-    def has(self, number: int) -> bool:
+    def has_id(self, number: int) -> bool:
         """Returns whether a user or group ID exists."""
         return number < self.ids
 
@@ -73,7 +73,7 @@ class ContainerIsolation(msgspec.Struct, frozen=True):
     seccomp: Document | None
 
 
-def render(
+def render_spec(
     config: ContainerConfig,
     image: ImageConfig,
     user: ProcessUser,
@@ -81,7 +81,7 @@ def render(
     place: ContainerIsolation,
     host: HostFeatures,
 ) -> Document:
-    """Returns the content of config.json. Raises RuntimeFault for a container without a command."""
+    """Returns the content of config.json. Raises CriCallError for a container without a command."""
     security = config.linux.security_context
     linux: Document = {
         "resources": render_resources(config.linux.resources, host.missing) if place.cgroup else {},
@@ -94,9 +94,9 @@ def render(
         linux["cgroupsPath"] = place.cgroup
     rules: list[Document] = [{"allow": security.privileged, "access": "rwm"}]
     if place.devices:
-        linux["devices"] = [_device(device) for device in place.devices]
+        linux["devices"] = [_device_spec(device) for device in place.devices]
         if not security.privileged:
-            rules += [_rule(device) for device in place.devices if device.access != NO_PERMISSIONS]
+            rules += [_device_cgroup_rule(device) for device in place.devices if device.access != NO_PERMISSIONS]
     linux["resources"]["devices"] = rules
     if mounts.root_propagation:
         linux["rootfsPropagation"] = mounts.root_propagation
@@ -107,51 +107,51 @@ def render(
             linux["seccomp"] = place.seccomp
     return {
         "ociVersion": "1.0.2",
-        "process": _process(config, image, user, place.hostname, host),
+        "process": _process_spec(config, image, user, place.hostname, host),
         "root": {"path": "rootfs", "readonly": security.readonly_rootfs},
         "mounts": mounts.entries,
         "linux": linux,
     }
 
 
-def granted(config: ContainerConfig, host: HostFeatures) -> list[str]:
+def granted_capabilities(config: ContainerConfig, host: HostFeatures) -> list[str]:
     """Returns the capabilities of the container."""
     security = config.linux.security_context
     return (
         list(host.capabilities)
         if security.privileged
-        else capabilities.granted(security.capabilities, host.capabilities)
+        else capabilities.granted_capabilities(security.capabilities, host.capabilities)
     )
 
 
-def arguments(config: ContainerConfig, image: ImageConfig) -> list[str]:
+def command_line(config: ContainerConfig, image: ImageConfig) -> list[str]:
     """Returns the command line. `command` replaces the image's entrypoint and cmd, `args` only the cmd.
 
-    Raises RuntimeFault.
+    Raises CriCallError.
     """
     entrypoint, cmd = list(config.command), list(config.args)
     if not entrypoint:
         entrypoint, cmd = list(image.entrypoint), cmd or list(image.cmd)
     if not entrypoint + cmd:
-        raise invalid("no command specified")
+        raise invalid_argument("no command specified")
     return entrypoint + cmd
 
 
-def _process(
+def _process_spec(
     config: ContainerConfig, image: ImageConfig, user: ProcessUser, hostname: str, host: HostFeatures
 ) -> Document:
-    if missing := [number for number in (user.uid, user.gid, *user.groups) if not host.has(number)]:
-        raise invalid(
+    if missing := [number for number in (user.uid, user.gid, *user.groups) if not host.has_id(number)]:
+        raise invalid_argument(
             f"no user or group {missing[0]} on this node, which has 0 to {host.ids - 1}: install uidmap, "
             "and add ranges to /etc/subuid and /etc/subgid for the user who runs the cluster"
         )
-    names = granted(config, host)
+    names = granted_capabilities(config, host)
     security = config.linux.security_context
     process: Document = {
         "terminal": config.tty,
         "user": {"uid": user.uid, "gid": user.gid, "additionalGids": list(user.groups)},
-        "args": arguments(config, image),
-        "env": _environment(config, image, hostname),
+        "args": command_line(config, image),
+        "env": _process_environment(config, image, hostname),
         "cwd": config.working_dir or image.working_dir or "/",
         "capabilities": dict.fromkeys(("bounding", "effective", "permitted"), names),
         "noNewPrivileges": security.no_new_privs,
@@ -162,7 +162,7 @@ def _process(
     return process
 
 
-def _environment(config: ContainerConfig, image: ImageConfig, hostname: str) -> list[str]:
+def _process_environment(config: ContainerConfig, image: ImageConfig, hostname: str) -> list[str]:
     """Returns the environment. A later variable replaces an earlier one with the same name."""
     terminal = ["TERM=xterm"] if config.tty else []
     pairs = [PATH, *image.env, *terminal, f"HOSTNAME={hostname}"]
@@ -170,7 +170,7 @@ def _environment(config: ContainerConfig, image: ImageConfig, hostname: str) -> 
     return list({pair.partition("=")[0]: pair for pair in pairs}.values())
 
 
-def _device(device: DeviceFile) -> Document:
+def _device_spec(device: DeviceFile) -> Document:
     return {
         "path": device.path,
         "type": device.kind,
@@ -182,6 +182,6 @@ def _device(device: DeviceFile) -> Document:
     }
 
 
-def _rule(device: DeviceFile) -> Document:
+def _device_cgroup_rule(device: DeviceFile) -> Document:
     numbers = {"major": device.major, "minor": device.minor}
     return {"allow": True, "type": device.kind, "access": device.access} | numbers

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from minik8s.node.runtime.errors import invalid
+from minik8s.node.runtime.errors import invalid_argument
 from minik8s.wire.cri.api_pb2 import LinuxContainerSecurityContext
 
 
@@ -17,50 +17,50 @@ class ProcessUser(msgspec.Struct, frozen=True):
 
 
 def requested_user(security: LinuxContainerSecurityContext, image_user: str) -> str:
-    """Returns `USER[:GROUP]`, names or numbers, from CRI or else from the image. Raises RuntimeFault."""
+    """Returns `USER[:GROUP]`, names or numbers, from CRI or else from the image. Raises CriCallError."""
     user = security.run_as_username
     if not user and security.HasField("run_as_user"):
         user = str(security.run_as_user.value)
     if not security.HasField("run_as_group"):
         return user or image_user or "0"
     if not user:
-        raise invalid(f"user group {security.run_as_group.value} is specified without user")
+        raise invalid_argument(f"user group {security.run_as_group.value} is specified without user")
     return f"{user}:{security.run_as_group.value}"
 
 
-def resolve(
+def resolve_user(
     user: str, passwd: str, group: str, supplemental: Sequence[int] = (), *, is_strict: bool = False
 ) -> ProcessUser:
     """Resolves a user. `passwd` and `group` are the texts of the files, or "".
 
-    Raises RuntimeFault for unknown names.
+    Raises CriCallError for unknown names.
 
     As in containerd, a numeric ID need not exist in the files; its group is 0 then. With `is_strict`, group memberships
     in the image are ignored.
     """
     name, _, wanted_group = user.partition(":")
-    entry = next((fields for fields in _entries(passwd, 4) if name in (fields[0], fields[2])), None)
+    entry = next((fields for fields in _parse_entries(passwd, 4) if name in (fields[0], fields[2])), None)
     if entry is None and not name.isdecimal():
-        raise invalid(f"unable to find user {name}: no matching entries in passwd file")
+        raise invalid_argument(f"unable to find user {name}: no matching entries in passwd file")
     uid = int(entry[2]) if entry else int(name)
     gid = int(entry[3]) if entry else 0
     if wanted_group:
-        gid = _group(wanted_group, group)
+        gid = _resolve_group(wanted_group, group)
     login = entry[0] if entry else name
-    memberships = [int(fields[2]) for fields in _entries(group, 4) if login in fields[3].split(",")]
+    memberships = [int(fields[2]) for fields in _parse_entries(group, 4) if login in fields[3].split(",")]
     return ProcessUser(uid, gid, list(dict.fromkeys([gid, *([] if is_strict else memberships), *supplemental])))
 
 
-def _group(name: str, group: str) -> int:
+def _resolve_group(name: str, group: str) -> int:
     if name.isdecimal():
         return int(name)
-    for fields in _entries(group, 3):
+    for fields in _parse_entries(group, 3):
         if fields[0] == name:
             return int(fields[2])
-    raise invalid(f"unable to find group {name}: no matching entries in group file")
+    raise invalid_argument(f"unable to find group {name}: no matching entries in group file")
 
 
-def _entries(text: str, count: int) -> Iterator[list[str]]:
+def _parse_entries(text: str, count: int) -> Iterator[list[str]]:
     """Yields the fields of valid lines with at least `count` fields."""
     for line in text.splitlines():
         fields = line.strip().split(":")

@@ -4,39 +4,41 @@ import json
 from pathlib import Path
 
 from minik8s.kit.rootless import id_mappings
-from minik8s.node.runtime.engines.engine import Bundle
-from minik8s.node.runtime.engines.oci import declared_volumes, files, overlay, users
-from minik8s.node.runtime.engines.oci.bundle import read, signal_number
-from minik8s.node.runtime.engines.oci.capabilities import mask_of
-from minik8s.node.runtime.engines.oci.mounts import SHARED_MEMORY, TTY_GROUP, render_mounts, with_edits
-from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, HostFeatures, render
+from minik8s.node.runtime.engines.engine import ContainerBundle
+from minik8s.node.runtime.engines.oci import declared_volumes, etc_files, overlay, users
+from minik8s.node.runtime.engines.oci.bundle import read_image_file, signal_number
+from minik8s.node.runtime.engines.oci.capabilities import to_mask
+from minik8s.node.runtime.engines.oci.mounts import SHARED_MEMORY, TTY_GROUP, render_mounts, with_cdi_edits
+from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, HostFeatures, render_spec
 from minik8s.node.runtime.images.image import Image
 
 RECORD = "run.json"
 
 
-def lay_out(bundle: Bundle, image: Image, address: str, *, target: int = 0) -> None:
-    """Writes the files. Raises RuntimeFault if the container can never run, and OSError.
+def write_bundle(bundle: ContainerBundle, image: Image, address: str, *, target: int = 0) -> None:
+    """Writes the files. Raises CriCallError if the container can never run, and OSError.
 
     `target` is a process whose PID namespace the container joins; 0 for a new one.
     """
     config, security = bundle.config, bundle.config.linux.security_context
-    granted = id_mappings.own_ids()
+    granted = id_mappings.current_user_mappings()
     host = HostFeatures("", (), 0, sum(count for *_, count in granted.users))
     hostname = bundle.sandbox.hostname or "localhost"
-    own = _files(bundle, hostname, address)
-    declared = declared_volumes.make(bundle.home, image.config.volumes, config.mounts)
+    own = _write_etc_files(bundle, hostname, address)
+    declared = declared_volumes.create_volume_mounts(bundle.home, image.config.volumes, config.mounts)
     mounts = render_mounts(
         [*config.mounts, *declared],
         own,
         is_privileged=False,
         is_readonly=security.readonly_rootfs,
-        has_tty_group=host.has(TTY_GROUP),
+        has_tty_group=host.has_id(TTY_GROUP),
     )
-    mounts = with_edits(mounts, bundle.edits)
-    passwd, group = (read(image.layers, f"etc/{name}") for name in ("passwd", "group"))
-    user = users.resolve(users.requested_user(security, image.config.user), passwd, group, security.supplemental_groups)
-    spec = render(config, image.config, user, mounts, ContainerIsolation(hostname, {}, "", (), None), host)
+    mounts = with_cdi_edits(mounts, bundle.edits)
+    passwd, group = (read_image_file(image.layers, f"etc/{name}") for name in ("passwd", "group"))
+    user = users.resolve_user(
+        users.requested_user(security, image.config.user), passwd, group, security.supplemental_groups
+    )
+    spec = render_spec(config, image.config, user, mounts, ContainerIsolation(hostname, {}, "", (), None), host)
     process = spec["process"]
     shared = {
         "destination": SHARED_MEMORY,
@@ -55,7 +57,7 @@ def lay_out(bundle: Bundle, image: Image, address: str, *, target: int = 0) -> N
         "uid": user.uid,
         "gid": user.gid,
         "groups": list(user.groups),
-        "capabilities": mask_of(process["capabilities"]["bounding"]),
+        "capabilities": to_mask(process["capabilities"]["bounding"]),
         "has_no_new_privileges": security.no_new_privs,
         "hostname": hostname,
         "mounts": entries,
@@ -66,7 +68,7 @@ def lay_out(bundle: Bundle, image: Image, address: str, *, target: int = 0) -> N
         "stop_signal": image.config.stop_signal or "SIGTERM",
     }
     (bundle.home / RECORD).write_text(json.dumps(about))
-    overlay.lay_out(bundle.home, image.layers)
+    overlay.create_directories(bundle.home, image.layers)
 
 
 def is_laid_out(home: Path) -> bool:
@@ -79,13 +81,13 @@ def stop_signal(home: Path) -> int:
     return signal_number(json.loads((home / RECORD).read_text())["stop_signal"])
 
 
-def _files(bundle: Bundle, hostname: str, address: str) -> dict[str, str]:
+def _write_etc_files(bundle: ContainerBundle, hostname: str, address: str) -> dict[str, str]:
     """Writes hostname, hosts and resolv.conf. Returns their paths: in the container → on the host."""
     machine = Path("/etc/resolv.conf")
     texts = {
         "hostname": f"{hostname}\n",
-        "hosts": files.hosts(hostname, [address]),
-        "resolv.conf": files.resolv_conf(bundle.sandbox.dns_config)
+        "hosts": etc_files.render_hosts(hostname, [address]),
+        "resolv.conf": etc_files.render_resolv_conf(bundle.sandbox.dns_config)
         or (machine.read_text() if machine.exists() else ""),
     }
     (bundle.home / "etc").mkdir()

@@ -16,22 +16,27 @@ from contextlib import suppress
 from pathlib import Path
 
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.process.python import PYTHON
+from minik8s.kit.process.python_command import PYTHON
 from minik8s.kit.rootless import pod, run_as_namespace_root
 from minik8s.kit.rootless.socket_broker import SocketBroker
-from minik8s.node.runtime.engines import shim, threads
-from minik8s.node.runtime.engines.command import ExecSpec
+from minik8s.node.runtime.engines import shim, uncancellable_threads
 from minik8s.node.runtime.engines.container_processes import MARK
-from minik8s.node.runtime.engines.engine import Bundle, EngineUsage, Exit, ProgramStartError
-from minik8s.node.runtime.engines.launch import ShimmedProgram, find, launch, read_exit
+from minik8s.node.runtime.engines.engine import (
+    ContainerBundle,
+    ContainerExit,
+    ContainerResourceUsage,
+    ProgramStartError,
+)
+from minik8s.node.runtime.engines.exec_command import ExecSpec
+from minik8s.node.runtime.engines.launch import ShimmedProgram, find_running_program, launch, read_exit
 from minik8s.node.runtime.engines.oci import image_copies, overlay, processes
 from minik8s.node.runtime.engines.rootless_images import bundle as bundles
 from minik8s.node.runtime.engines.rootless_images import start
-from minik8s.node.runtime.engines.rootless_images.pod_network import PORT, PodNetwork, PodNetworkSettings
+from minik8s.node.runtime.engines.rootless_images.pod_network import PORT, PodNetworkRelay, PodNetworkSettings
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
-from minik8s.node.runtime.errors import not_now
+from minik8s.node.runtime.errors import failed_precondition
 from minik8s.node.runtime.images.store import ImageStore
-from minik8s.node.runtime.state import State
+from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.wire.cri.api_pb2 import NamespaceMode
 
 log = get_logger(__name__)
@@ -47,7 +52,7 @@ class RootlessImageEngine:
     Another engine manages the sandboxes; `open_pod` adds the pod's network.
     """
 
-    def __init__(self, state: State, store: ImageStore) -> None:
+    def __init__(self, state: RuntimeStateStore, store: ImageStore) -> None:
         self._state, self._store = state, store
         self._portals: dict[str, asyncio.Task[None]] = {}
         self._opening: dict[str, asyncio.Lock] = {}
@@ -58,11 +63,11 @@ class RootlessImageEngine:
         async with self._opening.setdefault(sandbox_id, asyncio.Lock()):  # several containers may start at once
             first = shim.read_identity(home / _FIRST)
             if first is None or not first.is_alive():
-                first = await threads.complete(_start_first, home, around.ip)
-        await _until_open(home, first)
+                first = await uncancellable_threads.run_to_completion(_start_first_process, home, around.ip)
+        await _wait_for_network(home, first)
         if sandbox_id not in self._portals:
-            portal = PodNetwork(SocketBroker(home / pod.GATE), around, first.pid)
-            self._portals[sandbox_id] = asyncio.create_task(_follow(portal, sandbox_id))
+            portal = PodNetworkRelay(SocketBroker(home / pod.GATE), around, first.pid)
+            self._portals[sandbox_id] = asyncio.create_task(_run_pod_network(portal, sandbox_id))
         return first
 
     def has_pod(self, sandbox_id: str) -> bool:
@@ -80,37 +85,37 @@ class RootlessImageEngine:
                 os.kill(first.pid, signal.SIGKILL)
         place.unlink(missing_ok=True)
 
-    def open_socket(self, sandbox_id: str) -> socket.socket:
+    def open_pod_socket(self, sandbox_id: str) -> socket.socket:
         """Returns a TCP socket in the pod's network. Raises OSError."""
-        return SocketBroker(self._state.sandbox_directory(sandbox_id) / pod.GATE).make(socket.SOCK_STREAM)
+        return SocketBroker(self._state.sandbox_directory(sandbox_id) / pod.GATE).create_socket(socket.SOCK_STREAM)
 
-    def sweep(self, container_ids: Collection[str]) -> None:
-        current_holders = set(map(self._holder, container_ids))
+    def remove_orphans(self, container_ids: Collection[str]) -> None:
+        current_holders = set(map(self._image_holder_name, container_ids))
         for holder in self._store.holders():
-            if holder.startswith(self._holder("")) and holder not in current_holders:
-                self._store.release(holder)
+            if holder.startswith(self._image_holder_name("")) and holder not in current_holders:
+                self._store.release_image(holder)
 
-    def prepare(self, bundle: Bundle, ip: str) -> str:
-        image = self._store.hold(bundle.config.image.image, self._holder(bundle.id))
+    def prepare_container(self, bundle: ContainerBundle, ip: str) -> str:
+        image = self._store.hold_image(bundle.config.image.image, self._image_holder_name(bundle.id))
         options = bundle.config.linux.security_context.namespace_options
         target = 0
         if options.pid == NamespaceMode.TARGET:
-            target_program = _program(self._state.container_directory(options.target_id))
+            target_program = _main_process(self._state.container_directory(options.target_id))
             if target_program is None:
-                raise not_now(f'target container "{options.target_id}" is not running')
+                raise failed_precondition(f'target container "{options.target_id}" is not running')
             target = target_program.pid
-        bundles.lay_out(bundle, image, ip, target=target)
+        bundles.write_bundle(bundle, image, ip, target=target)
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
         return next(iter(image.repo_digests), image.id)
 
-    def discard(self, bundle: Bundle) -> None:
-        self._store.release(self._holder(bundle.id))
+    def discard_container(self, bundle: ContainerBundle) -> None:
+        self._store.release_image(self._image_holder_name(bundle.id))
         if os.getuid() != 0:  # files may belong to other users of the pod
             with suppress(OSError):
                 places = ("upper", "work", "rootfs", image_copies.VOLUMES)
                 run_as_namespace_root.run(["rm", "-rf", "--", *(str(bundle.home / name) for name in places)])
 
-    async def start(self, bundle: Bundle, around: PodNetworkSettings) -> ShimmedProgram:
+    async def start(self, bundle: ContainerBundle, around: PodNetworkSettings) -> ShimmedProgram:
         first = await self.open_pod(bundle.sandbox_id, around)
         line = [sys.executable, "-IS", start.__file__, str(bundle.home), str(first.pid)]
         task = ExecSpec(line, bundle.home, {"PATH": shim.TOOLS, MARK: str(bundle.home)})
@@ -129,60 +134,60 @@ class RootlessImageEngine:
                 raise ProgramStartError(f"the container did not start in {START_TIMEOUT_S:g} s") from error
             raise
 
-    def adopt(self, bundle: Bundle) -> ShimmedProgram | None:
-        return find(bundle.home, has_terminal=bundle.config.tty)
+    def adopt_program(self, bundle: ContainerBundle) -> ShimmedProgram | None:
+        return find_running_program(bundle.home, has_terminal=bundle.config.tty)
 
-    def task(self, bundle: Bundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
-        program = _program(bundle.home)
+    def exec_spec(self, bundle: ContainerBundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
+        program = _main_process(bundle.home)
         if program is None:
-            raise not_now(f'container "{bundle.id}" is not running')
+            raise failed_precondition(f'container "{bundle.id}" is not running')
         more = ["TERM=xterm"] if has_terminal else []
         line = [sys.executable, "-IS", start.__file__, str(bundle.home), str(program.pid), "--", *more, "--", *argv]
         return ExecSpec(line, bundle.home, {"PATH": shim.TOOLS, MARK: str(bundle.home)})
 
-    def terminate(self, bundle: Bundle) -> bool:
-        if program := _program(bundle.home):
+    def terminate(self, bundle: ContainerBundle) -> bool:
+        if program := _main_process(bundle.home):
             with suppress(OSError):  # it has ended, or its files are being deleted
                 os.kill(program.pid, bundles.stop_signal(bundle.home))
         return True
 
-    def kill(self, bundle: Bundle) -> None:
-        if program := _program(bundle.home):
+    def kill(self, bundle: ContainerBundle) -> None:
+        if program := _main_process(bundle.home):
             processes.kill(program.pid)
         elif (launcher := shim.read_identity(bundle.home / "pid")) and launcher.is_alive():
             with suppress(ProcessLookupError):
                 os.kill(launcher.pid, signal.SIGKILL)
 
-    def finish(self, bundle: Bundle) -> Exit | None:
+    def collect_exit(self, bundle: ContainerBundle) -> ContainerExit | None:
         return read_exit(bundle.home)
 
-    def usage(self, containers: Sequence[Bundle]) -> Mapping[str, EngineUsage]:
-        first = {bundle.id: program for bundle in containers if (program := _program(bundle.home))}
+    def usage(self, containers: Sequence[ContainerBundle]) -> Mapping[str, ContainerResourceUsage]:
+        first = {bundle.id: program for bundle in containers if (program := _main_process(bundle.home))}
         usages = {name: processes.usage(program.pid) for name, program in first.items()}
         return {name: usage for name, usage in usages.items() if usage}
 
-    def written(self, bundle: Bundle) -> DiskUsage:
-        return overlay.written(bundle.home)
+    def writable_layer_usage(self, bundle: ContainerBundle) -> DiskUsage:
+        return overlay.writable_layer_usage(bundle.home)
 
-    def _holder(self, container_id: str) -> str:
+    def _image_holder_name(self, container_id: str) -> str:
         """Returns a container's name in the image store, which other runtimes may share."""
         return f"{hashlib.sha256(bytes(self._state.root)).hexdigest()[:16]}.{container_id}"
 
 
-async def _follow(portal: PodNetwork, sandbox_id: str) -> None:
+async def _run_pod_network(portal: PodNetworkRelay, sandbox_id: str) -> None:
     try:
         await portal.run()
     except* OSError as error:
         log.warning("pod has lost its network", sandbox=sandbox_id, error=str(error.exceptions[0]))
 
 
-async def _until_open(home: Path, first: shim.ProcessIdentity) -> None:
+async def _wait_for_network(home: Path, first: shim.ProcessIdentity) -> None:
     """Waits until the pod's network is ready. Raises ProgramStartError."""
     try:
         async with asyncio.timeout(START_TIMEOUT_S):
             while not (home / pod.GATE).exists():
                 if not first.is_alive():
-                    raise _ended(home)
+                    raise _first_process_error(home)
                 await asyncio.sleep(POLL_S)
     except TimeoutError:
         with suppress(ProcessLookupError):
@@ -190,7 +195,7 @@ async def _until_open(home: Path, first: shim.ProcessIdentity) -> None:
         raise ProgramStartError(f"the pod's network was not ready within {START_TIMEOUT_S:g} s") from None
 
 
-def _start_first(home: Path, ip: str) -> shim.ProcessIdentity:
+def _start_first_process(home: Path, ip: str) -> shim.ProcessIdentity:
     """Starts the first process of a pod. Raises ProgramStartError, OSError."""
     (home / pod.GATE).unlink(missing_ok=True)
     with (home / _LOG).open("wb") as log_file:
@@ -207,17 +212,17 @@ def _start_first(home: Path, ip: str) -> shim.ProcessIdentity:
         raise
     first_process = shim.read_identity(home / _FIRST)
     if first_process is None:
-        raise _ended(home)
+        raise _first_process_error(home)
     return first_process
 
 
-def _ended(home: Path) -> ProgramStartError:
+def _first_process_error(home: Path) -> ProgramStartError:
     """Returns an error with the last message of the first process."""
     why = (home / _LOG).read_text(errors="replace").strip().rpartition("\n")[2]
     return ProgramStartError(f"cannot create the pod's network: {why} (minik8s doctor shows what to change)")
 
 
-def _program(home: Path) -> shim.ProcessIdentity | None:
+def _main_process(home: Path) -> shim.ProcessIdentity | None:
     """Returns process 1 of the container if it is running."""
     process = shim.read_identity(home / "init")
     return process if process and process.is_alive() else None

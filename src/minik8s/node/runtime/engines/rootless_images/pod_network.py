@@ -17,8 +17,8 @@ from typing import Any, cast
 import msgspec
 
 from minik8s.kit.net import resolv
-from minik8s.kit.net.relay import RelayConnection, join, parse_sockaddr
-from minik8s.kit.rootless.ports import reached_at
+from minik8s.kit.net.relay import RelayConnection, join_connections, parse_sockaddr
+from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 from minik8s.kit.rootless.socket_broker import RESOLV_CONF, SocketBroker
 
 PORT = 1023  # in the pod's network; rarely used by programs
@@ -40,7 +40,7 @@ class PodNetworkSettings(msgspec.Struct, frozen=True):
     nameservers: Sequence[str] = ()  # empty: those of this machine
 
 
-class PodNetwork:
+class PodNetworkRelay:
     """Relays connections between the network of one pod and the machine's, and the pod's DNS queries.
 
     `pid` is the pod's first process; `gate` creates sockets in its network.
@@ -54,21 +54,23 @@ class PodNetwork:
     async def run(self) -> None:
         """Relays connections until cancelled; then they are closed. Raises OSError."""
         async with asyncio.TaskGroup() as group:
-            outward = await self._serve(group, self._gate.listen(socket.SOCK_STREAM, (_ANYWHERE, PORT)), self._go_out)
+            outward = await self._relay_connections(
+                group, self._gate.listen(socket.SOCK_STREAM, (_ANYWHERE, PORT)), self._connect_outbound
+            )
             names = self._gate.listen(socket.SOCK_DGRAM, (_ANYWHERE, PORT))
             transport, _ = await asyncio.get_running_loop().create_datagram_endpoint(
-                lambda: _Names(group, self._nameservers), sock=names
+                lambda: _DnsForwarder(group, self._nameservers), sock=names
             )
             try:
                 while True:
-                    await self._follow(group, listened_on(self._pid) - {PORT})
+                    await self._mirror_pod_ports(group, listening_ports(self._pid) - {PORT})
                     await sleep(LOOK_EVERY_S)
             finally:
                 transport.close()
                 for server in (outward, *self._servers.values()):
                     server.close()
 
-    async def _serve(
+    async def _relay_connections(
         self,
         group: asyncio.TaskGroup,
         listener: socket.socket,
@@ -77,29 +79,31 @@ class PodNetwork:
         """Accepts connections and relays each to the one that `connect` opens."""
         listener.setblocking(False)
         loop = asyncio.get_running_loop()
-        return await loop.create_server(lambda: _Client(group, connect), sock=listener)
+        return await loop.create_server(lambda: _AcceptedConnection(group, connect), sock=listener)
 
-    async def _follow(self, group: asyncio.TaskGroup, ports: set[int]) -> None:
+    async def _mirror_pod_ports(self, group: asyncio.TaskGroup, ports: set[int]) -> None:
         """Listens on the machine on the same ports as the pod."""
         for port in self._servers.keys() - ports:
             self._servers.pop(port).close()
         for port in ports - self._servers.keys():
             with contextlib.suppress(OSError):  # the port is in use; the next pass tries again
-                listener = socket.create_server((self._ip, reached_at(self._ip, port)), backlog=1024)
-                self._servers[port] = await self._serve(group, listener, partial(self._go_in, port))
+                listener = socket.create_server((self._ip, reachable_port(self._ip, port)), backlog=1024)
+                self._servers[port] = await self._relay_connections(
+                    group, listener, partial(self._connect_inbound, port)
+                )
 
-    async def _go_out(self, client: socket.socket) -> RelayConnection:
+    async def _connect_outbound(self, client: socket.socket) -> RelayConnection:
         target = parse_sockaddr(client.getsockopt(socket.SOL_IP, _SO_ORIGINAL_DST, 16))
         if target[1] == PORT:
             raise ConnectionRefusedError("the connection would lead to the relay itself")
         ip, port = target
-        return await _connect(socket.socket(), (ip, reached_at(ip, port)))
+        return await _connect(socket.socket(), (ip, reachable_port(ip, port)))
 
-    async def _go_in(self, port: int, client: socket.socket) -> RelayConnection:
-        return await _connect(self._gate.make(socket.SOCK_STREAM), (self._ip, port))
+    async def _connect_inbound(self, port: int, client: socket.socket) -> RelayConnection:
+        return await _connect(self._gate.create_socket(socket.SOCK_STREAM), (self._ip, port))
 
 
-class _Names(asyncio.DatagramProtocol):
+class _DnsForwarder(asyncio.DatagramProtocol):
     """Forwards DNS queries of the pod to a DNS server."""
 
     def __init__(self, group: asyncio.TaskGroup, nameservers: Sequence[str]) -> None:
@@ -127,7 +131,7 @@ class _Names(asyncio.DatagramProtocol):
                 self._transport.sendto(answer, client)
 
 
-class _Client(RelayConnection):
+class _AcceptedConnection(RelayConnection):
     """An accepted connection, which is relayed to a new connection."""
 
     def __init__(
@@ -138,12 +142,12 @@ class _Client(RelayConnection):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
-        self._group.create_task(self._find())
+        self._group.create_task(self._connect_target())
 
-    async def _find(self) -> None:
+    async def _connect_target(self) -> None:
         assert self.transport is not None
         try:
-            join(self, await self._connect(self.transport.get_extra_info("socket")))
+            join_connections(self, await self._connect(self.transport.get_extra_info("socket")))
         except OSError:  # includes TimeoutError
             self.reset()
 
@@ -162,7 +166,7 @@ async def _connect(connection: socket.socket, address: Address) -> RelayConnecti
     return side
 
 
-def listened_on(pid: int) -> set[int]:
+def listening_ports(pid: int) -> set[int]:
     """Returns the ports on which the pod's programs accept connections from outside; none if the process has ended."""
     ports = set()
     for name in ("tcp", "tcp6"):

@@ -48,34 +48,34 @@ def start(home: Path, first: int) -> NoReturn:
     about: About = json.loads((home / "run.json").read_text())
     is_root = os.getuid() == 0
     if is_root:  # Some attributes of layers can only be read by the machine's root.
-        _call("unshare", _NEW["mnt"])
-        _lay_over(home, about, "")
+        _call_libc("unshare", _NEW["mnt"])
+        _mount_layers(home, about, "")
     for kind in ("user", "net", "ipc"):
-        _join(first, kind)
+        _join_namespace(first, kind)
     _become_root()
-    _call("unshare", _NEW["mnt"] | _NEW["uts"])
+    _call_libc("unshare", _NEW["mnt"] | _NEW["uts"])
     if about["target"]:
-        _join(about["target"], "pid")
+        _join_namespace(about["target"], "pid")
     else:
-        _call("unshare", _NEW["pid"])
+        _call_libc("unshare", _NEW["pid"])
     reader, writer = os.pipe()
     pid = os.fork()
     if pid == 0:
         os.close(writer)
-        _call("prctl", _PDEATHSIG, signal.SIGKILL, 0, 0, 0)
+        _call_libc("prctl", _PDEATHSIG, signal.SIGKILL, 0, 0, 0)
         os.read(reader, 1)  # wait until the PID is recorded
         os.close(reader)
         if not is_root:
-            _lay_over(home, about, ",userxattr")
-        _enter_image(home / "rootfs", about)
-        _run(about)
+            _mount_layers(home, about, ",userxattr")
+        _enter_rootfs(home / "rootfs", about)
+        _exec_program(about)
     (home / "init.new").write_text(Path(f"/proc/{pid}/stat").read_text())
     (home / "init.new").rename(home / "init")
     os.close(writer)
-    _wait(pid)
+    _wait_and_exit(pid)
 
 
-def execute(home: Path, program: int, more: list[str], command: list[str]) -> NoReturn:
+def exec_in_container(home: Path, program: int, more: list[str], command: list[str]) -> NoReturn:
     """Runs a command in the container with the environment of its program. Raises OSError."""
     about: About = json.loads((home / "run.json").read_text())
     about["args"] = command
@@ -84,17 +84,17 @@ def execute(home: Path, program: int, more: list[str], command: list[str]) -> No
         os.open(f"/proc/{program}/ns/{kind}", os.O_RDONLY) for kind in ("user", "net", "ipc", "uts", "pid", "mnt")
     ]
     for place in places:
-        _call("setns", place, 0)
+        _call_libc("setns", place, 0)
         os.close(place)
     pid = os.fork()
     if pid == 0:
-        _call("prctl", _PDEATHSIG, signal.SIGKILL, 0, 0, 0)
+        _call_libc("prctl", _PDEATHSIG, signal.SIGKILL, 0, 0, 0)
         _become_root()
-        _run(about)
-    _wait(pid)
+        _exec_program(about)
+    _wait_and_exit(pid)
 
 
-def inside(root: Path, path: str) -> Path:
+def resolve_in_root(root: Path, path: str) -> Path:
     """Resolves a path of the container within `root`. Links cannot leave `root`."""
     place, waiting, links = root, path.split("/")[::-1], 0
     while waiting:
@@ -115,7 +115,7 @@ def inside(root: Path, path: str) -> Path:
 
 
 @contextmanager
-def opened_source(source: str) -> Iterator[Path]:
+def open_mount_source(source: str) -> Iterator[Path]:
     """Opens the source of a bind mount, and yields a path that leads to the opened file. Raises OSError.
 
     The kubelet writes a `subPath` as `VOLUME/./PATH`. No link is followed in PATH, as a container may have made it.
@@ -132,43 +132,43 @@ def opened_source(source: str) -> Iterator[Path]:
         yield Path(f"/proc/self/fd/{descriptor}")
 
 
-def _enter_image(root: Path, about: About) -> None:
+def _enter_rootfs(root: Path, about: About) -> None:
     """Applies all mounts, and makes the image the root directory."""
     _mount(root, root, flags=_BIND)
     for entry in about["mounts"]:
-        _add(root, entry)
-    for place in (inside(root, path) for path in about["readonly"]):
+        _apply_mount(root, entry)
+    for place in (resolve_in_root(root, path) for path in about["readonly"]):
         if place.exists():
             _mount(place, place, flags=_BIND | _REC)
             _mount("", place, flags=_BIND | _REMOUNT | _RDONLY | _LOCKED)
-    for place in (inside(root, path) for path in about["masked"]):
+    for place in (resolve_in_root(root, path) for path in about["masked"]):
         if place.is_dir():
             _mount("tmpfs", place, "tmpfs", _RDONLY | _LOCKED)
         elif place.exists():
             _mount("/dev/null", place, flags=_BIND)
-    inside(root, about["cwd"]).mkdir(parents=True, exist_ok=True)
+    resolve_in_root(root, about["cwd"]).mkdir(parents=True, exist_ok=True)
     if about["is_readonly"]:
         _mount("", root, flags=_BIND | _REMOUNT | _RDONLY)
     os.chdir(root)
-    _call("syscall", _PIVOT_ROOT[os.uname().machine], b".", b".")
-    _call("umount2", b".", _DETACH)
+    _call_libc("syscall", _PIVOT_ROOT[os.uname().machine], b".", b".")
+    _call_libc("umount2", b".", _DETACH)
     os.chdir(_ROOT)
     socket.sethostname(about["hostname"])
 
 
-def _add(root: Path, entry: dict[str, Any]) -> None:
+def _apply_mount(root: Path, entry: dict[str, Any]) -> None:
     """Applies one mount of the OCI runtime specification."""
     kind, options, source = entry["type"], set(entry["options"]), Path(entry["source"])
     if kind in ("cgroup", "mqueue"):
         return
-    place = inside(root, entry["destination"])
+    place = resolve_in_root(root, entry["destination"])
     if not place.exists():
         is_file = kind == "bind" and not source.is_dir()
         (place.parent if is_file else place).mkdir(parents=True, exist_ok=True)
         if is_file:
             place.touch()
     if kind == "bind":
-        with opened_source(entry["source"]) as opened:
+        with open_mount_source(entry["source"]) as opened:
             _mount(opened, place, flags=_BIND | _REC)
         for option in options & _PROPAGATIONS.keys():
             _mount("", place, flags=_PROPAGATIONS[option])
@@ -187,12 +187,12 @@ def _add(root: Path, entry: dict[str, Any]) -> None:
             (place / name).symlink_to(target)
 
 
-def _run(about: About) -> NoReturn:
+def _exec_program(about: About) -> NoReturn:
     """Executes the container's program with its user and capabilities."""
     mask = about["capabilities"]
     for number in range(int(Path("/proc/sys/kernel/cap_last_cap").read_text()) + 1):
         if not mask >> number & 1:
-            _call("prctl", _CAPBSET_DROP, number, 0, 0, 0)
+            _call_libc("prctl", _CAPBSET_DROP, number, 0, 0, 0)
     if Path("/proc/self/setgroups").read_text().strip() == "allow":
         os.setgroups(about["groups"])
     os.setresgid(*[about["gid"]] * 3)
@@ -200,11 +200,11 @@ def _run(about: About) -> NoReturn:
     if about["uid"] == 0:
         # The effective and permitted capabilities in two 32-bit words each; the inheritable ones are empty.
         low, high = mask & 0xFFFFFFFF, mask >> 32
-        _call(
+        _call_libc(
             "capset", (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION_3, 0), (ctypes.c_uint32 * 6)(low, low, 0, high, high, 0)
         )
     if about["has_no_new_privileges"]:
-        _call("prctl", _NO_NEW_PRIVS, 1, 0, 0, 0)
+        _call_libc("prctl", _NO_NEW_PRIVS, 1, 0, 0, 0)
     for number in (signal.SIGPIPE, signal.SIGXFSZ):  # ignored by Python
         signal.signal(number, signal.SIG_DFL)
     try:
@@ -215,7 +215,7 @@ def _run(about: About) -> NoReturn:
         os._exit(126 if isinstance(error, PermissionError) else 127)
 
 
-def _wait(pid: int) -> NoReturn:
+def _wait_and_exit(pid: int) -> NoReturn:
     """Waits for the program and ends with its exit code."""
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT):
         signal.signal(number, signal.SIG_IGN)  # handled by the program
@@ -228,7 +228,7 @@ def _become_root() -> None:
     os.setresuid(0, 0, 0)
 
 
-def _lay_over(home: Path, about: About, more: str) -> None:
+def _mount_layers(home: Path, about: About, more: str) -> None:
     """Mounts the image's layers in a private mount namespace, or copies them if overlays are not supported."""
     _mount("", _ROOT, flags=_PROPAGATIONS["rslave"])
     os.chdir(home / "layers")
@@ -238,29 +238,29 @@ def _lay_over(home: Path, about: About, more: str) -> None:
     except OSError:
         # A process that can mount file systems can make a read-only root writable.
         is_fixed = about["is_readonly"] and not about["capabilities"] >> _SYS_ADMIN & 1
-        if not _copy(home, *(["links"] if is_fixed else [])):
+        if not _copy_layers(home, *(["links"] if is_fixed else [])):
             raise
-    if (home / "declared").exists() and not _copy(home, "volumes"):
+    if (home / "declared").exists() and not _copy_layers(home, "volumes"):
         raise OSError(errno.EIO, "cannot copy the files of the image", "volumes of the image")
     os.chdir(_ROOT)
 
 
-def _copy(home: Path, *what: str) -> bool:
+def _copy_layers(home: Path, *what: str) -> bool:
     """Runs image_copies.py. Returns whether it succeeded."""
     line = [sys.executable, "-IS", str(_COPIES), str(home), *what]
     return os.spawnv(os.P_WAIT, line[0], line) == 0  # noqa: S606 (our own program)
 
 
-def _join(pid: int, kind: str) -> None:
+def _join_namespace(pid: int, kind: str) -> None:
     with Path(f"/proc/{pid}/ns/{kind}").open() as namespace:
-        _call("setns", namespace.fileno(), 0)
+        _call_libc("setns", namespace.fileno(), 0)
 
 
 def _mount(source: Path | str, target: Path | str, kind: str = "", flags: int = 0, data: str = "") -> None:
-    _call("mount", *map(os.fsencode, (source, target, kind)), ctypes.c_ulong(flags), os.fsencode(data))
+    _call_libc("mount", *map(os.fsencode, (source, target, kind)), ctypes.c_ulong(flags), os.fsencode(data))
 
 
-def _call(name: str, *arguments: object) -> None:
+def _call_libc(name: str, *arguments: object) -> None:
     if getattr(_LIBC, name)(*arguments) == -1:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number), f"{name} {arguments[1] if name == 'mount' else ''}".strip())
@@ -271,6 +271,6 @@ if __name__ == "__main__":
         if "--" not in sys.argv:
             start(Path(sys.argv[1]), int(sys.argv[2]))
         end = sys.argv.index("--", 4)
-        execute(Path(sys.argv[1]), int(sys.argv[2]), sys.argv[4:end], sys.argv[end + 1 :])
+        exec_in_container(Path(sys.argv[1]), int(sys.argv[2]), sys.argv[4:end], sys.argv[end + 1 :])
     except OSError as error:
         sys.exit(f"cannot start the container: {error.filename}: {error.strerror}")

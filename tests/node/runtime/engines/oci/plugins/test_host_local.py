@@ -41,11 +41,11 @@ def test_interrupted_allocation_leaks_no_address(tmp_path):
 
 def test_gateway_address_is_reserved_and_ranges_are_used_in_order():
     ranges = [
-        host_local.read_range({"subnet": "10.4.1.0/30"}),
-        host_local.read_range({"subnet": "10.4.2.0/29", "gateway": "10.4.2.2", "rangeEnd": "10.4.2.3"}),
+        host_local.parse_range({"subnet": "10.4.1.0/30"}),
+        host_local.parse_range({"subnet": "10.4.2.0/29", "gateway": "10.4.2.2", "rangeEnd": "10.4.2.3"}),
     ]
     last = ranges[1].first
-    found = [str(each.own.ip) for each in islice(host_local.candidates(ranges, last), 4)]
+    found = [str(each.own.ip) for each in islice(host_local.candidate_addresses(ranges, last), 4)]
     assert found == ["10.4.2.3", "10.4.1.2", "10.4.2.1", "10.4.2.3"]
 
 
@@ -61,4 +61,4 @@ def test_gateway_address_is_reserved_and_ranges_are_used_in_order():
 )
 def test_invalid_range_is_reported(wrong):
     with pytest.raises(CniError, match="invalid range set"):
-        host_local.read_range(wrong)
+        host_local.parse_range(wrong)

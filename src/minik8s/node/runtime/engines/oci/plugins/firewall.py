@@ -12,8 +12,8 @@ from ipaddress import ip_address
 from typing import Any
 
 from minik8s.node.runtime.engines.oci.cni import CniError
-from minik8s.node.runtime.engines.oci.plugins.links import PATH
 from minik8s.node.runtime.engines.oci.plugins.protocol import PodAddress
+from minik8s.node.runtime.engines.oci.plugins.veth import PATH
 
 TABLE = "minik8s-pods"
 PROTOCOLS = ("tcp", "udp", "sctp")
@@ -54,7 +54,7 @@ def masquerade(owner: str, addresses: Iterable[PodAddress]) -> None:
     """Masquerades connections from a pod to other networks with the node's address. Raises CniError."""
     for each in addresses:
         own = str(each.own.ip)
-        _load(each.family, owner, {"leaving": [(own, "")], "near": [(f"{own} . {each.own.network}", "")]})
+        _add_elements(each.family, owner, {"leaving": [(own, "")], "near": [(f"{own} . {each.own.network}", "")]})
 
 
 def map_ports(owner: str, mappings: Iterable[Mapping[str, Any]], address: PodAddress, *, has_return: bool) -> None:
@@ -62,58 +62,58 @@ def map_ports(owner: str, mappings: Iterable[Mapping[str, Any]], address: PodAdd
     family, own = address.family, str(address.own.ip)
     ports = [
         (
-            f"{_place(mapping, family)} . {mapping['protocol'].lower()} . {mapping['hostPort']}",
+            f"{_host_port_address(mapping, family)} . {mapping['protocol'].lower()} . {mapping['hostPort']}",
             f"{own} . {mapping['containerPort']}",
         )
         for mapping in mappings
     ]
     near = [str(address.own.network), *(["127.0.0.0/8"] if family == "ip" else [])]
     returning = [(f"{source} . {own}", "") for source in near] if has_return else []
-    _load(family, owner, {"ports": ports, "returning": returning})
+    _add_elements(family, owner, {"ports": ports, "returning": returning})
 
 
-def _place(mapping: Mapping[str, Any], family: str) -> str:
+def _host_port_address(mapping: Mapping[str, Any], family: str) -> str:
     """Returns the node's address for a host port."""
     place = str(mapping.get("hostIP") or "")
     return place if place and not ip_address(place).is_unspecified else _ANYWHERE[family]
 
 
-def forget(owner: str) -> None:
+def delete_pod_elements(owner: str) -> None:
     """Deletes all elements of a pod. Raises CniError."""
     for family in _ANYWHERE:
-        if gone := _owned(family, owner):
+        if gone := _pod_element_keys(family, owner):
             commands = [
                 {"delete": {"element": {"family": family, "table": TABLE, "name": name, "elem": keys}}}
                 for name, keys in gone.items()
             ]
-            _nft("-j", "-f", "-", input_text=json.dumps({"nftables": commands}))
+            _run_nft_checked("-j", "-f", "-", input_text=json.dumps({"nftables": commands}))
 
 
-def has_ports(owner: str) -> bool:
+def has_host_ports(owner: str) -> bool:
     """Returns whether any host port is forwarded to the pod."""
-    return any("ports" in _owned(family, owner) for family in _ANYWHERE)
+    return any("ports" in _pod_element_keys(family, owner) for family in _ANYWHERE)
 
 
-def frame(family: str) -> str:
+def table_setup_commands(family: str) -> str:
     """Returns the nft commands that create the table if it is missing, and replace its rules."""
     ports = "".join(_PORT.format(family=family, table=TABLE, protocol=each) for each in PROTOCOLS)
     kind = {"ip": "ipv4_addr", "ip6": "ipv6_addr"}[family]
     return _FRAME.format(family=family, table=TABLE, kind=kind, ports=ports, multicast=_MULTICAST[family])
 
 
-def _load(family: str, owner: str, elements: Elements) -> None:
+def _add_elements(family: str, owner: str, elements: Elements) -> None:
     """Adds the elements in one transaction."""
     lines = [
         f'add element {family} {TABLE} {name} {{ {key} comment "{owner}"{f" : {target}" if target else ""} }}\n'
         for name, keys in elements.items()
         for key, target in keys
     ]
-    _nft("-f", "-", input_text=frame(family) + "".join(lines))
+    _run_nft_checked("-f", "-", input_text=table_setup_commands(family) + "".join(lines))
 
 
-def _owned(family: str, owner: str) -> dict[str, list[Any]]:
+def _pod_element_keys(family: str, owner: str) -> dict[str, list[Any]]:
     """Returns the pod's keys by set, in the format of `nft`."""
-    done = _run("-j", "list", "table", family, TABLE)
+    done = _run_nft("-j", "list", "table", family, TABLE)
     keys_by_set: dict[str, list[Any]] = defaultdict(list)
     for item in json.loads(done.stdout)["nftables"] if done.returncode == 0 else ():
         set_or_map = item.get("set") or item.get("map") or {}
@@ -124,13 +124,13 @@ def _owned(family: str, owner: str) -> dict[str, list[Any]]:
     return keys_by_set
 
 
-def _nft(*arguments: str, input_text: str) -> None:
-    done = _run(*arguments, input_text=input_text)
+def _run_nft_checked(*arguments: str, input_text: str) -> None:
+    done = _run_nft(*arguments, input_text=input_text)
     if done.returncode:
         raise CniError(f"nft: {done.stderr.strip()}")
 
 
-def _run(*arguments: str, input_text: str = "") -> "subprocess.CompletedProcess[str]":
+def _run_nft(*arguments: str, input_text: str = "") -> "subprocess.CompletedProcess[str]":
     return subprocess.run(
         ["nft", *arguments], input=input_text, capture_output=True, text=True, env={"PATH": PATH}, check=False
     )

@@ -33,7 +33,7 @@ class AddressRange(msgspec.Struct, frozen=True):
     prefix: int
     gateway: str
 
-    def has(self, address: IPv4Address | IPv6Address) -> bool:
+    def contains(self, address: IPv4Address | IPv6Address) -> bool:
         return address.version == self.first.version and int(self.first) <= int(address) <= int(self.last)
 
     def addresses(self, after: IPv4Address | IPv6Address | None = None) -> Iterator[PodAddress]:
@@ -44,7 +44,7 @@ class AddressRange(msgspec.Struct, frozen=True):
                 yield PodAddress(ip_interface(f"{own}/{self.prefix}"), self.gateway)
 
 
-def read_range(document: Document) -> AddressRange:
+def parse_range(document: Document) -> AddressRange:
     """Parses a range of the configuration. Raises CniError."""
     try:
         network = ip_network(document["subnet"])
@@ -63,9 +63,9 @@ def read_range(document: Document) -> AddressRange:
     return parsed
 
 
-def candidates(ranges: Sequence[AddressRange], last: IPv4Address | IPv6Address | None) -> Iterator[PodAddress]:
+def candidate_addresses(ranges: Sequence[AddressRange], last: IPv4Address | IPv6Address | None) -> Iterator[PodAddress]:
     """Yields all addresses of the ranges, beginning after `last`."""
-    at = next((number for number, range_ in enumerate(ranges) if last and range_.has(last)), None)
+    at = next((number for number, range_ in enumerate(ranges) if last and range_.contains(last)), None)
     if at is None:
         return chain.from_iterable(range_.addresses() for range_ in ranges)
     later = (range_.addresses() for range_ in (*ranges[at + 1 :], *ranges[: at + 1]))
@@ -76,29 +76,32 @@ def add(call: PluginCall) -> Document:
     """Handles ADD: assigns an address from each set of ranges. Raises CniError, OSError."""
     ipam = call.configuration["ipam"]
     sets = ipam.get("ranges") or [[{name: ipam[name] for name in FIELDS if name in ipam}]]
-    with _opened(call) as directory:
-        if taken := _taken(call, directory):
+    with _lock_network_directory(call) as directory:
+        if taken := _pod_address_files(call, directory):
             raise CniError(f"{taken[0].name} has been allocated to {call.container_id}, duplicate allocation")
-        addresses = [_take(call, directory, number, [*map(read_range, ranges)]) for number, ranges in enumerate(sets)]
+        addresses = [
+            _allocate_address(call, directory, number, [*map(parse_range, ranges)])
+            for number, ranges in enumerate(sets)
+        ]
     return PluginResult(addresses, ipam.get("routes") or []).render(check_version(call.configuration))
 
 
 def delete(call: PluginCall) -> None:
     """Handles DEL: releases the pod's addresses. Raises OSError."""
-    with _opened(call) as directory:
-        for file in _taken(call, directory):
+    with _lock_network_directory(call) as directory:
+        for file in _pod_address_files(call, directory):
             file.unlink(missing_ok=True)
 
 
 def check(call: PluginCall) -> None:
     """Handles CHECK: verifies that the pod has an address. Raises CniError, OSError."""
-    with _opened(call) as directory:
-        if not _taken(call, directory):
+    with _lock_network_directory(call) as directory:
+        if not _pod_address_files(call, directory):
             raise CniError(f"host-local: failed to find address added by container {call.container_id}")
 
 
 @contextmanager
-def _opened(call: PluginCall) -> Iterator[Path]:
+def _lock_network_directory(call: PluginCall) -> Iterator[Path]:
     """Locks and yields the directory of the network."""
     configuration = call.configuration
     directory = Path(configuration["ipam"].get("dataDir") or DIRECTORY, configuration["name"])
@@ -108,17 +111,17 @@ def _opened(call: PluginCall) -> Iterator[Path]:
         yield directory
 
 
-def _take(call: PluginCall, directory: Path, number: int, ranges: Sequence[AddressRange]) -> PodAddress:
+def _allocate_address(call: PluginCall, directory: Path, number: int, ranges: Sequence[AddressRange]) -> PodAddress:
     latest = directory / f"{_LAST}{number}"
     last = None
     with suppress(OSError, ValueError):
         last = ip_address(latest.read_text().strip())
-    for address in candidates(ranges, last):
+    for address in candidate_addresses(ranges, last):
         file = directory / str(address.own.ip)
         if not file.exists():
             # Created atomically: a file without an owner would never be deleted.
             scratch = directory / "new"
-            scratch.write_bytes(_mark(call))
+            scratch.write_bytes(_owner_marker(call))
             scratch.replace(file)
             latest.write_text(file.name)
             return address
@@ -126,10 +129,10 @@ def _take(call: PluginCall, directory: Path, number: int, ranges: Sequence[Addre
     raise CniError(f"failed to allocate for range {number}: no IP addresses available in range set: {spans}")
 
 
-def _taken(call: PluginCall, directory: Path) -> list[Path]:
+def _pod_address_files(call: PluginCall, directory: Path) -> list[Path]:
     files = (file for file in directory.iterdir() if file.name != "lock" and not file.name.startswith(_LAST))
-    return [file for file in files if file.read_bytes().strip() == _mark(call)]
+    return [file for file in files if file.read_bytes().strip() == _owner_marker(call)]
 
 
-def _mark(call: PluginCall) -> bytes:
+def _owner_marker(call: PluginCall) -> bytes:
     return f"{call.container_id}\r\n{call.interface}".encode()

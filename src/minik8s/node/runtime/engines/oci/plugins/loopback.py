@@ -3,14 +3,14 @@
 from ipaddress import ip_interface
 
 from minik8s.node.runtime.engines.oci.cni import Document
-from minik8s.node.runtime.engines.oci.plugins import links
+from minik8s.node.runtime.engines.oci.plugins import veth
 from minik8s.node.runtime.engines.oci.plugins.protocol import PluginCall, PluginResult, PodAddress, check_version
 
 
 def add(call: PluginCall) -> Document:
     """Handles ADD. Raises CniError, OSError."""
     version = check_version(call.configuration)
-    links.run(["link set lo up"], call.netns)
+    veth.run_ip_commands(["link set lo up"], call.netns)
     if previous := call.configuration.get("prevResult"):
         return dict(previous)
     own = {"name": "lo", "mac": "00:00:00:00:00:00", "sandbox": call.netns}
@@ -19,5 +19,5 @@ def add(call: PluginCall) -> Document:
     ).render(version)
 
 
-def leave(call: PluginCall) -> None:
+def do_nothing(call: PluginCall) -> None:
     """Handles DEL and CHECK: does nothing, as the interface belongs to the network namespace."""

@@ -8,7 +8,7 @@ from typing import Any
 from minik8s.node.runtime.engines.oci import cni
 from minik8s.node.runtime.engines.oci.cni import CniError, Document
 from minik8s.node.runtime.engines.oci.plugins import firewall
-from minik8s.node.runtime.engines.oci.plugins.protocol import PluginCall, PodAddress, read_answer
+from minik8s.node.runtime.engines.oci.plugins.protocol import PluginCall, PodAddress, parse_plugin_result
 
 FIELDS = ("snat", "backend")
 
@@ -19,39 +19,39 @@ def add(call: PluginCall) -> Document:
     if not previous:
         raise CniError("must be called as chained plugin")
     has_return = bool(call.configuration.get("snat"))
-    inside = cni.addresses(previous)
-    for address in read_answer(previous).addresses:
-        mappings = [each for each in _mappings(call) if _suits(each, address)]
+    inside = cni.pod_addresses(previous)
+    for address in parse_plugin_result(previous).addresses:
+        mappings = [each for each in _port_mappings(call) if _matches_ip_family(each, address)]
         if mappings and str(address.own.ip) in inside:
             firewall.map_ports(call.owner, mappings, address, has_return=has_return)
             if has_return and address.own.version == 4:
-                _open_loopback(previous)
+                _allow_loopback_routing(previous)
     return dict(previous)
 
 
 def delete(call: PluginCall) -> None:
     """Handles DEL. Raises CniError."""
-    if _mappings(call):
-        firewall.forget(call.owner)
+    if _port_mappings(call):
+        firewall.delete_pod_elements(call.owner)
 
 
 def check(call: PluginCall) -> None:
     """Handles CHECK. Raises CniError."""
-    if _mappings(call) and not firewall.has_ports(call.owner):
+    if _port_mappings(call) and not firewall.has_host_ports(call.owner):
         raise CniError("no host port is forwarded to the pod")
 
 
-def _mappings(call: PluginCall) -> list[Mapping[str, Any]]:
+def _port_mappings(call: PluginCall) -> list[Mapping[str, Any]]:
     return (call.configuration.get("runtimeConfig") or {}).get("portMappings") or []
 
 
-def _suits(mapping: Mapping[str, Any], address: PodAddress) -> bool:
+def _matches_ip_family(mapping: Mapping[str, Any], address: PodAddress) -> bool:
     """Returns whether a mapping is for the IP family of an address."""
     place = mapping.get("hostIP")
     return not place or ip_address(place).version == address.own.version
 
 
-def _open_loopback(previous: Document) -> None:
+def _allow_loopback_routing(previous: Document) -> None:
     """Allows connections from 127.0.0.1 on the node to host ports, by accepting responses on the pod's interface."""
     link = next((each["name"] for each in previous.get("interfaces") or () if not each.get("sandbox")), "")
     if link:

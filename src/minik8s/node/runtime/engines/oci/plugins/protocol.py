@@ -61,7 +61,7 @@ class PluginResult(msgspec.Struct, frozen=True):
         if version.startswith(("0.1", "0.2")):
             named = {f"ip{each.own.version}": each for each in reversed(self.addresses)}
             families = {
-                name: {"ip": str(each.own), "gateway": each.gateway, "routes": self._routes(each)}
+                name: {"ip": str(each.own), "gateway": each.gateway, "routes": self._routes_of_family(each)}
                 for name, each in named.items()
             }
             return {"cniVersion": version, **families, "dns": self.dns}
@@ -75,11 +75,11 @@ class PluginResult(msgspec.Struct, frozen=True):
         ]
         return {"cniVersion": version, **interfaces, "ips": ips, "routes": [*self.routes], "dns": self.dns}
 
-    def _routes(self, address: PodAddress) -> list[Document]:
+    def _routes_of_family(self, address: PodAddress) -> list[Document]:
         return [route for route in self.routes if (":" in route["dst"]) == (address.own.version == 6)]
 
 
-def read_answer(document: Document) -> PluginResult:
+def parse_plugin_result(document: Document) -> PluginResult:
     """Parses the result of another plugin. Raises CniError."""
     if "ips" not in document:
         parts = [document[name] for name in ("ip4", "ip6") if document.get(name)]

@@ -1,0 +1,36 @@
+"""Suggests command lines for words that are no command of minik8s: typing errors, and commands of other tools. Pure."""
+
+import difflib
+import shlex
+from collections.abc import Collection, Sequence
+
+from minik8s.kubectl.root import COMMANDS as KUBECTL_COMMANDS
+
+_HABITS = {
+    "start": "up",
+    "create": "up",
+    "stop": "down",
+    "delete": "down --delete",
+    "destroy": "down --delete",
+    "rm": "down --delete",
+    "list": "clusters",
+    "ls": "clusters",
+    "ps": "status",
+    "dashboard": "ui",
+    "version": "--version",
+}
+
+
+def suggest_commands(words: Sequence[str], commands: Collection[str]) -> list[str]:
+    """Returns what the user may have meant by `words`, whose first is not among `commands`."""
+    word, rest = words[0].lower(), list(words[1:])
+    if word == "help":
+        return [shlex.join(["minik8s", *rest, "--help"])]
+    if (word, *rest[:1]) == ("get", "clusters"):  # as with kind
+        return ["minik8s clusters"]
+    is_about_objects = bool(rest) and rest[0] != "cluster" and not rest[0].startswith("-")
+    if word in dict(KUBECTL_COMMANDS) and (is_about_objects or word not in _HABITS):
+        return [shlex.join(["minik8s", "kubectl", word, *rest])]
+    if word in _HABITS:
+        return [f"minik8s {_HABITS[word]}"]
+    return [f"minik8s {name}" for name in difflib.get_close_matches(word, commands, cutoff=0.7)]

@@ -1,0 +1,65 @@
+"""Tries an engine as a user would: starts a small cluster in a temporary directory, and runs a pod to its end."""
+
+import shutil
+import subprocess
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+
+from minik8s.kit.process.python_command import PYTHON
+
+_TIMEOUT_S = 60
+_IMAGE = "localhost/doctor:1"  # No other machine is asked for it.
+_SMALLEST = ("--stores=1", "--apiservers=1", "--nodes=1")
+_WHY_WAITING = "jsonpath={.status.phase} {.status.containerStatuses[0].state}"
+
+
+class _SmokeTestStepFailed(Exception):
+    """A command of the trial has failed."""
+
+
+def try_engine(engine: str) -> str:
+    """Returns what failed; "" if a pod has run. No cluster, file or kubeconfig of the user changes."""
+    with tempfile.TemporaryDirectory(prefix="minik8s-", ignore_cleanup_errors=True) as name:
+        directory = Path(name)
+        cluster = ("--name=doctor", f"--data-dir={directory}")
+        try:
+            _run_pod(engine, directory, cluster)
+        except _SmokeTestStepFailed as failure:
+            return str(failure)
+        finally:
+            with suppress(_SmokeTestStepFailed):  # A start that fails leaves no cluster.
+                _run_minik8s_command("down", *cluster, "--delete")
+    return ""
+
+
+def _run_pod(engine: str, directory: Path, cluster: tuple[str, ...]) -> None:
+    kubeconfig = f"--kubeconfig={directory / 'kubeconfig'}"
+    program = shutil.which("true") or "/bin/true"
+    _run_minik8s_command("up", *cluster, kubeconfig, f"--engine={engine}", *_SMALLEST)
+    if engine == "oci":
+        archive = str(directory / "image.tar")
+        _run_minik8s_command("image", "build", _IMAGE, program, "--output", archive)
+        _run_minik8s_command("image", "load", archive, *cluster)
+    kubectl = ("kubectl", kubeconfig)
+    _run_minik8s_command(*kubectl, "run", "doctor", f"--image={_IMAGE}", "--restart=Never", "--command", "--", program)
+    try:
+        _run_minik8s_command(
+            *kubectl, "wait", "pod/doctor", "--for=jsonpath={.status.phase}=Succeeded", f"--timeout={_TIMEOUT_S}s"
+        )
+    except _SmokeTestStepFailed:
+        state = _run_minik8s_command(*kubectl, "get", "pod/doctor", "-o", _WHY_WAITING)
+        raise _SmokeTestStepFailed(f"a pod did not succeed within {_TIMEOUT_S} s: {state}") from None
+
+
+def _run_minik8s_command(*arguments: str) -> str:
+    """Runs a command of minik8s, and returns its output."""
+    line = [*PYTHON, "-m", "minik8s.cli.entry", *arguments]
+    try:
+        done = subprocess.run(line, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=5 * _TIMEOUT_S)
+    except subprocess.TimeoutExpired as error:
+        raise _SmokeTestStepFailed(f"minik8s {arguments[0]} did not end within {error.timeout:g} s") from None
+    if done.returncode:
+        last_line = (done.stderr or done.stdout).strip().rpartition("\n")[2]
+        raise _SmokeTestStepFailed(f"minik8s {arguments[0]}: {last_line}")
+    return done.stdout

@@ -1,0 +1,105 @@
+"""Selects the cluster that a command works on: by name, or the only one that fits.
+
+Used by all commands for existing clusters. `up` and `join` create clusters and need a name.
+"""
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import click
+import yaml
+
+from minik8s.cluster.directory.cluster import (
+    CONTEXT_PREFIX,
+    JOINED_RECORD,
+    ClusterError,
+    default_data_directory,
+    list_cluster_names,
+)
+from minik8s.cluster.processes.supervisor_state import is_running, read_state
+from minik8s.kubectl.connection import kubeconfig
+
+DEFAULT = "default"
+
+
+def complete_cluster_name(ctx: click.Context, param: click.Parameter, incomplete: str) -> list[str]:
+    """Completes the name of an existing cluster in a shell."""
+    try:
+        existing = _existing_cluster_names(_parsed_data_directory(ctx) or default_data_directory())
+    except (ClusterError, OSError):
+        return []
+    return [name for name in existing if name.startswith(incomplete)]
+
+
+def running_components(ctx: click.Context, name: str | None) -> list[str]:
+    """Returns the components of the cluster that a command line selects so far, for completion in a shell."""
+    try:
+        state = read_state(select_cluster_directory(name, _parsed_data_directory(ctx)))
+    except (ClusterError, OSError):
+        return []
+    return [task.name for task in state.tasks] if state else []
+
+
+def _parsed_data_directory(ctx: click.Context) -> Path | None:
+    directory = ctx.params.get("data_dir")
+    return directory if isinstance(directory, Path) else None
+
+
+_NAME = click.option(
+    "--name",
+    shell_complete=complete_cluster_name,
+    help="Name of the cluster on which the command works.  [default: `default`; if it does not exist, the cluster of "
+    "kubectl's current context, the only running one, or the only one]",
+)
+_DATA_DIR = click.option(
+    "--data-dir",
+    type=click.Path(path_type=Path),
+    help="Directory in which the command looks for the cluster: the --data-dir with which the cluster was "
+    "created.  [default: $XDG_DATA_HOME/minik8s, or ~/.local/share/minik8s]",
+)
+
+
+def cluster_flags(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Adds the flags --name and --data-dir, whose values `select_cluster_directory` takes."""
+    return _NAME(_DATA_DIR(command))
+
+
+def select_cluster_directory(name: str | None, data_directory: Path | None) -> Path:
+    """Returns the directory of the selected cluster. Raises ClusterError, which lists the existing clusters."""
+    data_directory = (data_directory or default_data_directory()).absolute()
+    existing = _existing_cluster_names(data_directory)
+    chosen = name or _default_cluster_name(
+        existing, current_context(), {cluster for cluster in existing if is_running(data_directory / cluster)}
+    )
+    if chosen not in existing:
+        listed = ", ".join(sorted(existing)) or "none"
+        error = f"cluster {chosen or DEFAULT} does not exist in {data_directory} (existing clusters: {listed})"
+        raise ClusterError(error if name or len(existing) < 2 else f"{error}: select one with --name")
+    return data_directory / chosen
+
+
+def _existing_cluster_names(data_directory: Path) -> list[str]:
+    return sorted({*list_cluster_names(data_directory), *list_cluster_names(data_directory, JOINED_RECORD)})
+
+
+def _default_cluster_name(there: list[str], context: str, running: set[str]) -> str:
+    """Returns the cluster for a command without --name; "" if several clusters fit."""
+    if DEFAULT in there:
+        return DEFAULT
+    named = context.removeprefix(CONTEXT_PREFIX)
+    if context.startswith(CONTEXT_PREFIX) and named in there:
+        return named
+    for candidates in (running, set(there)):
+        if len(candidates) == 1:
+            return next(iter(candidates))
+    return ""
+
+
+def current_context() -> str:
+    """Returns the current context of the user's kubeconfig; "" if there is none or the file cannot be read."""
+    try:
+        document = kubeconfig.read_file(kubeconfig.user_kubeconfig_path())
+    except (OSError, kubeconfig.KubeconfigError, yaml.YAMLError):
+        return ""
+    return str(document.get("current-context") or "")

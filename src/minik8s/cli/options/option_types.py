@@ -1,0 +1,165 @@
+"""Building blocks for command line flags: groups of options, value types, and conversion of exceptions to messages."""
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from http.client import HTTPException
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Any, TypeVar
+
+import click
+
+from minik8s.api.syntax import quantity
+from minik8s.api.syntax.duration import parse_duration_s
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
+PORT = click.IntRange(1, 65535)
+PORT_OR_0 = click.IntRange(0, 65535)
+
+
+def option_group(*options: Callable[[F], F]) -> Callable[[F], F]:
+    """Combines several options into one decorator. `--help` shows them in this order."""
+
+    def add(function: F) -> F:
+        for option in reversed(options):
+            function = option(function)
+        return function
+
+    return add
+
+
+class RenamedOption(click.Option):
+    """An option that also accepts its names from earlier releases, which `--help` does not list."""
+
+    def __init__(self, *args: Any, old_names: Sequence[str], **settings: Any) -> None:
+        super().__init__(*args, **settings)
+        self._old_names = old_names
+
+    def get_help_record(self, ctx: click.Context) -> tuple[str, str] | None:
+        names = self.opts
+        self.opts = [name for name in names if name not in self._old_names]
+        try:
+            return super().get_help_record(ctx)
+        finally:
+            self.opts = names
+
+
+class DurationType(click.ParamType):
+    """A duration in Go's format (`500ms`, `15s`, `1m30s`), which is converted to seconds."""
+
+    name = "duration"
+
+    def __init__(self, *, may_be_zero: bool = True) -> None:
+        self._may_be_zero = may_be_zero
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
+        """Returns the duration in seconds."""
+        if isinstance(value, int | float):
+            return float(value)
+        try:
+            seconds = parse_duration_s(str(value))
+        except ValueError:
+            seconds = -1.0
+        if seconds < 0:
+            self.fail(f"{value!r} is not a duration such as 500ms, 15s or 1m30s", param, ctx)
+        if not seconds and not self._may_be_zero:
+            self.fail("must be longer than 0s", param, ctx)
+        return seconds
+
+
+DURATION = DurationType()
+POSITIVE_DURATION = DurationType(may_be_zero=False)
+"""For intervals and time limits: without a pause, a component would do nothing else; without time, every request would
+fail."""
+
+
+class SecondsType(DurationType):
+    """A duration, or a number of seconds, which earlier releases required."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
+        """Returns the duration in seconds."""
+        if isinstance(value, str) and re.fullmatch(r"\d+(\.\d+)?", value):
+            return float(value)
+        return super().convert(value, param, ctx)
+
+
+SECONDS = SecondsType()
+
+
+class SizeType(click.ParamType):
+    """A number of bytes as a quantity of Kubernetes (`100Mi`, `2G`)."""
+
+    name = "size"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        """Returns the number of bytes."""
+        if isinstance(value, int):
+            return value
+        try:
+            size = quantity.integer_value(str(value))
+        except ValueError:
+            size = -1
+        if size < 0:
+            self.fail(f"{value!r} is not a size such as 100Mi or 2Gi", param, ctx)
+        return size
+
+
+SIZE = SizeType()
+
+
+def validate_ip_address(ctx: click.Context, param: click.Parameter, value: str) -> str:
+    """Callback for flags whose value is an IP address."""
+    try:
+        return str(ip_address(value))
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from error
+
+
+def parse_key_value_pairs(flag: str, text: str, *, has_empty_values: bool = False) -> dict[str, str]:
+    """Parses the value of a flag with the format NAME=VALUE[,NAME=VALUE…]. Raises click.BadParameter."""
+    parts = [pair.partition("=") for pair in text.split(",") if pair]
+    if wrong := [name for name, sign, value in parts if not (name and sign and (value or has_empty_values))]:
+        raise click.BadParameter(f"{wrong[0]!r} is not NAME=VALUE", param_hint=flag)
+    return {name: value for name, _, value in parts}
+
+
+def parse_named_directories(flag: str, text: str) -> dict[str, Path]:
+    """Parses NAME=DIR[,NAME=DIR…]. A comma that no NAME= follows is part of a path. Raises click.BadParameter."""
+    escaped = re.sub(r",(?![^,/=]+=|$)", "\0", text)
+    return {name: Path(path.replace("\0", ",")) for name, path in parse_key_value_pairs(flag, escaped).items()}
+
+
+def parse_named_addresses(flag: str, text: str) -> dict[str, tuple[str, ...]]:
+    """Parses the value of a flag with the format NAME=IP[,NAME=IP…], in which a name may have an address of each IP
+    family. Raises click.UsageError."""
+    found: dict[str, tuple[str, ...]] = {}
+    for name, _, address in (pair.partition("=") for pair in text.split(",") if pair):
+        if not name:
+            raise click.UsageError(f"{flag}: ={address}: the name is missing")
+        try:
+            ip, others = str(ip_address(address)), found.get(name, ())
+        except ValueError:
+            raise click.UsageError(f"{flag}: {name}={address}: {address!r} is not an IP address") from None
+        if any((":" in ip) == (":" in other) for other in others):
+            raise click.UsageError(f"{flag}: {name} has more than one address of an IP family: {others[0]} and {ip}")
+        found[name] = (*others, ip)
+    return found
+
+
+@contextmanager
+def errors_as_messages(*errors: type[Exception]) -> Iterator[None]:
+    """Ends the command with an error message instead of a traceback, if one of these exceptions is raised.
+
+    OSError and errors of the API are handled as well.
+    """
+    try:
+        yield
+    except errors as error:
+        raise click.ClickException(str(error)) from error
+    except HTTPException as error:
+        raise click.ClickException(f"the API request failed: {error or type(error).__name__}") from error
+    except OSError as error:
+        raise click.ClickException(f"{error.filename}: {error.strerror}" if error.filename else str(error)) from error

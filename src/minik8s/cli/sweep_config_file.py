@@ -1,0 +1,106 @@
+"""The file `minik8s-sweep.yaml`: the flags of an operator's sweep, its program, and the accepted findings.
+
+Each key is a long flag of `minik8s sweep`, and gives its default. So a new flag needs no line here.
+"""
+
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Any
+
+import click
+import yaml
+from click.core import ParameterSource
+
+NAME = "minik8s-sweep.yaml"
+_ACCEPTED = "accepted"
+_OF_ONE_RUN = ("config", "save", "accept", "only", "kinds", "shard", "budget", "json", "junit", "report", "help")
+"""Flags that select a part of a sweep or its output. They are not saved, and are not allowed in the file."""
+_HEADER = "# The scenario of `minik8s sweep`. Each key but `program` and `accepted` is one of its flags.\n"
+
+
+class SweepConfigFile:
+    """The file of a sweep with its contents, which are empty if it does not exist yet."""
+
+    def __init__(self, path: Path | None, command: click.Command) -> None:
+        """Read the file. Raises click.ClickException."""
+        self.path, self.is_named = path or Path(NAME), path is not None
+        self._parameters = {key: each for each in command.params if (key := _flag_name(each)) not in _OF_ONE_RUN}
+        self.values = self._read_document() if self.path.exists() else {}
+        self.accepted = self._parse_accepted_findings(self.values.pop(_ACCEPTED, None) or [])
+        for key, value in self.values.items():
+            self._check_flag_value(key, value)
+
+    def flag_defaults(self) -> dict[str, Any]:
+        """Return the values by the names of the command's parameters, as click expects its defaults."""
+        defaults = {}
+        for key, value in self.values.items():
+            parameter = self._parameters[key]
+            texts = [*map(str, value if isinstance(value, list) else [value])]
+            defaults[str(parameter.name)] = texts if _takes_multiple_values(parameter) else texts[0]
+        return defaults
+
+    def save(self, context: click.Context) -> None:
+        """Write the file with the flags of a command line. Raises OSError."""
+        for key, parameter in self._parameters.items():
+            name = str(parameter.name)
+            if context.get_parameter_source(name) is ParameterSource.COMMANDLINE and context.params[name]:
+                self.values[key] = _to_command_line_value(context.params[name])
+        accepted = [{"id": name, "reason": reason} for name, reason in self.accepted.items()]
+        document = self.values | ({_ACCEPTED: accepted} if accepted else {})
+        self.path.write_text(_HEADER + yaml.safe_dump(document, sort_keys=False, allow_unicode=True, width=120))
+
+    def _read_document(self) -> dict[str, Any]:
+        try:
+            document = yaml.safe_load(self.path.read_bytes()) or {}
+        except (OSError, ValueError, RecursionError, yaml.YAMLError) as error:
+            raise self._file_error(str(error)) from error
+        if not isinstance(document, dict):
+            raise self._file_error("expected keys with values, such as `apply: web.yaml`")
+        return document
+
+    def _parse_accepted_findings(self, entries: Any) -> dict[str, str]:
+        for entry in entries if isinstance(entries, list) else [None]:
+            texts = entry.values() if isinstance(entry, dict) and entry.keys() == {"id", "reason"} else [None]
+            if not all(isinstance(text, str) and text.strip() for text in texts):
+                raise self._file_error(f"`{_ACCEPTED}` must be a list of findings, each with an `id` and a `reason`")
+        return {entry["id"]: entry["reason"] for entry in entries}
+
+    def _check_flag_value(self, key: object, value: object) -> None:
+        if key in _OF_ONE_RUN:
+            raise self._file_error(f"`{key}` is only for the command line")
+        if key not in self._parameters:
+            similar = get_close_matches(str(key), [*self._parameters, _ACCEPTED], 1)
+            raise self._file_error(f"unknown key `{key}`{f'; did you mean `{similar[0]}`?' if similar else ''}")
+        is_list = _takes_multiple_values(self._parameters[str(key)])
+        if key == "program" and not isinstance(value, list):
+            raise self._file_error("`program` must be a list of words, such as [python, operator.py]")
+        items = value if is_list and isinstance(value, list) else [value]
+        if not all(isinstance(each, str | int | float) for each in items):
+            raise self._file_error(f"`{key}` must be {'a value or a list of values' if is_list else 'a single value'}")
+
+    def _file_error(self, text: str) -> click.ClickException:
+        return click.ClickException(f"{self.path}: {text}")
+
+
+def read_sweep_file(context: click.Context, _: click.Parameter, path: Path | None) -> SweepConfigFile:
+    """The callback of `--config`, which comes before the other flags, and sets their defaults."""
+    file = SweepConfigFile(path, context.command)
+    context.default_map = file.flag_defaults()
+    return file
+
+
+def _to_command_line_value(value: Any) -> Any:
+    """Return the value of a parameter as it is written on the command line."""
+    if isinstance(value, dict):
+        return [f"{key}={each}" for key, each in value.items()]
+    if isinstance(value, list | tuple):
+        return [*map(_to_command_line_value, value)]
+    return f"{value:g}s" if isinstance(value, float) else str(value) if isinstance(value, Path) else value
+
+
+def _flag_name(parameter: click.Parameter) -> str:
+    return max(parameter.opts, key=len).removeprefix("--")
+
+
+def _takes_multiple_values(parameter: click.Parameter) -> bool:
+    return parameter.multiple or parameter.nargs < 0

@@ -1,0 +1,41 @@
+"""The keys that a restored cluster does not take over: the addresses of the old machines and their servers. Pure.
+
+A selector is (key, range end) as in etcd. The keys are those under which the API server stores objects.
+"""
+
+from collections.abc import Collection, Iterable
+
+from minik8s.cluster.addons.join_objects import TERMS_NAME
+from minik8s.cluster.machines.tokens import CHARTERS
+
+Selector = tuple[bytes, bytes]
+_NODES = b"/registry/minions/"
+
+
+def machine_address_keys() -> list[Selector]:
+    """The addresses of API servers and DNS servers, and the data for machines that join. The next start creates them
+    again."""
+    return [
+        # These names continue with an address. Slices of other Services, such as kubernetes-dashboard, do not match.
+        (b"/registry/endpointslices/default/kubernetes-0", b"/registry/endpointslices/default/kubernetes-:"),
+        _prefix_range(b"/registry/endpointslices/kube-system/kube-dns"),
+        _prefix_range(b"/registry/secrets/kube-system/" + CHARTERS.encode()),
+        (b"/registry/configmaps/kube-public/cluster-info", b""),
+        (b"/registry/configmaps/kube-system/" + TERMS_NAME.encode(), b""),
+    ]
+
+
+def node_keys(names: Iterable[str]) -> list[Selector]:
+    """The Node objects with these names."""
+    return [(_NODES + name.encode(), b"") for name in names]
+
+
+def node_keys_except(kept: Collection[str]) -> list[Selector]:
+    """All Node objects except these."""
+    ends = [_NODES, *(_NODES + name.encode() for name in sorted(kept))]
+    starts = [ends[0], *(end + b"\0" for end in ends[1:])]
+    return [*zip(starts, [*ends[1:], _prefix_range(_NODES)[1]], strict=True)]
+
+
+def _prefix_range(prefix: bytes) -> Selector:
+    return prefix, prefix[:-1] + bytes([prefix[-1] + 1])

@@ -1,0 +1,82 @@
+"""Finds the certificates of a cluster that expire soon, and renews them.
+
+`up` renews certificates that are due, and a running cluster does so once a day. Components use a new certificate for
+their next connection (kit/crypto/tls). Kubelets that have joined renew their own certificates. CA certificates are
+valid for ten years, and are not renewed.
+"""
+
+from collections.abc import Collection
+from math import inf
+from pathlib import Path
+
+import msgspec
+from cryptography import x509
+
+from minik8s.kit.crypto.tls import CertificateAuthority
+
+DUE, LATE = 0.8, 0.9  # shares of the validity: when a certificate is renewed, and when to warn that it was not
+_AUTHORITIES = ("ca", "etcd-ca", "front-proxy-ca")
+_ROTATED = "-current.pem"
+
+
+class CertificateFile(msgspec.Struct, frozen=True):
+    """A certificate file with its validity, and what renews it."""
+
+    name: str
+    file: Path
+    begin_s: float
+    end_s: float
+    renewed_by: str  # as shown to users
+
+    def elapsed_lifetime_fraction(self, now_s: float) -> float:
+        """Return the expired share of the validity: 1.0 at its end."""
+        return (now_s - self.begin_s) / (self.end_s - self.begin_s)
+
+
+def list_certificates(pki: Path) -> list[CertificateFile]:
+    """Return all certificates in a cluster's `pki` directory, sorted by name. Raises OSError."""
+    entries = []
+    for file in sorted([*pki.glob("*.crt"), *pki.glob(f"*{_ROTATED}")]):
+        name = file.name.removesuffix(_ROTATED).removesuffix(".crt")
+        keeper = "the kubelet" if file.name.endswith(_ROTATED) else "nobody" if name in _AUTHORITIES else "minik8s"
+        entries.append(parse_certificate(name, file, file.read_bytes(), keeper))
+    return entries
+
+
+def parse_certificate(name: str, file: Path, pem: bytes, renewed_by: str) -> CertificateFile:
+    """Read the first certificate in a PEM file."""
+    read = x509.load_pem_x509_certificate(pem)
+    begin_s, end_s = read.not_valid_before_utc.timestamp(), read.not_valid_after_utc.timestamp()
+    return CertificateFile(name, file, begin_s, end_s, renewed_by)
+
+
+def is_expired(file: Path, now_s: float) -> bool:
+    """Whether the certificate in a file has expired. Raises OSError."""
+    return parse_certificate("", file, file.read_bytes(), "").end_s <= now_s
+
+
+def renew_certificates(pki: Path, names: Collection[str]) -> None:
+    """Issue certificates again, if this machine has their CA. Raises OSError."""
+    authorities = {name: CertificateAuthority(pki, name) for name in _AUTHORITIES if (pki / f"{name}.key").exists()}
+    for cert in list_certificates(pki):
+        if cert.name in names:
+            issuer = x509.load_pem_x509_certificate(cert.file.read_bytes()).issuer
+            next(each for each in authorities.values() if each.subject == issuer).renew(cert.file)
+
+
+def renew_due_certificates(pki: Path, now_s: float, among: Collection[str] = ()) -> list[str]:
+    """Renew the certificates that are due, and return their names. Raises OSError.
+
+    If `among` has names, only these certificates are renewed.
+
+    A kubelet cannot request a new certificate after the old one has expired. It gets one here if this machine has the
+    CA.
+    """
+    limits = {"minik8s": DUE, "the kubelet": 1.0 if (pki / "ca.key").exists() else inf, "nobody": inf}
+    due = (
+        cert.name for cert in list_certificates(pki) if cert.elapsed_lifetime_fraction(now_s) >= limits[cert.renewed_by]
+    )
+    names = [name for name in due if not among or name in among]
+    if names:
+        renew_certificates(pki, names)
+    return names

@@ -1,0 +1,62 @@
+"""Injects faults into the API of a running cluster, for `minik8s fault api` and minik8s.testing."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from minik8s.api.fault_injection.fault_files import FaultFile, active_fault
+from minik8s.api.fault_injection.faults import Fault
+from minik8s.api.fault_injection.request_filter import RequestSummary
+from minik8s.cluster.clients.api import ApiClient
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.faults import fault_log
+from minik8s.cluster.faults.outage import FaultError
+from minik8s.cluster.processes.component_locks import api_faults_directory
+from minik8s.kit.data import ids
+
+
+class ApiFault:
+    """A fault that is injected into the API, with the requests that it has affected."""
+
+    def __init__(self, entry: FaultFile) -> None:
+        self._entry = entry
+
+    def __str__(self) -> str:
+        number = len(self.hits)
+        return f"{self._entry.fault.kind}: hit {number or 'no'} request{'' if number == 1 else 's'}"
+
+    @property
+    def times(self) -> int:
+        """How many requests the fault hits at most; 0: no limit."""
+        return self._entry.fault.times
+
+    @property
+    def hits(self) -> list[RequestSummary]:
+        """The requests that were affected so far: `verb`, `resource`, `namespace`, `name`, `user`, `user_agent`."""
+        return list(self._entry.read_hit_requests())
+
+
+@contextmanager
+def inject_api_fault(cluster: Cluster, directory: Path, fault: Fault) -> Iterator[ApiFault]:
+    """Inject a fault into the API during the block. Raises FaultError if the cluster does not support it."""
+    if not cluster.links:
+        raise FaultError(
+            f"cluster {cluster.name} does not support API faults: make one with minik8s up --fault-injection"
+        )
+    if fault.kind == "stale" and not fault.revision:
+        api = ApiClient(cluster.api_url, ClusterCertificates(cluster, directory / "pki").admin_identity())
+        listed = api.get("/api/v1/namespaces?limit=1")
+        fault = replace(fault, revision=int(listed["metadata"]["resourceVersion"]))
+    text = f"injected the API fault {fault.kind}"
+    with (
+        fault_log.record_fault(directory, text, "apiserver") as record,
+        active_fault(fault, api_faults_directory(directory), ids.new_suffix(ids.system_random(), 8)) as entry,
+    ):
+        injected = ApiFault(entry)
+        try:
+            yield injected
+        finally:
+            record.text = f"{text}; {str(injected).partition(': ')[2]}"

@@ -1,0 +1,77 @@
+"""Measures the longest wait of clients of the API during a fault.
+
+Used by `outage`. Each client renews its own Lease in kube-system, one write after the other over one connection, so
+that a write is usually in flight when the fault begins. A failed write is repeated, and its wait lasts until it is
+acknowledged. The Leases are deleted at the end.
+"""
+
+import http.client
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from time import sleep
+
+from minik8s.cluster.clients.api import ApiClient
+from minik8s.kit.time.clock import MachineClock, micro_timestamp
+
+_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
+_FAILURES = (OSError, http.client.HTTPException)
+_PAUSE_S = 0.005
+_RETRY_S = 0.02
+_TIMEOUT_S = 10.0  # of one request; the next one has a new connection
+_TIMEOUT_OUTSIDE_S = 3.0  # of the requests before and after the measurement
+
+
+class WriteLatencyProbe:
+    """One client of the API, which writes in a thread."""
+
+    def __init__(self, api: ApiClient, name: str, *, is_over: Callable[[], bool], patience_s: float) -> None:
+        """It ends with the first write that begins after `is_over`, or with one that takes `patience_s`."""
+        self._api, self._name, self._is_over, self._patience_s = api, name, is_over, patience_s
+        self._clock = MachineClock()
+        self._longest_s: float | None = None
+        self._thread = threading.Thread(target=self._run, daemon=True, name="minik8s-api-client")
+
+    def start(self) -> None:
+        """Connect, and start to write. Call it before the fault. Nothing is measured if the first write fails."""
+        if self._renew_lease(_TIMEOUT_OUTSIDE_S):
+            self._thread.start()
+
+    def longest_wait_s(self) -> float | None:
+        """Wait for the end. Returns the seconds of the longest write, or None if one was never acknowledged."""
+        if self._thread.ident:
+            self._thread.join()
+        return self._longest_s
+
+    def _run(self) -> None:
+        try:
+            self._longest_s = self._measure_longest_wait()
+            with suppress(*_FAILURES):
+                self._api.delete(f"{_LEASES}/{self._name}", _TIMEOUT_OUTSIDE_S)
+        finally:
+            self._api.close()
+
+    def _measure_longest_wait(self) -> float | None:
+        longest_s, is_last = 0.0, False
+        while not is_last:
+            is_last, started_s = self._is_over(), self._clock.monotonic_s()
+            while not self._renew_lease(_TIMEOUT_S):
+                if self._clock.monotonic_s() - started_s > self._patience_s:
+                    return None
+                sleep(_RETRY_S)
+            longest_s = max(longest_s, self._clock.monotonic_s() - started_s)
+            sleep(_PAUSE_S)
+        return longest_s
+
+    def _renew_lease(self, timeout_s: float) -> bool:
+        lease = {
+            "apiVersion": "coordination.k8s.io/v1",
+            "kind": "Lease",
+            "metadata": {"name": self._name},
+            "spec": {"renewTime": micro_timestamp(self._clock)},
+        }
+        try:
+            self._api.apply(f"{_LEASES}/{self._name}", lease, manager="minik8s", timeout_s=timeout_s)
+        except _FAILURES:
+            return False
+        return True

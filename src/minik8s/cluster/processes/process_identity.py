@@ -1,0 +1,154 @@
+"""Identifies processes by pid and start time, so that a reused pid is never mistaken for the earlier process.
+
+Used by the supervisor for its records, by `down` for processes of a killed supervisor, and by `status` for memory.
+"""
+
+import contextlib
+import os
+import select
+import signal
+from collections.abc import Iterable
+from pathlib import Path
+
+import msgspec
+
+from minik8s.kit.linux import system_calls
+from minik8s.kit.time.clock import SystemClock
+
+# Positions in /proc/PID/stat after the name, which may contain spaces and parentheses.
+_STATE, _PARENT, _START_TICKS, _RSS_PAGES = 0, 1, 19, 21
+
+
+class Process(msgspec.Struct, frozen=True):
+    """A process with its pid and start time. `started` contains boot id and clock tick, so that the pair is unique."""
+
+    pid: int
+    started: str
+
+    def is_alive(self) -> bool:
+        """Whether the process is running. A zombie is not."""
+        return find_process(self.pid) == self
+
+    def kill(self, number: signal.Signals) -> bool:
+        """Send a signal. Returns False if the process is gone. A pidfd prevents that the pid is reused before the
+        signal is sent."""
+        try:
+            fd = system_calls.pidfd_open(self.pid)
+        except ProcessLookupError:
+            return False
+        try:
+            if not self.is_alive():
+                return False
+            system_calls.pidfd_send_signal(fd, number)
+            return True
+        except ProcessLookupError:
+            return False
+        finally:
+            os.close(fd)
+
+    def terminate(self) -> bool:
+        """Send SIGTERM, and let the process continue if it is paused. Returns False if it is gone."""
+        is_alive = self.kill(signal.SIGTERM)
+        if is_paused(self):
+            self.kill(signal.SIGCONT)
+        return is_alive
+
+
+def find_process(pid: int) -> Process | None:
+    """Return the process that has `pid` now, or None."""
+    fields = _read_proc_stat(pid)
+    if not fields or fields[_STATE] in "ZX":
+        return None
+    return Process(pid, f"{_boot_id()}/{fields[_START_TICKS]}")
+
+
+def is_paused(process: Process) -> bool:
+    """Whether a process is stopped by SIGSTOP."""
+    return process.is_alive() and _read_proc_stat(process.pid)[:1] == ["T"]
+
+
+def uptime_s(process: Process) -> float:
+    """Return the seconds since a running process started."""
+    ticks = int(process.started.rpartition("/")[2])
+    return SystemClock().monotonic_s() - ticks / os.sysconf("SC_CLK_TCK")
+
+
+def memory_kib(pid: int) -> tuple[int, int]:
+    """Return the (resident, proportional) memory in KiB. Proportional memory counts shared pages by share. Zeros if the
+    process is gone."""
+    try:
+        lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()
+    except OSError:
+        return 0, 0
+    sizes = {fields[0]: int(fields[1]) for line in lines[1:] if len(fields := line.split()) >= 2}
+    return sizes.get("Rss:", 0), sizes.get("Pss:", 0)
+
+
+def cpu_s(pid: int) -> float:
+    """Return the CPU time that a process has used, in user and system mode; 0 if it is gone."""
+    fields = _read_proc_stat(pid)
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK") if fields else 0.0
+
+
+def cpu_and_memory_usage(process: Process) -> tuple[float, int] | None:
+    """Return the CPU time in seconds and the resident memory in bytes of a process; None if it is gone, or unknown in
+    this pid namespace."""
+    fields = _read_proc_stat(process.pid)
+    if not fields or fields[_START_TICKS] != process.started.rpartition("/")[2]:
+        return None
+    ticks = int(fields[11]) + int(fields[12])
+    return ticks / os.sysconf("SC_CLK_TCK"), int(fields[_RSS_PAGES]) * os.sysconf("SC_PAGE_SIZE")
+
+
+def child_pids(pid: int) -> list[int]:
+    """Return the pids of the direct children of a single-threaded process."""
+    try:
+        return [int(child) for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+    except OSError:
+        return []
+
+
+def parent_pid(pid: int) -> int:
+    """Return the pid of the parent; 0 if the process is gone, or its parent is in another pid namespace."""
+    fields = _read_proc_stat(pid)
+    return int(fields[_PARENT]) if fields else 0
+
+
+def wait_for_exit(processes: Iterable[Process], timeout_s: float) -> list[Process]:
+    """Wait until all processes have ended. Returns those that still run after `timeout_s`."""
+    clock = SystemClock()
+    deadline_s = clock.monotonic_s() + timeout_s
+    left = [process for process in processes if process.is_alive()]
+    while left and (remaining_s := deadline_s - clock.monotonic_s()) > 0:
+        with contextlib.suppress(ProcessLookupError):
+            fd = system_calls.pidfd_open(left[0].pid)
+            try:
+                poll = select.poll()
+                poll.register(fd, select.POLLIN)
+                # Check periodically: a process that became a zombie because its parent is slow counts as ended.
+                poll.poll(min(remaining_s, 0.2) * 1000)
+            finally:
+                os.close(fd)
+        left = [process for process in left if process.is_alive()]
+    return left
+
+
+def stop_processes(processes: Iterable[Process], grace_s: float) -> list[Process]:
+    """Send SIGTERM, and after `grace_s` SIGKILL. Returns the processes that had to be killed."""
+    left = [process for process in processes if process.terminate()]
+    stubborn = wait_for_exit(left, grace_s)
+    for process in stubborn:
+        process.kill(signal.SIGKILL)
+    wait_for_exit(stubborn, 5.0)
+    return stubborn
+
+
+def _read_proc_stat(pid: int) -> list[str]:
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    except OSError:
+        return []
+
+
+def _boot_id() -> str:
+    return Path("/proc/sys/kernel/random/boot_id").read_text().strip()

@@ -1,0 +1,37 @@
+"""Keeps a store member from starting empty after it has lost its data.
+
+The first members of a store always get the flags of a new one. Without data, a single member, or a majority, would
+create an empty store. So a file outside of the member's directory records that it has had data.
+"""
+
+from contextlib import suppress
+from pathlib import Path
+
+
+def mark_member_has_data(directory: Path, member: str) -> None:
+    """Record that a member of the cluster in `directory` has data, if it does."""
+    if any((directory / member).glob("wal/*.wal")):
+        with suppress(OSError):  # The next start records it.
+            _marker_file(directory, member).touch()
+
+
+def data_loss_error(directory: Path, member: str) -> str:
+    """Return the error and its remedies if a member has lost its data; otherwise ""."""
+    data = directory / member
+    if _has_data(data) or not _marker_file(directory, member).exists():
+        return ""
+    return (
+        f"{member} has lost its data: its log is missing in {data}. If most members are healthy, replace it: "
+        f"minik8s store member remove {member}, then minik8s store member add. If only a few have data: minik8s up "
+        "--force-new-cluster. If none has: minik8s down --delete, then minik8s restore BACKUP or minik8s up"
+    )
+
+
+def _has_data(data: Path) -> bool:
+    """Whether a directory has a log, or a restored snapshot to which no log belongs yet."""
+    is_log_deleted = (data / "initial-cluster-state").exists() and not (data / "wal").exists()
+    return any(data.glob("wal/*.wal")) or (any(data.glob("snap/*.snap")) and not is_log_deleted)
+
+
+def _marker_file(directory: Path, member: str) -> Path:
+    return directory / "run" / f"{member}.has-data"

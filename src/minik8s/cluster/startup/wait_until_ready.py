@@ -1,0 +1,242 @@
+"""Waits until a cluster is ready: the API responds, every node is Ready, and pods are accepted.
+
+If a component exits repeatedly, this fails early, without waiting for the timeout.
+"""
+
+import functools
+import http.client
+import math
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+from time import sleep
+
+from minik8s.cluster.addons.default_objects import (
+    ensure_default_classes,
+    ensure_device_classes,
+    ensure_dns_service,
+    ensure_join_objects,
+    ensure_metrics_rights,
+    has_metrics,
+    make_room_for_metrics,
+)
+from minik8s.cluster.clients.api import ApiClient, is_node_ready
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.processes.component_process import STEADY_S
+from minik8s.cluster.processes.failure_diagnosis import append_remedy, full_disk_message, last_error, last_log_lines
+from minik8s.cluster.processes.host_components import pod_name
+from minik8s.cluster.processes.process_identity import uptime_s
+from minik8s.cluster.processes.supervisor_state import TaskState, log_path, read_state
+from minik8s.cluster.startup.progress import StartupProgress
+from minik8s.kit.time.clock import Clock, SystemClock
+from minik8s.node.disks import driver_socket, loop_devices
+
+_LOOK_EVERY_S = 0.05
+_FAILURES_MAX = 4  # 0.1 + 0.2 + 0.4 s of back-off
+_LOG_LINES = 12
+_NAMES_MAX = 10  # above this number, nodes are counted and not listed
+_METRICS_S = 15.0  # how long `up` waits for metrics, as the cluster works without them
+_COMPONENT_PODS_S = 5.0  # and for the pods that show its components
+
+
+class StartupError(Exception):
+    """The cluster did not start. The message contains the component and the last lines of its log."""
+
+
+@dataclass(slots=True)
+class StartupWaiter:
+    """Waits for the start of one cluster. `is_supervised` returns whether its supervisor is running."""
+
+    cluster: Cluster
+    directory: Path
+    api: ApiClient
+    progress: StartupProgress
+    is_supervised: Callable[[], bool]
+    wait_s: float
+    authority: bytes  # the cluster's CA certificate (PEM)
+    clock: Clock = field(default_factory=SystemClock)
+    _nodes_revision: str = ""  # the resourceVersion up to which nodes have been seen
+
+    def wait(self) -> None:
+        """Return when the cluster is ready. Raises StartupError."""
+        deadline_s = self.clock.monotonic_s() + self.wait_s
+        self._wait_until(lambda: read_state(self.directory) is not None, deadline_s, "the supervisor")
+        self.progress.report_phase_done("first process")
+        self._wait_until(self.api.is_ready, deadline_s, "the API")
+        self.progress.report_phase_done("API ready", self.cluster.api_url)
+        # Create these objects while nodes start, so that it takes no additional time.
+        self._wait_until(lambda: ensure_metrics_rights(self.api), deadline_s, "the metrics server's rights")
+        classes = functools.partial(ensure_default_classes, self.api, self.cluster, self._disks_unavailable_reason)
+        self._wait_until(classes, deadline_s, "the default classes")
+        devices = functools.partial(ensure_device_classes, self.api, self.cluster)
+        self._wait_until(devices, deadline_s, "the classes of simulated devices")
+        self._wait_until(lambda: ensure_dns_service(self.api, self.cluster), deadline_s, "the Service kube-dns")
+        self._wait_until(
+            lambda: ensure_join_objects(self.api, self.cluster, self.authority), deadline_s, "the objects for joining"
+        )
+        # Nodes are usually the last to be ready, so the first check of the metrics server takes no additional time.
+        are_metrics_served = make_room_for_metrics(self.api, self.cluster) and has_metrics(self.api)
+        ready: set[str] = set()
+        self._wait_until(
+            lambda: self._watch_until_nodes_ready(ready), deadline_s, f"nodes Ready ({self.cluster.nodes} expected)"
+        )
+        self.progress.report_phase_done(
+            "nodes Ready", " ".join(sorted(ready)) if len(ready) <= _NAMES_MAX else f"{len(ready)}"
+        )
+        self._wait_until(self._has_default_service_account, deadline_s, "the ServiceAccount that pods run as")
+        if not are_metrics_served:
+            room = functools.partial(make_room_for_metrics, self.api, self.cluster)
+            self._wait_until(room, deadline_s, "the deletion of old metrics objects")
+            late_s = min(deadline_s, self.clock.monotonic_s() + _METRICS_S)
+            self._wait_until(lambda: self._has_metrics(late_s), math.inf, "the metrics server")
+        if self.cluster.nodes and self.cluster.extra_config.get("kubelet.cluster-dir") != "":
+            late_s = min(deadline_s, self.clock.monotonic_s() + _COMPONENT_PODS_S)
+            self._wait_until(lambda: self._has_component_pods(late_s), math.inf, "the pods of the components")
+
+    def _disks_unavailable_reason(self) -> str:
+        """Return why volumes are directories; "" if they can be disks. Called once, for a new cluster."""
+        if self.cluster.engine != "oci" or not self.cluster.nodes:
+            return "pods are not containers"
+        why = driver_socket.socket_path_error(self.directory) or loop_devices.support_error(self.directory)
+        if why:
+            self.progress.print_line(f"volumes are directories without a size limit, as disks are not available: {why}")
+        return why
+
+    def _has_metrics(self, late_s: float) -> bool:
+        """Whether metrics are available, or the wait for them is over."""
+        if has_metrics(self.api):
+            return True
+        is_late = self.clock.monotonic_s() > late_s
+        if is_late:
+            log = log_path(self.directory, "metrics")
+            self.progress.print_line(f"metrics for `kubectl top` are not available yet: see {log}")
+        return is_late
+
+    def _has_component_pods(self, late_s: float) -> bool:
+        """Whether `kube-system` has a pod for each component, so that users can wait for it, or the wait is over."""
+        state, node = read_state(self.directory), self.cluster.node_names[0]
+        names = {pod_name(task.name, node) for task in state.tasks} - {""} if state else set()
+        try:
+            listed = self.api.get("/api/v1/namespaces/kube-system/pods")["items"]
+        except (OSError, http.client.HTTPException):
+            listed = []
+        missing = {f"{name}-{node}" for name in names} - {pod["metadata"]["name"] for pod in listed}
+        return not missing or self.clock.monotonic_s() > late_s
+
+    def _has_default_service_account(self) -> bool:
+        """Whether pods are accepted. The controllers create the ServiceAccount while nodes start."""
+        try:
+            self.api.get("/api/v1/namespaces/default/serviceaccounts/default")
+        except (OSError, http.client.HTTPException):
+            return False
+        return True
+
+    def _watch_until_nodes_ready(self, ready: set[str]) -> bool:
+        """Watch the nodes. Returns True when all are Ready, and False if the watch ended or paused before that.
+
+        The next call continues there, as a list of a thousand nodes takes long.
+        """
+        expected = set(self.cluster.node_names)
+        if expected <= ready:
+            return True
+        try:
+            if not self._nodes_revision:
+                listed = self.api.get("/api/v1/nodes")
+                ready.clear()
+                ready.update(node["metadata"]["name"] for node in listed["items"] if is_node_ready(node))
+                if expected <= ready:
+                    return True
+                self._nodes_revision = listed["metadata"]["resourceVersion"]
+            query = f"watch=1&resourceVersion={self._nodes_revision}"
+            for event in self.api.watch(f"/api/v1/nodes?{query}", timeout_s=1.0):
+                node = event["object"]
+                if event["type"] == "ERROR":
+                    self._nodes_revision = ""
+                    return False
+                self._nodes_revision = node["metadata"]["resourceVersion"]
+                is_ready = event["type"] != "DELETED" and is_node_ready(node)
+                (ready.add if is_ready else ready.discard)(node["metadata"]["name"])
+                if expected <= ready:
+                    return True
+        except http.client.HTTPException:
+            self._nodes_revision = ""
+        except OSError:
+            pass  # API servers may restart while a cluster starts; _until checks for errors
+        return False
+
+    def _wait_until(self, is_reached: Callable[[], bool], deadline_s: float, what: str) -> None:
+        left_s = deadline_s - self.clock.monotonic_s()
+        wait_for(
+            is_reached,
+            what,
+            self.directory,
+            self.is_supervised,
+            left_s,
+            clock=self.clock,
+            concerns=self._is_required_component,
+        )
+
+    def _is_required_component(self, component: str) -> bool:
+        """Whether the start fails with a component. It does not with a minority of the store's members, which can only
+        be replaced in a running cluster, nor with a member that was removed."""
+        if component == self.cluster.changing:
+            return False
+        members, state = self.cluster.store_names, read_state(self.directory)
+        if component not in members or state is None:
+            return True
+        failing = sum(task.name in members and _is_crash_looping(task) for task in state.tasks)
+        return 2 * failing >= len(members) + len(self.cluster.others)
+
+
+def wait_for(
+    is_reached: Callable[[], bool],
+    what: str,
+    directory: Path,
+    is_supervised: Callable[[], bool],
+    wait_s: float,
+    *,
+    clock: Clock,
+    concerns: Callable[[str], bool] = lambda component: True,
+) -> None:
+    """Wait for a condition that depends on the components in `directory`. Those for which `concerns` returns True must
+    not fail meanwhile. Raises StartupError.
+    """
+    deadline_s = clock.monotonic_s() + wait_s
+    while not is_reached():
+        if not is_supervised():
+            raise _build_startup_error(
+                directory, "the supervisor ended:\n" + format_log_tail(directory / "logs/supervisor.log")
+            )
+        state = read_state(directory)
+        for task in state.tasks if state else ():
+            if _is_crash_looping(task) and concerns(task.name):
+                # Exit code 1 follows a message that says why the component cannot run.
+                error = last_error(directory, task) if task.last_exit == "exit code 1" else ""
+                last = f"    {error}" if error else format_log_tail(log_path(directory, task.name))
+                raise _build_startup_error(
+                    directory, append_remedy(f"{task.name} exits repeatedly ({task.last_exit}):\n{last}")
+                )
+        if clock.monotonic_s() > deadline_s:
+            raise _build_startup_error(
+                directory, f"waited {round(wait_s, 1):g} s for {what}; logs: {directory / 'logs'}"
+            )
+        sleep(_LOOK_EVERY_S)
+
+
+def _is_crash_looping(task: TaskState) -> bool:
+    """Whether a component has exited several times in a row, and has not recovered."""
+    return task.failures >= _FAILURES_MAX and (task.process is None or uptime_s(task.process) < STEADY_S)
+
+
+def _build_startup_error(directory: Path, message: str) -> StartupError:
+    """Return the error. It names a full disk, which the logs cannot do."""
+    return StartupError("\n".join(filter(None, (message, full_disk_message(directory)))))
+
+
+def format_log_tail(path: Path, lines: int = _LOG_LINES) -> str:
+    """Return the last lines of a log, indented, or a note that there is none."""
+    try:
+        shown = last_log_lines(path)[-lines:]
+    except OSError as error:
+        shown = [f"(no log: {error.strerror})"]
+    return "\n".join(f"    {line}" for line in shown or ["(its log is empty)"])

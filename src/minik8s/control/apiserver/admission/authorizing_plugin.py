@@ -1,0 +1,51 @@
+"""The base class of admission plugins that check additional permissions of the user."""
+
+from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
+from minik8s.control.apiserver.request.authorization import Attributes, Authorizer, forbidden_error
+from minik8s.control.apiserver.request.users import User
+
+
+class AuthorizingPlugin(AdmissionPlugin):
+    """The base class of admission plugins that check further permissions of the user with the authorizer.
+
+    Without an authorizer, every check fails.
+    """
+
+    def __init__(self, authorizer: Authorizer | None = None) -> None:
+        self._authorizer = authorizer
+
+    async def is_user_allowed(
+        self,
+        write: AdmissionAttributes,
+        verb: str,
+        group: str,
+        plural: str,
+        name: str,
+        *,
+        subresource: str = "",
+        namespace: str = "",
+    ) -> bool:
+        """Whether the user of the write has this permission too."""
+        return not await self.forbidden_message(
+            write, verb, group, plural, name, subresource=subresource, namespace=namespace
+        )
+
+    async def forbidden_message(
+        self,
+        write: AdmissionAttributes,
+        verb: str,
+        group: str,
+        plural: str,
+        name: str,
+        *,
+        subresource: str = "",
+        namespace: str = "",
+    ) -> str:
+        """Returns "" if the user of the write has this permission too, or else the message of a 403."""
+        extra = {key: tuple(values) for key, values in write.extra.items()}
+        user = User(write.user_name, tuple(write.groups), write.uid, extra)
+        intent = Attributes(user, verb, group, "*", plural, subresource, namespace, name)
+        if self._authorizer is None:
+            return forbidden_error(intent).message
+        result = await self._authorizer.authorize(intent)
+        return "" if result.is_allowed else forbidden_error(intent, result.reason).message

@@ -1,0 +1,189 @@
+"""Normalizes objects before they are stored: values get the form in which Go's types would encode them.
+
+Quantities and times have one spelling: `1000m` → `1`; times are UTC, in whole seconds. Required scalars and lists get
+zero values if they are missing, because clients decode into typed models. Optional fields with zero values (`tty:
+false`, `nodeName: ""`) are removed. The types of the document must be valid. Malformed values raise ValueError with
+upstream's message. Only fields that can need changes are visited.
+"""
+
+import binascii
+import re
+import string
+from collections.abc import Callable, Mapping
+from datetime import UTC, datetime
+from functools import cache, partial
+from typing import Any
+
+import msgspec
+
+from minik8s.api.syntax import quantity
+from minik8s.control.apiserver.bodies.field_types import Field, FieldType, fields_of_model
+from minik8s.control.apiserver.bodies.optional_empty_fields import is_kept_when_empty
+from minik8s.control.apiserver.resource import Document
+
+_FORMS = frozenset({"quantity", "time", "microtime", "bytes"})
+# The zero values of required fields. Objects and times have none.
+_ZEROS: dict[str, Callable[[], Any]] = {
+    "string": str,
+    "int32": int,
+    "int64": int,
+    "int-or-string": int,
+    "bool": bool,
+    "list": list,
+}
+MICRO_LAYOUT = "2006-01-02T15:04:05.000000Z07:00"
+_MICROSECONDS = re.compile(r"[.,]\d{6}", re.ASCII)
+_EMPTY = frozenset({*_ZEROS, "map"} - {"int-or-string"})  # types whose zero value Go omits
+_NO_BREAKS = str.maketrans("", "", "\r\n")
+_BASE64 = frozenset(string.ascii_letters.encode() + string.digits.encode() + b"+/")
+_Rewrite = Callable[[Any], Any]
+
+
+def canonicalize(document: Document, model: type[msgspec.Struct], *, is_complete: bool = False) -> None:
+    """Normalizes a document of a model in place. `is_complete`: no required field is missing."""
+    plan = _build_normalization_plan(model, is_complete)
+    for name, value in document.items():
+        if (rewrite := plan.rewrites.get(name)) and value is not None:  # New definitions have null conditions.
+            document[name] = rewrite(value)
+    for name, zero in plan.zeros:
+        if name not in document:
+            document[name] = zero()
+    if not all(document.values()):  # Most objects have no empty fields.
+        for name in [name for name, value in document.items() if not value and name in plan.omitted]:
+            del document[name]
+
+
+class _NormalizationPlan(msgspec.Struct, frozen=True):
+    """The precomputed steps to normalize the objects of one model."""
+
+    rewrites: Mapping[str, _Rewrite]  # by field name, for fields that can need changes
+    zeros: tuple[tuple[str, Callable[[], Any]], ...]  # required fields and their zero values
+    omitted: frozenset[str]  # fields that are removed if they are zero
+
+
+@cache
+def _build_normalization_plan(model: type[msgspec.Struct], is_complete: bool) -> _NormalizationPlan:
+    fields = fields_of_model(model).values()
+    return _NormalizationPlan(
+        {
+            each.name: _normalizer_for_type(each.shape, is_complete)
+            for each in fields
+            if _may_need_normalization(each.shape, (model,), is_complete)
+        },
+        () if is_complete else tuple((each.name, _ZEROS[each.shape.form]) for each in fields if is_always_there(each)),
+        frozenset(each.name for each in fields if _is_omitted_when_empty(model, each)),
+    )
+
+
+def _is_omitted_when_empty(model: type[msgspec.Struct], field: Field) -> bool:
+    """Whether a field is removed if it has a zero value."""
+    return not field.required and field.shape.form in _EMPTY and not is_kept_when_empty(model.__name__, field.name)
+
+
+def is_always_there(field: Field) -> bool:
+    """Whether a missing field is set to its zero value."""
+    return field.required and field.shape.form in _ZEROS
+
+
+def _may_need_normalization(shape: FieldType, above: tuple[type, ...], is_complete: bool) -> bool:
+    """Whether a value, or a part of it, can need normalization."""
+    if shape.item:
+        return _may_need_normalization(shape.item, above, is_complete)
+    if not shape.model:
+        return shape.form in _FORMS
+    if shape.model in above:
+        return False
+    return any(
+        (not is_complete and is_always_there(field))
+        or _is_omitted_when_empty(shape.model, field)
+        or _may_need_normalization(field.shape, (*above, shape.model), is_complete)
+        for field in fields_of_model(shape.model).values()
+    )
+
+
+def _normalizer_for_type(shape: FieldType, is_complete: bool) -> _Rewrite:
+    """Returns the function that normalizes values of a type."""
+    if shape.model:
+        return partial(_normalize_object, shape.model, is_complete)
+    if shape.item:
+        # Maps of quantities are resource lists.
+        rewrite = (
+            _normalize_resource_amount
+            if shape.item.form == "quantity" and shape.form == "map"
+            else _normalizer_for_type(shape.item, is_complete)
+        )
+        if shape.form == "list":
+            return lambda items: [rewrite(item) for item in items]
+        return lambda values: {key: rewrite(value) for key, value in values.items()}
+    return {
+        "quantity": _normalize_quantity,
+        "time": _normalize_time,
+        "microtime": _normalize_microtime,
+        "bytes": _normalize_base64,
+    }[shape.form]
+
+
+def _normalize_object(model: type[msgspec.Struct], is_complete: bool, document: Document) -> Document:
+    canonicalize(document, model, is_complete=is_complete)
+    return document
+
+
+def _normalize_quantity(value: str | float) -> str:
+    return quantity.canonicalize_quantity(_quantity_text(value))
+
+
+def _normalize_resource_amount(value: str | float) -> str:
+    return quantity.canonical_of_resource(_quantity_text(value))
+
+
+def _quantity_text(value: str | float) -> str:
+    return value.strip() if isinstance(value, str) else str(value)  # Quantities may be JSON numbers.
+
+
+def _normalize_time(value: str) -> str:
+    return value if len(value) == 20 and value[-1] == "Z" else _parse_as_utc(value).isoformat("T", "seconds") + "Z"
+
+
+def _normalize_microtime(value: str) -> str:
+    """As in Go, the input must have exactly six decimal places."""
+    if len(value) == 27 and value[-1] == "Z":
+        return value
+    rest = value[19:]
+    if not _MICROSECONDS.match(rest):
+        raise ValueError(f'parsing time "{value}" as "{MICRO_LAYOUT}": cannot parse "{rest}" as ".000000"')
+    if rest[7:8].isdigit():
+        raise ValueError(f'parsing time "{value}" as "{MICRO_LAYOUT}": cannot parse "{rest[7:]}" as "Z07:00"')
+    return _parse_as_utc(value).isoformat("T", "microseconds") + "Z"
+
+
+def _parse_as_utc(value: str) -> datetime:
+    return datetime.fromisoformat(value).astimezone(UTC).replace(tzinfo=None)
+
+
+def _normalize_base64(value: str) -> str:
+    """As in Go, line breaks are ignored, and not kept."""
+    text = value.translate(_NO_BREAKS)
+    try:
+        return binascii.b2a_base64(binascii.a2b_base64(text, strict_mode=True), newline=False).decode()
+    except ValueError:
+        raise ValueError(f"illegal base64 data at input byte {_invalid_base64_offset(value)}") from None
+
+
+def _invalid_base64_offset(text: str) -> int:
+    """The offset in Go's error message: an invalid character, or the start of an incomplete group of four."""
+    data = text.encode()
+    digits = 0  # in the current group
+    for index, byte in enumerate(data):
+        if byte in b"\r\n":
+            continue
+        if byte in _BASE64:
+            digits = (digits + 1) % 4
+        elif byte != ord("=") or digits < 2:
+            return index
+        else:
+            rest = data[index + 1 :].translate(None, b"\r\n")
+            if digits == 2 and not rest:
+                return len(data)
+            # Missing second "=", or data after the end.
+            return index if digits == 2 and rest[:1] != b"=" else index + 3 - digits + 1
+    return len(data) - digits

@@ -1,0 +1,79 @@
+"""Creates the causes of validation errors (422), with kube-apiserver's messages.
+
+Includes the functions of `api.validation_causes`, so that validation imports one module.
+"""
+
+from collections.abc import Hashable, Iterable
+from typing import Any
+
+from minik8s.api.errors import Cause
+from minik8s.api.validation_causes import (  # noqa: F401
+    duplicate,
+    forbidden,
+    format_field_value,
+    invalid,
+    new_cause,
+    not_supported,
+    required,
+)
+from minik8s.kit.data.json_tree import to_hashable
+
+
+def inconsistent_field(path: str, why: str) -> Cause:
+    """A field conflicts with itself or others. The message does not include its value."""
+    return new_cause("FieldValueInvalid", f"Invalid value: {why}", path)
+
+
+def not_found(path: str, value: Any, why: str = "") -> Cause:
+    """A reference to an object that does not exist."""
+    return new_cause("FieldValueNotFound", f"Not found: {format_field_value(value)}{why and ': '}{why}", path)
+
+
+def too_long(path: str, size_bytes_max: int) -> Cause:
+    """A text or data is larger than a limit."""
+    return new_cause(
+        "FieldValueTooLong", f"Too long: may not be more than {_pluralize_count(size_bytes_max, 'byte')}", path
+    )
+
+
+def too_many(path: str, count: int, count_max: int) -> Cause:
+    """A list has more items than allowed."""
+    return new_cause(
+        "FieldValueTooMany", f"Too many: {count}: must have at most {_pluralize_count(count_max, 'item')}", path
+    )
+
+
+def invalid_for_each_error(path: str, value: Any, faults: Iterable[str]) -> list[Cause]:
+    """Returns one cause for each error in a value."""
+    return [invalid(path, value, error) for error in faults]
+
+
+def validate_immutable(path: str, new: Any, old: Any) -> list[Cause]:
+    """Returns a cause if an immutable field has changed."""
+    return [] if new == old else [invalid(path, new, "field is immutable")]
+
+
+def validate_one_of(path: str, value: Any, supported: Iterable[str]) -> list[Cause]:
+    """Returns a cause if a value is not supported."""
+    supported = list(supported)
+    return [] if value in supported else [not_supported(path, value, supported)]
+
+
+def validate_non_negative(path: str, value: int) -> list[Cause]:
+    """Returns a cause if a number is negative."""
+    return [invalid(path, value, "must be greater than or equal to 0")] if value < 0 else []
+
+
+def validate_port_number(path: str, value: int) -> list[Cause]:
+    """Returns a cause if a number is not a valid port."""
+    return [] if 1 <= value <= 65535 else [invalid(path, value, "must be between 1 and 65535, inclusive")]
+
+
+def duplicate_indices(values: Iterable[Any]) -> set[int]:
+    """Returns the indices of values that occur earlier in the list."""
+    first: dict[Hashable, int] = {}
+    return {place for place, value in enumerate(map(to_hashable, values)) if first.setdefault(value, place) != place}
+
+
+def _pluralize_count(count: int, noun: str) -> str:
+    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"

@@ -1,0 +1,180 @@
+"""Validates the literals in a CEL expression, such as regular expressions, timestamps and format strings. Pure.
+
+Called by `checker` for expressions without type errors. As the additional validators that Kubernetes uses in cel-go.
+"""
+
+import re
+from collections.abc import Callable, Iterator, Mapping
+from itertools import islice
+from typing import Any
+
+from minik8s.control.apiserver.cel import times
+from minik8s.control.apiserver.cel.errors import CelError
+from minik8s.control.apiserver.cel.syntax_nodes import FunctionCall, ListLiteral, Literal, MapLiteral, Node
+from minik8s.control.apiserver.cel.types import CelType
+
+LiteralError = tuple[Node, str]  # (position, error)
+_Types = Mapping[int, CelType]
+
+_CLAUSE = re.compile(r"%(?:%|(?P<precision>\.[0-9]*)?(?P<clause>.?))", re.DOTALL)
+_TEXTS = {"string", "bytes", "bool", "int", "uint", "double", "list", "map", "type", "null_type"}
+_TEXTS |= {"google.protobuf.Timestamp", "google.protobuf.Duration"}
+_CLAUSES = {
+    "s": (
+        _TEXTS,
+        "string clause can only be used on strings, bools, bytes, ints, doubles, maps, lists, types, durations, and "
+        "timestamps",
+    ),
+    "d": ({"int", "uint"}, "decimal clause can only be used on integers"),
+    "f": ({"double", "string"}, "fixed-point clause can only be used on doubles"),
+    "e": ({"double", "string"}, "scientific clause can only be used on doubles"),
+    "b": ({"int", "uint", "bool"}, "only integers and bools can be formatted as binary"),
+    "x": (
+        {"int", "uint", "string", "bytes"},
+        "only integers, byte buffers, and strings can be formatted as hex",
+    ),
+    "o": ({"int", "uint"}, "octal clause can only be used on integers"),
+}
+_CLAUSES["X"] = _CLAUSES["x"]
+
+
+def literal_errors(root: Node, types: _Types) -> Iterator[LiteralError]:
+    """Returns the errors in the literals of an expression."""
+    yield from _node_errors(root, types, is_formatted=False)
+
+
+def _node_errors(node: Node, types: _Types, *, is_formatted: bool) -> Iterator[LiteralError]:
+    """Checks a node and its children.
+
+    `is_formatted`: in the arguments of a format string, where elements may have different types.
+    """
+    if isinstance(node, FunctionCall):
+        yield from _call_argument_errors(node, types)
+        is_formatted = is_formatted or node.function == "format"
+    elif isinstance(node, ListLiteral) and not is_formatted:
+        yield from islice(
+            _mixed_type_errors([item for item, _ in node.items], [flag for _, flag in node.items], types), 1
+        )
+    elif isinstance(node, MapLiteral) and not is_formatted:
+        flags = [flag for _, _, flag in node.entries]
+        yield from _mixed_type_errors([key for key, _, _ in node.entries], [False] * len(flags), types)
+        yield from _mixed_type_errors([value for _, value, _ in node.entries], flags, types)
+    for each in _child_nodes(node):
+        yield from _node_errors(each, types, is_formatted=is_formatted)
+
+
+def _child_nodes(node: Node) -> Iterator[Node]:
+    """Returns the child nodes."""
+    values = [getattr(node, name) for name in node.__struct_fields__]
+    while values:
+        value = values.pop(0)
+        if isinstance(value, Node):
+            yield value
+        elif isinstance(value, tuple):
+            values = [*value, *values]
+
+
+def _mixed_type_errors(nodes: list[Node], optional: list[bool], types: _Types) -> Iterator[LiteralError]:
+    """Checks that all elements have one type."""
+    first: CelType | None = None
+    for node, is_optional in zip(nodes, optional, strict=True):
+        kind = types[id(node)]
+        if is_optional and kind.parameters:
+            kind = kind.parameters[0]
+        if first is None:
+            first = kind
+        elif kind != first:
+            yield node, f"expected type '{first}' but found '{kind}'"
+
+
+def _call_argument_errors(node: FunctionCall, types: _Types) -> Iterator[LiteralError]:
+    match node:
+        case FunctionCall(function=name, arguments=(Literal(value=str() | int() as value) as argument, *_)) if (
+            name in _READERS
+        ):
+            try:
+                _READERS[name](value)
+            except CelError:
+                yield argument, f"invalid {name} argument"
+        case FunctionCall(
+            function="format", target=Literal(value=str() as text), arguments=(ListLiteral(items=items),)
+        ):
+            try:
+                count = _count_format_arguments(text, [item for item, _ in items], types)
+            except _FormatMismatch as misfit:
+                yield misfit.node or node, misfit.message
+                return
+            if len(items) > count:
+                yield (
+                    node,
+                    f"too many arguments supplied to string.format (expected {count}, got {len(items)})",
+                )
+
+
+class _FormatMismatch(Exception):
+    """A format string does not match its arguments. `node` is the wrong argument."""
+
+    def __init__(self, message: str, node: Node | None = None) -> None:
+        super().__init__(message)
+        self.message = message
+        self.node = node
+
+
+def _count_format_arguments(text: str, arguments: list[Node], types: _Types) -> int:
+    """Returns the number of arguments that a format string needs. Raises _FormatMismatch."""
+    count = 0
+    for match in _CLAUSE.finditer(text):
+        if match[0] == "%%":
+            continue
+        if not match["clause"] and not match["precision"]:
+            raise _FormatMismatch("unexpected end of string")
+        if count >= len(arguments):
+            raise _FormatMismatch(f"index {count} out of range")
+        if not match["clause"]:
+            why = "error while parsing precision: could not find end of precision specifier"
+            raise _FormatMismatch(f"could not parse formatting clause: {why}")
+        if match["clause"] not in _CLAUSES:
+            why = f'unrecognized formatting clause "{match["clause"]}"'
+            raise _FormatMismatch(f"could not parse formatting clause: {why}")
+        allowed, why = _CLAUSES[match["clause"]]
+        if misfit := _find_mistyped_node(arguments[count], allowed, types):
+            raise _FormatMismatch(f"error during formatting: {why}, was given {types[id(misfit)].name}", misfit)
+        count += 1
+    return count
+
+
+def _find_mistyped_node(node: Node, allowed: set[str], types: _Types) -> Node | None:
+    """Returns the part of an argument that has the wrong type for its clause."""
+    if types[id(node)].name not in (*allowed, "dyn"):
+        return node
+    if allowed is _TEXTS and isinstance(node, ListLiteral | MapLiteral):
+        return next((part for each in _child_nodes(node) if (part := _find_mistyped_node(each, allowed, types))), None)
+    return None
+
+
+def _check_regex(text: str) -> None:
+    from minik8s.control.apiserver.cel.strings import compile_regex  # Imported late, because it loads a library.
+
+    compile_regex(text)
+
+
+def _check_duration(value: str | int) -> None:
+    if isinstance(value, int):
+        raise CelError("a duration must be a string")
+    times.parse_duration(value)
+
+
+def _check_timestamp(value: str | int) -> None:
+    times.make_timestamp(value * 10**9) if isinstance(value, int) else times.parse_timestamp(value)
+
+
+_READERS: dict[str, Callable[[Any], object]] = {
+    "matches": _check_regex,
+    "find": _check_regex,
+    "findAll": _check_regex,
+    "duration": _check_duration,
+    "timestamp": _check_timestamp,
+}
+
+FUNCTIONS = frozenset({"format", *_READERS})
+"""The functions whose literal arguments are checked. Beside them, only lists and maps are."""

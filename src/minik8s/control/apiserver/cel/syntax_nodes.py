@@ -1,0 +1,134 @@
+"""The node types of CEL syntax trees. Pure; created by `parser`, read by `compiler` and `macros`.
+
+PresenceTest and Fold only occur in trees from `macro_expansion`, which `checker` and `cost_estimation` read.
+"""
+
+from typing import Any
+
+import msgspec
+
+
+class Node(msgspec.Struct, frozen=True):
+    """A part of an expression, with its position in the text."""
+
+    position: int
+
+
+class Literal(Node, frozen=True):
+    """A literal value in a CEL expression, such as `1` or `'a'`."""
+
+    value: Any
+
+
+class Identifier(Node, frozen=True):
+    """A reference to a variable or type by its name."""
+
+    name: str
+
+
+class FieldSelection(Node, frozen=True):
+    """Access to a field: `operand.field`, `operand.?field`."""
+
+    operand: Node
+    field: str
+    is_optional: bool = False
+
+
+class IndexAccess(Node, frozen=True):
+    """Access to an element: `operand[index]`, `operand[?index]`."""
+
+    operand: Node
+    index: Node
+    is_optional: bool = False
+
+
+class FunctionCall(Node, frozen=True):
+    """A call of a function, a method of `target`, or an operator by its internal name (`_+_`)."""
+
+    function: str
+    target: Node | None
+    arguments: tuple[Node, ...]
+
+
+class LogicalOperation(Node, frozen=True):
+    """A logical operator, `&&` or `||`, with two or more operands."""
+
+    operator: str
+    operands: tuple[Node, ...]
+
+
+class Conditional(Node, frozen=True):
+    """The conditional operator: `condition ? yes : no`."""
+
+    condition: Node
+    yes: Node
+    no: Node
+
+
+class ListLiteral(Node, frozen=True):
+    """A list literal in a CEL expression: `[a, ?b]`. Items are (node, is optional)."""
+
+    items: tuple[tuple[Node, bool], ...]
+
+
+class MapLiteral(Node, frozen=True):
+    """A map literal: `{k: v, ?k: v}`. Entries are (key, value, is optional)."""
+
+    entries: tuple[tuple[Node, Node, bool], ...]
+
+
+class MessageLiteral(Node, frozen=True):
+    """An object literal in a CEL expression: `Type{field: value}`."""
+
+    type_name: str
+    entries: tuple[tuple[str, Node, bool], ...]
+
+
+class PresenceTest(Node, frozen=True):
+    """The macro `has(operand.field)` in an expanded tree."""
+
+    operand: Node
+    field: str
+
+
+class Comprehension(Node, frozen=True):
+    """The loop that a macro expands to.
+
+    Beginning with `initial`, `step` runs for each element of `source` while `condition` is true.
+    """
+
+    source: Node
+    names: tuple[str, ...]  # variables: the element; or index and element, key and value
+    accumulator: str  # variable with the previous result
+    initial: Node
+    condition: Node
+    step: Node
+    result: Node
+
+
+def qualified_name(node: Node) -> str | None:
+    """Returns a qualified name such as `a.b.c`, or None for other nodes."""
+    parts = []
+    while isinstance(node, FieldSelection) and not node.is_optional:
+        parts.append(node.field)
+        node = node.operand
+    return ".".join((node.name, *reversed(parts))) if isinstance(node, Identifier) else None
+
+
+def referenced_fields(variable: str, root: Node) -> set[str]:
+    """Returns the fields of a variable that an expression uses, as in `claims.email` and `has(claims.email)`."""
+    fields: set[str] = set()
+    rest: list[Any] = [root]
+    while rest:
+        part = rest.pop()
+        if (
+            isinstance(part, FieldSelection | PresenceTest)
+            and isinstance(part.operand, Identifier)
+            and part.operand.name == variable
+        ):
+            fields.add(part.field)
+        if isinstance(part, Node):
+            rest += [getattr(part, name) for name in part.__struct_fields__]
+        elif isinstance(part, tuple):
+            rest += part
+    return fields

@@ -1,0 +1,45 @@
+"""An authorized write request, which `handler` passes to the write pipeline."""
+
+from collections.abc import Awaitable, Callable, Sequence
+
+import msgspec
+
+from minik8s.api import errors
+from minik8s.api.request import Request
+from minik8s.control.apiserver.request.users import User
+from minik8s.control.apiserver.resource import Resource
+
+
+async def _allow_always() -> None:
+    """Allows everything: the default for requests that need no further permission."""
+
+
+class WriteCall(msgspec.Struct, frozen=True):
+    """An authorized write request: the user, the resource and the request itself."""
+
+    user: User
+    resource: Resource
+    request: Request
+    asked: Resource | None = None  # the requested version, if it is not the storage version
+    # Raises StatusError Forbidden unless the user may also create the object, which an apply may do.
+    may_create: Callable[[], Awaitable[None]] = _allow_always
+    versions: Sequence[Resource] = ()  # the served versions of the kind
+
+    @property
+    def requested_resource(self) -> Resource:
+        """The resource in the version that the client uses."""
+        return self.asked or self.resource
+
+    @property
+    def is_dry_run(self) -> bool:
+        """Whether this is a dry run: everything is done except the commit."""
+        return self.request.query.get("dryRun", "") == "All"
+
+    @property
+    def field_validation(self) -> str:
+        """How to handle unknown fields: Ignore, Warn (the default) or Strict."""
+        return self.request.query.get("fieldValidation") or "Warn"
+
+    def not_found_error(self) -> errors.StatusError:
+        """Returns the 404 error for the object of this request."""
+        return errors.not_found(self.resource.plural, self.resource.group, self.request.name)

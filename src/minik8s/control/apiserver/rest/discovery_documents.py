@@ -1,0 +1,202 @@
+"""Builds and caches the discovery and OpenAPI documents and /version.
+
+Called by `non_resource_paths`. The documents are rebuilt when CustomResourceDefinitions change. Each has an ETag.
+"""
+
+import gzip
+import hashlib
+from collections.abc import Mapping
+
+import msgspec
+from msgspec.structs import replace
+
+from minik8s.api import releases
+from minik8s.api.request import JSON
+from minik8s.control.apiserver.aggregation.aggregated_discovery import (
+    AggregatedDiscovery,
+    merge_aggregated_discovery,
+    merge_legacy_discovery,
+    merge_openapi,
+)
+from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource_registry import ServedResources
+from minik8s.control.apiserver.rest import content_negotiation, discovery, openapi, swagger, swagger_protobuf, zpages
+
+VERSION = {
+    "major": "1",
+    "minor": "36",
+    "emulationMajor": "1",
+    "emulationMinor": "36",
+    "minCompatibilityMajor": "1",
+    "minCompatibilityMinor": "35",
+    "gitVersion": "v1.36.0+minik8s",
+    "gitCommit": "",
+    "gitTreeState": "clean",
+    "buildDate": "2026-11-20T00:00:00Z",
+    "goVersion": "none",
+    "compiler": "cpython",
+    "platform": "linux/amd64",
+}
+
+_EMULATION = ("emulationMajor", "emulationMinor", "minCompatibilityMajor", "minCompatibilityMinor")
+
+_encode = msgspec.json.Encoder().encode
+
+
+def version_info(minor: int) -> dict[str, str]:
+    """Returns /version as the release 1.MINOR has it."""
+    if minor == releases.NEWEST:
+        return VERSION
+    version = {name: value for name, value in VERSION.items() if name not in _EMULATION}
+    return version | {"minor": str(minor), "gitVersion": f"v1.{minor}.0+minik8s"}
+
+
+class ServedDocument(msgspec.Struct, frozen=True):
+    """An encoded discovery or OpenAPI document with its HTTP headers."""
+
+    body: bytes
+    content_type: str = JSON
+    etag: str = ""
+    is_immutable: bool = False  # its URL contains a hash of the content
+    cache_control: str = ""  # "": the default, no caching
+    vary: str = "Accept"
+    is_dated: bool = False  # has a Last-Modified header
+    shows_etag: bool = True
+    zipped: bytes = b""  # the compressed body, if it is large enough
+    is_small: bool = False  # a small discovery document, which is indented for browsers and curl
+
+
+class DiscoveryDocuments:
+    """The discovery and OpenAPI documents of everything that the API server serves."""
+
+    def __init__(
+        self,
+        served: ServedResources,
+        documents: Mapping[str, tuple[bytes, str]] | None = None,
+        remotes: AggregatedDiscovery | None = None,
+        release: int = releases.NEWEST,
+    ) -> None:
+        """`documents` has (body, content type) of more documents by path; `remotes`, those of extension API servers.
+
+        `release`: the minor version of Kubernetes whose built-in kinds the documents list.
+        """
+        self._release = release
+        self._remotes = remotes or AggregatedDiscovery()
+        self._more_documents = {path: _with_etag(*each) for path, each in (documents or {}).items()}
+        self._served = served
+        self._generation = (-1, -1)  # versions of `served` and `remotes` that the cached documents were built from
+        self._resources: tuple[Resource, ...] = ()
+        self._openapi = openapi.OpenApiDocuments(version=f"v1.{release}.0")
+        self._plain: dict[str, ServedDocument] = {}
+        self._swagger: dict[str, ServedDocument] = {}  # by content type
+        self._drop_stale_documents()
+
+    def _drop_stale_documents(self) -> None:
+        """Drops the cached documents if the served resources have changed."""
+        generation = self._served.generation, self._remotes.generation
+        if self._generation != generation:
+            self._generation = generation
+            self._resources = self._listed_resources()
+            self._openapi.set_resources(self._resources)
+            self._plain.clear()
+            self._swagger.clear()
+
+    def _listed_resources(self) -> tuple[Resource, ...]:
+        """Returns the served resources that the release had, and custom ones."""
+        if self._release == releases.NEWEST:
+            return self._served.all
+        from minik8s.control.apiserver.removed_versions import lifecycles  # Imported late, because it is rarely needed.
+
+        listed = [
+            each
+            for each in self._served.all
+            if each.custom or lifecycles.is_served(each.api_version, each.kind, self._release)
+        ]
+        groups = list(dict.fromkeys(each.group for each in self._served.all))
+        return tuple(sorted(listed, key=lambda each: groups.index(each.group)))
+
+    def serves_group_version(self, group_version: str) -> bool:
+        """Whether any resource of `v1` or `apps/v1` is served."""
+        return self._served.serves_group_version(group_version)
+
+    def find(self, path: str, accept: str) -> ServedDocument | None:
+        """Returns the document at a path, in the best format that the client accepts, or None."""
+        self._drop_stale_documents()
+        path = path.rstrip("/") or "/"
+        if path in self._more_documents:
+            return self._more_documents[path]
+        if path in ("/api", "/apis"):
+            for version in ("v2", "v2beta1"):  # Clients fail if they get another version than requested.
+                if content_negotiation.accepts_parameters(
+                    accept, "g=apidiscovery.k8s.io", f"v={version}", "as=APIGroupDiscoveryList"
+                ):
+                    return self._aggregated_discovery(path, version)
+        if path == "/openapi/v3":
+            paths = self._openapi.index_document()
+            merge_openapi(paths, self._remotes.group_versions)
+            return replace(_with_etag(_encode({"paths": paths})), is_dated=True, shows_etag=False, vary="")
+        if path.startswith("/openapi/v3/"):
+            built = self._openapi.find_document(path.removeprefix("/openapi/v3/"))
+            if built is None:
+                return None
+            return ServedDocument(built[0], JSON, f'"{built[1]}"', True, "public, immutable", is_dated=True)
+        if path == "/openapi/v2":
+            return self._openapi_v2_document(_SWAGGER_ANSWER_TYPE if _SWAGGER_TYPE in accept else JSON)
+        if not self._plain:
+            documents: dict[str, Document] = {"/": {"paths": self._root_paths()}} | discovery.legacy_documents(
+                self._resources
+            )
+            merge_legacy_discovery(documents, self._remotes.group_versions)
+            documents["/version"] = version_info(self._release)
+            self._plain = {
+                name: ServedDocument(_encode(document) + b"\n", vary="", is_small=True)
+                for name, document in documents.items()
+            }
+        return self._plain.get(path)
+
+    def _openapi_v2_document(self, content_type: str) -> ServedDocument:
+        """Returns the OpenAPI v2 document of all local resources, as JSON or protobuf.
+
+        Building it takes about 50 ms.
+        """
+        if content_type not in self._swagger:
+            encoded = [self._openapi.find_document(path) for path in self._openapi.index_document()]
+            decoded = (msgspec.json.decode(each[0]) for each in encoded if each)
+            document = swagger.to_openapi_v2(decoded, self._openapi.version)
+            body = _encode(document) if content_type == JSON else swagger_protobuf.encode(document)
+            served_document = replace(_with_etag(body, content_type), is_dated=True, vary="Accept-Encoding")
+            self._swagger[content_type] = replace(served_document, zipped=gzip.compress(body, 1))
+        return self._swagger[content_type]
+
+    def _aggregated_discovery(self, path: str, version: str) -> ServedDocument:
+        document = discovery.aggregated_discovery(self._resources, path, version)
+        if path == "/apis":
+            merge_aggregated_discovery(document, self._remotes.group_versions)
+        served_document = _with_etag(
+            _encode(document), f"{JSON};g=apidiscovery.k8s.io;v={version};as=APIGroupDiscoveryList"
+        )
+        return replace(served_document, cache_control="public")
+
+    def _root_paths(self) -> list[str]:
+        other_paths = [
+            *zpages.PATHS,
+            "/healthz",
+            "/livez",
+            "/metrics",
+            "/metrics/slis",
+            "/openapi/v2",
+            "/openapi/v3",
+            "/readyz",
+            "/version",
+            *self._more_documents,
+        ]
+        return sorted([*discovery.legacy_documents(self._resources), *other_paths])
+
+
+def _with_etag(body: bytes, content_type: str = JSON) -> ServedDocument:
+    return ServedDocument(body, content_type, f'"{hashlib.sha256(body).hexdigest()}"')
+
+
+_SWAGGER_TYPE = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
+# As kube-openapi: a media type must not contain "@", and Go's client rejects a response with such a type.
+_SWAGGER_ANSWER_TYPE = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"

@@ -1,0 +1,231 @@
+"""Defaults and validation that ValidatingAdmissionPolicy, MutatingAdmissionPolicy and their bindings share."""
+
+import re
+from collections.abc import Sequence
+from typing import Any
+
+from minik8s.api.errors import Cause
+from minik8s.api.syntax.names import dns_1035_label_errors, dns_subdomain_errors, parse_api_group, path_segment_name
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    duplicate_indices,
+    forbidden,
+    invalid,
+    invalid_for_each_error,
+    required,
+    validate_one_of,
+)
+from minik8s.control.apiserver.resource import Document
+from minik8s.control.apiserver.rules.labelselector import validate_label_selector
+from minik8s.control.apiserver.rules.webhookrule import default_rules, validate_match_conditions, validate_rule
+from minik8s.control.apiserver.table_columns import AGE, NAME, UNSET, Column
+
+_RULES = ("resourceRules", "excludeResourceRules")
+_SELECTORS = ("namespaceSelector", "objectSelector")
+_RESERVED = re.compile(
+    "as|break|const|continue|else|false|for|function|if|import|in|let|loop|namespace|null|package|return|true|var|void|while"
+)
+_MUTATING = ("*", "CONNECT", "CREATE", "UPDATE")
+
+
+def default_match_resources(match: Document) -> None:
+    """Fills in the defaults of matchConstraints and matchResources, as kube-apiserver."""
+    match.setdefault("matchPolicy", "Equivalent")
+    for name in _SELECTORS:
+        match.setdefault(name, {})
+    for name in _RULES:
+        default_rules(match.get(name, []))
+
+
+def validate_match_resources(match: Document, path: str) -> list[Cause]:
+    """Returns errors for matchConstraints or matchResources."""
+    causes = validate_one_of(f"{path}.matchPolicy", match["matchPolicy"], ("Equivalent", "Exact"))
+    for name in _SELECTORS:
+        causes += validate_label_selector(match[name], f"{path}.{name}")
+    for name in _RULES:
+        for index, rule in enumerate(match.get(name, ())):
+            here, names = f"{path}.{name}[{index}]", rule.get("resourceNames", [])
+            again = duplicate_indices(names)
+            for number, each in enumerate(names):
+                if error := path_segment_name(each):
+                    causes.append(invalid(f"{here}.resourceNames[{number}]", each, error))
+                if number in again:
+                    causes.append(duplicate(f"{here}.resourceNames[{number}]", each))
+            causes += validate_rule(rule, here)
+    return causes
+
+
+def validate_mutating_operations(match: Document, path: str) -> list[Cause]:
+    """Returns errors for operations that mutating policies do not support."""
+    operations = [each for rule in match.get("resourceRules", ()) for each in rule.get("operations", ())]
+    return [
+        cause for each in operations for cause in validate_one_of(f"{path}.resourceRules.operations", each, _MUTATING)
+    ]
+
+
+def validate_policy(spec: Document, variables: "PolicyExpressionValidator", *, is_mutating: bool) -> list[Cause]:
+    """Returns errors for the fields that both kinds of policies have. Declares the policy's variables."""
+    causes = validate_one_of("spec.failurePolicy", spec["failurePolicy"], ("Fail", "Ignore"))
+    if (kind := spec.get("paramKind")) is not None:
+        causes += _validate_param_kind(kind, "spec.paramKind")
+    if (match := spec.get("matchConstraints")) is None:
+        causes.append(required("spec.matchConstraints"))
+    else:
+        causes += validate_match_resources(match, "spec.matchConstraints")
+        if not match.get("resourceRules"):
+            causes.append(required("spec.matchConstraints.resourceRules"))
+        if is_mutating:
+            causes += validate_mutating_operations(match, "spec.matchConstraints")
+    causes += validate_match_conditions(
+        spec.get("matchConditions", []), "spec.matchConditions", has_params=kind is not None
+    )
+    return causes + _validate_variables(spec.get("variables", []), variables)
+
+
+def _validate_param_kind(param_kind: Document, path: str) -> list[Cause]:
+    text, kind = param_kind.get("apiVersion", ""), param_kind.get("kind", "")
+    causes = _validate_api_version(text, f"{path}.apiVersion") if text else [required(f"{path}.apiVersion")]
+    if not kind:
+        causes.append(required(f"{path}.kind"))
+    elif errors := dns_1035_label_errors(kind.lower()):
+        why = f"may have mixed case, but should otherwise match: {','.join(errors)}"
+        causes.append(invalid(f"{path}.kind", kind, why))
+    return causes
+
+
+def _validate_api_version(text: str, path: str) -> list[Cause]:
+    try:
+        group = parse_api_group(text)
+    except ValueError as error:
+        return [invalid(path, text, str(error))]
+    version, causes = text.rpartition("/")[2], []
+    if group and (errors := dns_subdomain_errors(group)):
+        causes.append(invalid(path, group, ",".join(errors)))
+    if not version:
+        causes.append(invalid(path, text, "version must be specified"))
+    elif errors := dns_1035_label_errors(version):
+        causes.append(invalid(path, version, ",".join(errors)))
+    return causes
+
+
+def _validate_variables(variables: list[Document], declared: "PolicyExpressionValidator") -> list[Cause]:
+    """Returns errors for the variables of a policy. Each can use those before it."""
+    causes: list[Cause] = []
+    for index, variable in enumerate(variables):
+        path, name = f"spec.variables[{index}]", variable.get("name", "")
+        if not name.strip():
+            causes.append(required(f"{path}.name", "name is not specified"))
+        elif not re.fullmatch("[_a-zA-Z][_a-zA-Z0-9]*", name) or _RESERVED.fullmatch(name):
+            causes.append(invalid(f"{path}.name", name, "must be a valid CEL identifier"))
+        causes += declared.add(variable, f"{path}.expression")
+    return causes
+
+
+class PolicyExpressionValidator:
+    """Validates the CEL expressions of an admission policy against the variables that they can use."""
+
+    def __init__(self, *, has_params: bool, has_variables: bool = True) -> None:
+        """Without `has_variables`, the name `variables` is undeclared."""
+        from minik8s.control.apiserver.cel import environments  # Imported late, because it is slow.
+
+        self._names = environments.POLICY_NAMES if has_params else environments.CONDITION_NAMES
+        self._variables: dict[str, Any] = {}  # name → CEL type
+        variables = self._variables if has_variables else None
+        self._declared = environments.variable_types(self._names, variables)
+        names = [name for name in self._names if name != "authorizer"]
+        self._without_authorizer = environments.variable_types(names, variables)
+
+    def add(self, variable: Document, path: str) -> list[Cause]:
+        """Declares a variable for the expressions that follow. Returns the errors in its expression."""
+        from minik8s.control.apiserver.cel import environments
+
+        name, expression = variable.get("name", ""), variable.get("expression", "")
+        if not expression.strip():
+            self._variables[name] = environments.DYN
+            return [required(path, "expression is not specified")]
+        self._variables[name], causes = environments.type_and_errors(expression, path, self._declared)
+        return causes
+
+    def expression_errors(
+        self,
+        expression: str,
+        path: str,
+        results: Sequence[str] = (),
+        *,
+        has_authorizer: bool = True,
+        mutates: bool = False,
+    ) -> list[Cause]:
+        """Returns errors for an expression, whose type must be one of `results`."""
+        from minik8s.control.apiserver.cel import environments
+
+        if not expression.strip():
+            return [required(path, "expression is not specified")]
+        declared = self._declared if has_authorizer else self._without_authorizer
+        return environments.expression_errors(expression, path, declared, results, mutates=mutates)
+
+
+def validate_binding(spec: Document) -> list[Cause]:
+    """Returns errors for the fields that both kinds of bindings have."""
+    name, causes = spec.get("policyName", ""), []
+    causes += (
+        invalid_for_each_error("spec.policyName", name, dns_subdomain_errors(name))
+        if name
+        else [required("spec.policyName")]
+    )
+    if (reference := spec.get("paramRef")) is not None:
+        causes += validate_param_ref(reference)
+    if "matchResources" in spec:
+        causes += validate_match_resources(spec["matchResources"], "spec.matchResources")
+    return causes
+
+
+def validate_param_ref(reference: Document) -> list[Cause]:
+    """Returns errors for the paramRef of a binding."""
+    path, name, selector = "spec.paramRef", reference.get("name", ""), reference.get("selector")
+    causes = []
+    if name and (error := path_segment_name(name)):
+        causes.append(invalid(f"{path}.name", name, error))
+    if selector is not None:
+        causes += validate_label_selector(selector, f"{path}.selector")
+        if name:
+            why = "name and selector are mutually exclusive"
+            causes += [forbidden(f"{path}.name", why), forbidden(f"{path}.selector", why)]
+    elif not name:
+        causes.append(required(path, "one of name or selector must be specified"))
+    action = reference.get("parameterNotFoundAction")
+    if not action:
+        return [*causes, required(f"{path}.parameterNotFoundAction")]
+    return causes + validate_one_of(f"{path}.parameterNotFoundAction", action, ("Deny", "Allow"))
+
+
+def default_binding(binding: Document) -> None:
+    """Fills in the defaults of both kinds of bindings, as kube-apiserver."""
+    spec = binding.setdefault("spec", {})
+    if "matchResources" in spec:
+        default_match_resources(spec["matchResources"])
+
+
+def _param_kind_cell(policy: Document, now_s: float) -> str:
+    kind = policy.get("spec", {}).get("paramKind")
+    return f"{kind.get('apiVersion', '')}/{kind.get('kind', '')}" if kind else UNSET
+
+
+def _param_ref_cell(binding: Document, now_s: float) -> str:
+    """Returns the table cell for the paramRef of a binding."""
+    reference = binding.get("spec", {}).get("paramRef")
+    if reference is None:
+        return UNSET
+    return f"{reference.get('namespace') or '*'}/{reference.get('name', '*')}"
+
+
+PARAM_KIND = Column("ParamKind", description="The kind of what it is parametrised by.", cell=_param_kind_cell)
+BINDING_COLUMNS = (
+    NAME,
+    Column(
+        "PolicyName",
+        description="The policy that holds.",
+        cell=lambda binding, now_s: binding.get("spec", {}).get("policyName", ""),
+    ),
+    Column("ParamRef", description="What it is parametrised by.", cell=_param_ref_cell),
+    AGE,
+)

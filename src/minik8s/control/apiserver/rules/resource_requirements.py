@@ -1,0 +1,127 @@
+"""Validation of the resources of containers and pods: requests, limits and device claims."""
+
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+
+from minik8s.api.errors import Cause
+from minik8s.api.syntax.names import dns_label_errors
+from minik8s.api.syntax.quantity import integer_value, parse
+from minik8s.control.apiserver.bodies.validation_causes import (
+    duplicate,
+    forbidden,
+    invalid,
+    invalid_for_each_error,
+    not_found,
+    required,
+)
+from minik8s.control.apiserver.resource import Document
+from minik8s.control.apiserver.rules.resourcenames import (
+    COMPUTE,
+    HUGE_PAGES,
+    is_overcommit_allowed,
+    validate_container_name,
+    validate_pod_name,
+    validate_quantity,
+)
+
+_SHOWN_MAX = 100  # the number of valid names in a message
+_NameRule = Callable[[str, str], list[Cause]]  # (name of a resource, path)
+
+
+def validate_resources(resources: Document, path: str, claims: frozenset[str] = frozenset()) -> list[Cause]:
+    """Returns errors for the resources of a container. `claims` are the names of the pod's resourceClaims."""
+    if not resources:
+        return []
+    return _validate_requirements(resources, path, validate_container_name) + _validate_claims(resources, path, claims)
+
+
+def validate_pod_level_resources(resources: Document, path: str, claims: frozenset[str]) -> list[Cause]:
+    """Returns errors for pod-level resources, without comparing them with those of containers."""
+    why = "claims may not be set for Resources at pod-level"
+    return [
+        *([forbidden(f"{path}.claims", why)] if "claims" in resources else ()),
+        *_validate_requirements(resources, path, validate_pod_name),
+        *_validate_claims(resources, path, claims),
+    ]
+
+
+def _validate_requirements(resources: Document, path: str, validate_name: _NameRule) -> list[Cause]:
+    limits, requests = resources.get("limits", {}), resources.get("requests", {})
+    causes = _validate_quantities(limits, f"{path}.limits", validate_name)
+    for name, amount in requests.items():
+        here = f"{path}.requests[{name}]"
+        causes += validate_name(name, here) + validate_quantity(name, amount, here)
+        causes += _validate_request(name, amount, limits, path)
+        causes += _validate_huge_pages(name, amount, here)
+    names = limits.keys() | requests.keys()
+    if any(name.startswith(HUGE_PAGES) for name in names) and not names & set(COMPUTE):
+        causes.append(forbidden(path, "HugePages require cpu or memory"))
+    return causes
+
+
+def _validate_quantities(amounts: Mapping[str, str], path: str, validate_name: _NameRule) -> list[Cause]:
+    causes = []
+    for name, amount in amounts.items():
+        here = f"{path}[{name}]"
+        causes += (
+            validate_name(name, here) + validate_quantity(name, amount, here) + _validate_huge_pages(name, amount, here)
+        )
+    return causes
+
+
+def _validate_request(name: str, amount: str, limits: Mapping[str, str], path: str) -> list[Cause]:
+    limit = limits.get(name)
+    if limit is None:
+        why = "Limit must be set for non overcommitable resources"
+        return [] if is_overcommit_allowed(name) else [required(f"{path}.limits", why)]
+    if amount == limit or (difference := parse(amount) - parse(limit)) == 0:
+        return []
+    if not is_overcommit_allowed(name):
+        return [invalid(f"{path}.requests", amount, f"must be equal to {name} limit of {limit}")]
+    why = f"must be less than or equal to {name} limit of {limit}"
+    return [invalid(f"{path}.requests", amount, why)] if difference > 0 else []
+
+
+def _validate_huge_pages(name: str, amount: str, path: str) -> list[Cause]:
+    """Returns errors for huge pages whose size is not a multiple of the page size."""
+    if not name.startswith(HUGE_PAGES):
+        return []
+    try:
+        size = parse(name.removeprefix(HUGE_PAGES))
+    except ValueError:
+        size = parse("0")
+    if size > 0 and size % 1 == 0 and integer_value(amount) % size == 0:
+        return []
+    return [invalid(path, amount, f"{amount} is not positive integer multiple of {name}")]
+
+
+def _validate_claims(resources: Document, path: str, claims: frozenset[str]) -> list[Cause]:
+    """Returns errors for device claims, which must be claims of the pod, used either as a whole or by request."""
+    used_claims: Sequence[Document] = resources.get("claims", ())
+    causes = []
+    seen: set[str] = set()
+    parts: Counter[str] = Counter()  # number of listed requests by claim
+    shown = sorted(claims)[:_SHOWN_MAX]
+    listed = f": {', '.join(shown)}" if claims else " which is empty"
+    for index, claim in enumerate(used_claims):
+        here = f"{path}.claims[{index}]"
+        name, request = claim.get("name", ""), claim.get("request", "")
+        if not name:
+            causes.append(required(here))
+            continue
+        if name in seen:
+            causes.append(duplicate(here, name))
+        else:
+            key = f"{name}/{request}" if request else name
+            if request:
+                causes += invalid_for_each_error(f"{here}.request", request, dns_label_errors(request))
+            if key in seen:
+                causes.append(duplicate(here, key))
+            elif not request:
+                causes += [duplicate(here, name) for _ in range(parts[name])]
+            if request and key not in seen:
+                parts[name] += 1
+            seen.add(key)
+        if name not in claims:
+            causes.append(not_found(here, name, f"must be one of the names in pod.spec.resourceClaims{listed}"))
+    return causes

@@ -1,0 +1,137 @@
+"""Handles exec, attach and port-forward requests: connects to the kubelet of the pod, then relays the stream.
+
+Called by `http`; request timeouts and limits do not apply to streams. The kubelet is contacted first, so that its
+errors can be sent as normal HTTP responses. As upstream, its redirects are not followed.
+"""
+
+import asyncio
+from collections.abc import Iterable
+from urllib.parse import urlencode
+
+from aiohttp import web
+
+from minik8s.api import errors
+from minik8s.api.errors import StatusError
+from minik8s.api.request import Request
+from minik8s.control.apiserver.handler import KubernetesApi
+from minik8s.control.apiserver.request.users import SERVER, User
+from minik8s.control.apiserver.request_lifecycle import RequestContext, shutting_down_error
+from minik8s.control.apiserver.streams import exec_channels, port_forward_channels, stream_options, subprotocols
+from minik8s.control.apiserver.streams.kubelet_lookup import (
+    KubeletTls,
+    choose_container,
+    get_core_object,
+    pod_kubelet_address,
+)
+from minik8s.control.apiserver.streams.relay import run_until_first_ends
+from minik8s.control.apiserver.streams.stream_options import StreamCallOptions
+from minik8s.control.apiserver.streams.upgrade_relay import refused_upgrade_response, relay_upgraded
+from minik8s.control.apiserver.streams.websocket import WebSocketStream
+from minik8s.kit.net import upgrade
+from minik8s.kit.net.bytestream import SocketStream, relay
+from minik8s.kit.spdy.connection import SpdyConnection
+
+SUBRESOURCES = frozenset({"attach", "exec", "portforward"})
+_SPDY = "SPDY/3.1"
+_VERSION = "X-Stream-Protocol-Version"
+_PORT_FORWARD = ("portforward.k8s.io",)
+_TERMINAL = ("v5.channel.k8s.io", "v4.channel.k8s.io")
+
+
+class KubeletStreamProxy:
+    """Relays exec, attach and port-forward streams between clients and kubelets."""
+
+    def __init__(self, api: KubernetesApi, kubelets: KubeletTls) -> None:
+        self._api = api
+        self._kubelets = kubelets
+
+    async def serve(
+        self, http: web.Request, user: User, request: Request, exchange: RequestContext
+    ) -> web.StreamResponse:
+        """Handles one stream from authorization to its end. Raises StatusError if it cannot start."""
+        options = stream_options.parse(request.subresource, http.query)
+        await self._api.as_user(user).admit_connect(request, options.admission_document())
+        place = await self._find_kubelet_target(request, options)
+        is_ports = request.subresource == "portforward"
+        try:
+            match subprotocols.upgrade_protocol(http.headers):
+                case "spdy/3.1":
+                    return await relay_upgraded(
+                        http, exchange, self._open_connection(place, http.headers.getall(_VERSION, ()))
+                    )
+                case "websocket" if is_ports and subprotocols.TUNNEL in subprotocols.offered_subprotocols(http.headers):
+                    return await self._tunnel_spdy(http, place, exchange)
+                case "websocket":
+                    return await self._translate_to_spdy(http, place, options, exchange)
+        except upgrade.UpgradeRefused as refused:
+            return refused_upgrade_response(refused)
+        raise errors.bad_request("Upgrade request required")
+
+    async def _find_kubelet_target(self, request: Request, options: StreamCallOptions) -> tuple[str, int, str]:
+        """Returns the address and port of the kubelet, and the path to request there. Raises StatusError."""
+        handler = self._api.as_user(SERVER)
+        pod = await get_core_object(handler, "pods", request.name, request.namespace)
+        steps = ["portForward", request.namespace, request.name]
+        if request.subresource != "portforward":
+            steps = [request.subresource, request.namespace, request.name, choose_container(pod, options.container)]
+        address = await pod_kubelet_address(handler, pod)
+        if address is None:
+            raise errors.bad_request(f"pod {request.name} does not have a host assigned")
+        return *address, f"/{'/'.join(steps)}?{urlencode(options.kubelet_query())}"
+
+    async def _open_connection(self, place: tuple[str, int, str], versions: Iterable[str]) -> SocketStream:
+        """Opens a SPDY connection to the kubelet. Raises UpgradeRefused; StatusError if it cannot be reached."""
+        host, port, target = place
+        headers = [(_VERSION, version) for version in versions]
+        try:
+            return await upgrade.request_upgrade(
+                host, port, target, protocol=_SPDY, tls=self._kubelets.tls_context(), headers=headers
+            )
+        except OSError as error:
+            why = str(error) or type(error).__name__
+            raise StatusError("", f"error dialing backend: {why}", code=500) from error
+
+    async def _tunnel_spdy(
+        self, http: web.Request, place: tuple[str, int, str], exchange: RequestContext
+    ) -> web.StreamResponse:
+        """Relays SPDY that the client sends in WebSocket messages."""
+        client = WebSocketStream(http, subprotocols.TUNNEL)
+        node = await self._open_connection(place, _PORT_FORWARD)
+        await client.open()
+        await run_until_first_ends(relay(client, node), exchange.ending.wait())
+        return client.answer
+
+    async def _translate_to_spdy(
+        self, http: web.Request, place: tuple[str, int, str], options: StreamCallOptions, exchange: RequestContext
+    ) -> web.StreamResponse:
+        """Translates between the WebSocket channels of the client and SPDY streams."""
+        is_ports = options.subresource == "portforward"
+        spoken = subprotocols.choose_subprotocol(
+            subprotocols.offered_subprotocols(http.headers),
+            subprotocols.OF_PORTS if is_ports else subprotocols.OF_TERMINALS,
+        )
+        if is_ports and not options.ports:
+            raise errors.bad_request('query parameter "ports" is required')
+        client = WebSocketStream(http, spoken.name, is_text=spoken.is_text)
+        node = SpdyConnection(
+            await self._open_connection(place, _PORT_FORWARD if is_ports else _TERMINAL), is_client=True
+        )
+        async with asyncio.TaskGroup() as group:
+            group.create_task(node.run())
+            try:
+                await client.open()
+                if is_ports:
+                    await run_until_first_ends(
+                        port_forward_channels.relay_forwarded_ports(client, spoken, node, options.ports),
+                        exchange.ending.wait(),
+                    )
+                else:
+                    await run_until_first_ends(
+                        exec_channels.relay_exec_streams(client, spoken, node, options), exchange.ending.wait()
+                    )
+                    if exchange.ending.is_set():
+                        await exec_channels.send_error_result(client, spoken, shutting_down_error())
+            finally:
+                node.close()
+                await client.close()
+        return client.answer

@@ -1,0 +1,160 @@
+"""Computes the new content of an object for a replacement, the four types of patches, or a binding. Pure.
+
+Called by `pipeline`. If the object has changed meanwhile, the change is computed again from its new state.
+managedFields are passed separately from the object.
+"""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from minik8s.api import errors
+from minik8s.api.request import JSON_PATCH
+from minik8s.control.apiserver.bodies import decoding, patch
+from minik8s.control.apiserver.fields import ownership
+from minik8s.control.apiserver.fields.managed_fields import Entry
+from minik8s.control.apiserver.request.subresource_views import SubresourceView
+from minik8s.control.apiserver.request.write_call import WriteCall
+from minik8s.control.apiserver.resource import Document
+from minik8s.control.apiserver.resources.scale import SCALES, scale_to_apply_config
+from minik8s.control.apiserver.writes import metadata
+from minik8s.control.apiserver.writes.guaranteed_update import DocumentCopyPerAttempt
+from minik8s.control.apiserver.writes.subresources import PodBinding, bind_pod_to_node
+from minik8s.kit.data.json_tree import deep_copy
+
+
+class ChangedObject(msgspec.Struct, frozen=True):
+    """The result of a change: the new object, its managedFields, and warnings.
+
+    It may share unchanged parts with the old object.
+    """
+
+    document: Document
+    warnings: list[str]
+    owned: Any = None  # the managedFields of the client's document, or of the apply
+    is_applied: bool = False
+
+
+Change = Callable[
+    [Document, list[Entry]], ChangedObject
+]  # (object, managedFields entries) → changed object; the arguments are not modified
+
+
+def object_to_create(call: WriteCall, view: SubresourceView, *, is_replacement: bool = False) -> ChangedObject:
+    """Returns the object for a POST, or for a PUT that creates it. Raises StatusError InvalidCsr, Conflict, …"""
+    sent = _decode_request_object(call, view)
+    new = view.write({}, sent.document)
+    if is_replacement and (uid := new["metadata"].get("uid")):
+        raise metadata.no_such_uid(call.resource, call.request.name, uid)
+    return replace(sent, document=new)
+
+
+def make_replace_change(call: WriteCall, view: SubresourceView) -> Change:
+    """Returns the change for a PUT. Both raise StatusError InvalidCsr, Invalid, UnsupportedMediaType."""
+    shown = view.resource or call.resource
+    sent = DocumentCopyPerAttempt(partial(_decode_request_object, call, view))
+
+    def change(old: Document, entries: list[Entry]) -> ChangedObject:
+        changed = sent.take()
+        if shown.needs_revision and not changed.document["metadata"].get("resourceVersion"):
+            raise metadata.must_be_conditional(shown, call.request.name)
+        return replace(changed, document=view.write(old, changed.document))
+
+    return change
+
+
+def _decode_request_object(call: WriteCall, view: SubresourceView) -> ChangedObject:
+    """Returns the object in the request, with its managedFields separately."""
+    request, shown = call.request, view.resource or call.resource
+    document, warnings = decoding.decode_body(request.body, request.content_type, shown, call.field_validation)
+    metadata.check_name_and_namespace(call.resource, document, namespace=request.namespace, name=request.name)
+    if warning := metadata.drop_repeated_owners(document):
+        warnings = [*warnings, warning]
+    return ChangedObject(document, warnings, document["metadata"].pop("managedFields", None))
+
+
+def make_patch_change(call: WriteCall, view: SubresourceView) -> Change:
+    """Returns the change for a PATCH that is not an apply. Both raise StatusError InvalidCsr, UnsupportedMediaType."""
+    request, shown = call.request, view.resource or call.resource
+    parsed_patch = patch.parse(request, shown)
+    refuse = patch.invalid_result_error_factory(parsed_patch)
+    # Keys in JSON may contain escapes, so this check is conservative.
+    is_about_owners = b"managedFields" in request.body or b"\\u" in request.body
+    # A JSON patch can create nulls implicitly: an operation without a value, or a copy of a missing field.
+    has_nulls = b"null" in request.body or parsed_patch.kind == JSON_PATCH
+
+    def change(old: Document, entries: list[Entry]) -> ChangedObject:
+        seen = view.copy_patchable_parts(old, parsed_patch.tree)
+        if is_about_owners and entries and view.resource is not SCALES:
+            seen["metadata"]["managedFields"] = deep_copy(entries)
+        patched = patch.apply(seen, parsed_patch, shown.model)
+        nulls = has_nulls or None in patched.values()  # Events have null times.
+        checked, warnings = decoding.check_document_in_place(
+            patched, shown, call.field_validation, has_nulls=nulls, faults=parsed_patch.errors, refuse=refuse
+        )
+        metadata.check_name_and_namespace(call.resource, checked, namespace=request.namespace, name=request.name)
+        owned = checked["metadata"].pop("managedFields", None)
+        return ChangedObject(view.write(old, checked), warnings, owned)
+
+    return change
+
+
+class ApplyChange:
+    """The change for a server-side apply, which may also create the object."""
+
+    def __init__(self, call: WriteCall, view: SubresourceView, now: str) -> None:
+        """Raises StatusError InvalidCsr."""
+        self._call = call
+        self._view = view
+        self._now = now
+        request, shown = call.request, view.resource or call.resource
+        self._config, self._warnings = patch.parse_apply_configuration(request, shown, call.field_validation)
+        if view.resource is SCALES:
+            self._config = scale_to_apply_config(call.requested_resource, self._config, view.write)
+
+    def __call__(self, old: Document | None, entries: list[Entry]) -> ChangedObject:
+        """Returns the object after the apply. Raises StatusError InvalidCsr, Conflict."""
+        call, view = self._call, self._view
+        request, shown = call.request, view.resource or call.resource
+        is_scale = view.resource is SCALES
+        if old is None:
+            self._reject_stale_uid()
+        live = old if old is None or is_scale else view.read(old)
+        applied, owned = ownership.run_server_side_apply(
+            call.resource,
+            call.requested_resource,
+            request,
+            live,
+            entries,
+            self._config,
+            self._now,
+            versions=call.versions,
+        )
+        if is_scale:
+            applied = view.read(applied)
+        checked, warnings = decoding.check_document_in_place(deep_copy(applied), shown, call.field_validation)
+        metadata.check_name_and_namespace(call.resource, checked, namespace=request.namespace, name=request.name)
+        return ChangedObject(view.write(old or {}, checked), [*self._warnings, *warnings], owned, is_applied=True)
+
+    def _reject_stale_uid(self) -> None:
+        """Raises StatusError Conflict if the configuration has the uid of an object that does not exist any more."""
+        if uid := self._config["metadata"].get("uid"):
+            resource, name = self._call.resource, self._call.request.name
+            raise metadata.no_such_uid(resource, name, uid)
+
+
+def make_binding_change(call: WriteCall, now: str) -> Change:
+    """Returns the change for a POST to pods/binding.
+
+    Raises StatusError InvalidCsr; the change, Conflict if already bound.
+    """
+    try:
+        pod_binding = msgspec.json.decode(call.request.body, type=PodBinding)
+    except msgspec.DecodeError as error:
+        raise errors.bad_request(f"the object provided is unrecognized (must be of type Binding): {error}") from None
+    if pod_binding.metadata.name != call.request.name:
+        raise errors.bad_request("name in URL does not match name in Binding object")
+    return lambda old, _: ChangedObject(bind_pod_to_node(old, pod_binding, now), [])

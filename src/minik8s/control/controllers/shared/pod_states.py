@@ -1,0 +1,190 @@
+"""Pod states for controllers (active, ready, available), and the order in which pods are deleted. Pure.
+
+As upstream's podutils.
+"""
+
+import heapq
+import math
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
+from functools import cmp_to_key
+
+import msgspec
+
+from minik8s.api.core_v1 import Pod, PodCondition
+
+DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
+
+_COST = re.compile(r"-[0-9]+|0|[1-9][0-9]*")  # as upstream: no plus sign, no leading zeros
+_PHASE_RANK = {"Pending": 0, "Unknown": 1, "Running": 2}
+
+
+def is_active(pod: Pod) -> bool:
+    """Whether the pod counts as a replica: it has neither finished nor been deleted."""
+    return not is_terminating(pod) and phase(pod) not in ("Succeeded", "Failed")
+
+
+def is_terminating(pod: Pod) -> bool:
+    """Whether the pod is being deleted."""
+    return pod.metadata is not None and pod.metadata.deletionTimestamp is not None
+
+
+def is_terminating_unfinished(pod: Pod) -> bool:
+    """Whether the pod is being deleted and has not finished yet."""
+    return is_terminating(pod) and phase(pod) not in ("Succeeded", "Failed")
+
+
+def phase(pod: Pod) -> str:
+    """Returns the pod's phase; Pending if it has none yet."""
+    return (pod.status and pod.status.phase) or "Pending"
+
+
+def pod_ips(pod: Pod) -> list[str]:
+    """Returns the pod's IP addresses, at most one of each IP family, with the primary one first."""
+    if pod.status is None:
+        return []
+    return [each.ip for each in pod.status.podIPs or () if each.ip] or [each for each in (pod.status.podIP,) if each]
+
+
+def find_condition(pod: Pod, type_: str) -> PodCondition | None:
+    """Returns the pod's condition of a type."""
+    for item in (pod.status and pod.status.conditions) or ():
+        if item.type == type_:
+            return item
+    return None
+
+
+def is_ready(pod: Pod) -> bool:
+    """Whether the pod's condition Ready is True."""
+    ready = find_condition(pod, "Ready")
+    return ready is not None and ready.status == "True"
+
+
+def ready_since_s(pod: Pod) -> float | None:
+    """Returns when the pod became ready, in seconds since the epoch; None if it is not ready."""
+    ready = find_condition(pod, "Ready")
+    if ready is None or ready.status != "True":
+        return None
+    return _epoch_seconds(ready.lastTransitionTime) or 0.0
+
+
+def available_in_s(pod: Pod, min_ready_s: int, now_s: float) -> float | None:
+    """Returns 0 if the pod is available, otherwise the seconds until it will be; None if it is not ready."""
+    since_s = ready_since_s(pod)
+    if since_s is None:
+        return None
+    return max(0.0, since_s + min_ready_s - now_s) if min_ready_s else 0.0
+
+
+def pods_to_delete(pods: Sequence[Pod], count: int, *, related: Iterable[Pod], now_s: float) -> list[Pod]:
+    """Returns the `count` pods to delete first, ranked as upstream.
+
+    The order: unassigned before assigned, pending before running, not ready before ready, lower pod-deletion-cost
+    first, on nodes with more active `related` pods first, ready for a shorter time first, more restarts first, younger
+    first. Ages within a factor of two are equal, and then the UID decides. Otherwise the youngest pod would always be
+    deleted.
+    """
+    on_node: dict[str, int] = {}
+    for pod in related:
+        if is_active(pod):
+            on_node[_node_name(pod)] = on_node.get(_node_name(pod), 0) + 1
+
+    def compare(left: _DeletionRank, right: _DeletionRank) -> int:
+        if left.place != right.place:
+            return -1 if left.place < right.place else 1
+        if left.ready_s != right.ready_s:
+            return _compare_ages(left, right, left.ready_s, right.ready_s, now_s)
+        if left.restarts != right.restarts:
+            return -1 if left.restarts > right.restarts else 1
+        return _compare_ages(left, right, left.created_s, right.created_s, now_s)
+
+    ranks = [_deletion_rank(pod, on_node) for pod in pods]
+    return [rank.pod for rank in heapq.nsmallest(count, ranks, key=cmp_to_key(compare))]
+
+
+def in_job_deletion_order(pods: Sequence[Pod]) -> list[Pod]:
+    """Returns all pods in the order in which a Job deletes them, as upstream's ActivePods.
+
+    As `pods_to_delete`, but with exact ages, and without deletion costs and related pods.
+    """
+
+    def rank(pod: Pod) -> tuple[object, ...]:
+        assert pod.metadata is not None
+        since_s, created_s = ready_since_s(pod), _epoch_seconds(pod.metadata.creationTimestamp) or 0.0
+        place = (bool(_node_name(pod)), _PHASE_RANK.get(phase(pod), 2), since_s is not None)
+        containers, sidecars = _max_restart_counts(pod)
+        ages = (bool(since_s), -(since_s or 0.0)), -containers, -sidecars, (bool(created_s), -created_s)
+        return *place, *ages, pod.metadata.name
+
+    return sorted(pods, key=rank)
+
+
+class _DeletionRank(msgspec.Struct, frozen=True):
+    """The properties of a pod that decide its place in the deletion order."""
+
+    pod: Pod
+    uid: str
+    place: tuple[int, ...]
+    ready_s: float  # since the epoch; 0: not ready
+    restarts: tuple[int, int]  # of containers, of sidecars
+    created_s: float
+
+
+def _deletion_rank(pod: Pod, on_node: Mapping[str, int]) -> _DeletionRank:
+    assert pod.metadata is not None
+    node, since_s = _node_name(pod), ready_since_s(pod)
+    ranked = (
+        bool(node),
+        _PHASE_RANK.get(phase(pod), 2),
+        since_s is not None,
+        _deletion_cost(pod),
+        -on_node.get(node, 0),
+    )
+    created_s = _epoch_seconds(pod.metadata.creationTimestamp) or 0.0
+    return _DeletionRank(pod, pod.metadata.uid or "", ranked, since_s or 0.0, _max_restart_counts(pod), created_s)
+
+
+def _compare_ages(left: _DeletionRank, right: _DeletionRank, left_s: float, right_s: float, now_s: float) -> int:
+    """Compares two times: the more recent first, and unknown times before all others."""
+    if not (left_s and right_s):
+        if left_s != right_s:
+            return -1 if not left_s else 1
+    elif buckets := _age_bucket(now_s - left_s) - _age_bucket(now_s - right_s):
+        return buckets
+    return (left.uid > right.uid) - (left.uid < right.uid)
+
+
+def _node_name(pod: Pod) -> str:
+    return (pod.spec and pod.spec.nodeName) or ""
+
+
+def _age_bucket(age_s: float) -> int:
+    # As upstream's LogarithmicScaleDown, which counts in nanoseconds.
+    return int(math.log2(age_s * 1e9)) if age_s > 0 else -1
+
+
+def _deletion_cost(pod: Pod) -> int:
+    assert pod.metadata is not None
+    text = (pod.metadata.annotations or {}).get(DELETION_COST, "0")
+    cost = int(text) if _COST.fullmatch(text) else 0
+    return cost if -(2**31) <= cost < 2**31 else 0
+
+
+def _max_restart_counts(pod: Pod) -> tuple[int, int]:
+    assert pod.spec is not None
+    sidecars = {container.name for container in pod.spec.initContainers or () if container.restartPolicy == "Always"}
+    status = pod.status
+    containers = (status.containerStatuses if status else None) or ()
+    initial = [
+        container
+        for container in (status.initContainerStatuses if status else None) or ()
+        if container.name in sidecars
+    ]
+    return max((container.restartCount for container in containers), default=0), max(
+        (container.restartCount for container in initial), default=0
+    )
+
+
+def _epoch_seconds(at: datetime | None) -> float | None:
+    return at.timestamp() if at else None

@@ -1,0 +1,82 @@
+"""Writes the selected devices as the allocation in a ResourceClaim's status. Pure."""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from minik8s.api.meta_v1 import document_of
+from minik8s.api.resource_v1 import ResourceClaim
+from minik8s.control.scheduler.devices.allocator import SelectedDevice
+
+_FIELDS = ("matchExpressions", "matchFields")
+
+
+def allocation_document(
+    claim: ResourceClaim, selected: Sequence[SelectedDevice], node: str, new_share_id: Callable[[], str]
+) -> dict[str, Any]:
+    """Returns the document of `status.allocation` for a claim whose devices were selected for a node."""
+    devices: dict[str, Any] = {"results": [_device_result(each, new_share_id) for each in selected]}
+    if configs := _driver_configs(claim, selected):
+        devices["config"] = configs
+    selector = _node_selector(selected, node)
+    return {"devices": devices} | ({"nodeSelector": selector} if selector else {})
+
+
+def _device_result(selected: SelectedDevice, new_share_id: Callable[[], str]) -> dict[str, Any]:
+    driver, pool, name = selected.device.id
+    device, request = selected.device.device, selected.request
+    result: dict[str, Any] = {"request": request.name, "driver": driver, "pool": pool, "device": name}
+    if request.has_admin_access:
+        result["adminAccess"] = True
+    if selected.consumed is not None:
+        result["shareID"] = new_share_id()
+        if selected.consumed:
+            result["consumedCapacity"] = dict(selected.consumed)
+    for field, value in (
+        ("tolerations", document_of(request.spec.tolerations or ())),
+        ("bindingConditions", device.bindingConditions),
+        ("bindingFailureConditions", device.bindingFailureConditions),
+    ):
+        if value:
+            result[field] = list(value)
+    return result
+
+
+def _driver_configs(claim: ResourceClaim, selected: Sequence[SelectedDevice]) -> list[dict[str, Any]]:
+    """Returns the configuration for drivers: first that of the DeviceClasses, then that of the claim."""
+    requests = {each.request.name: each.request for each in selected}
+    by_class: dict[str, list[dict[str, Any]]] = {}
+    for name, request in requests.items():
+        meta = request.device_class.metadata
+        assert meta is not None and meta.name is not None
+        if meta.name in by_class:
+            for config in by_class[meta.name]:
+                config["requests"].append(name)
+            continue
+        by_class[meta.name] = [
+            {"source": "FromClass", "requests": [name], **document_of(config)}
+            for config in request.device_class.spec.config or ()
+        ]
+    configs = [config for each in by_class.values() for config in each]
+    names = {*requests, *(name.partition("/")[0] for name in requests)}
+    devices = claim.spec.devices
+    for config in (devices and devices.config) or ():
+        if not config.requests or names.intersection(config.requests):
+            configs.append({"source": "FromClaim", **document_of(config)})
+    return configs
+
+
+def _node_selector(selected: Sequence[SelectedDevice], node: str) -> dict[str, Any] | None:
+    """Returns which nodes can use the devices; None if all can."""
+    term: dict[str, list[Mapping[str, Any]]] = {}
+    for each in selected:
+        spec, device = each.device.slice.spec, each.device.device
+        place: Any = device if spec.perDeviceNodeSelection else spec
+        if place.nodeName or device.bindsToNode:
+            here = {"key": "metadata.name", "operator": "In", "values": [node]}
+            return {"nodeSelectorTerms": [{"matchFields": [here]}]}
+        for wanted in document_of(place.nodeSelector.nodeSelectorTerms) if place.nodeSelector else ():
+            for field in _FIELDS:
+                requirements = term.setdefault(field, [])
+                requirements += [each for each in wanted.get(field, ()) if each not in requirements]
+    term = {field: requirements for field, requirements in term.items() if requirements}
+    return {"nodeSelectorTerms": [term]} if term else None

@@ -1,0 +1,149 @@
+"""Applies the objects of an installation to a cluster, in an order in which it accepts them."""
+
+import json
+from collections.abc import Callable, Iterable, Sequence
+from http.client import HTTPException
+from pathlib import Path
+from typing import Protocol
+
+from minik8s.cluster.clients.api import ApiClient
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.install.cert_manager import with_certificates
+from minik8s.install.errors import InstallError
+from minik8s.install.installation_plan import InstallationPlan
+from minik8s.install.manifest_lookup import CRD, WEBHOOK_CONFIGURATIONS, Document, namespace_and_name, workloads
+from minik8s.kit.crypto.tls import CertificateAuthority
+
+FOLDER = "install"
+"""The folder of a cluster's directory with the files of installed operators."""
+REQUEST_S = 30.0
+
+
+class TargetCluster(Protocol):
+    """A running cluster of this machine, in which an operator is installed."""
+
+    record: Cluster
+    directory: Path
+    url: str
+
+    def kubectl(self, *args: str | int | Path, stdin: str = "") -> str:
+        """Run kubectl as an administrator, and return what it prints."""
+        ...
+
+    def wait_until_served(self, definitions: Sequence[str]) -> None:
+        """Wait until all API servers serve the kinds of these CustomResourceDefinitions."""
+        ...
+
+
+def admin_client(cluster: TargetCluster) -> ApiClient:
+    """Return a client for the cluster's administrator."""
+    return ApiClient(cluster.url, ClusterCertificates(cluster.record, cluster.directory / "pki").admin_identity())
+
+
+def install(
+    cluster: TargetCluster,
+    installation: InstallationPlan,
+    report: Callable[[str], None],
+    before_webhooks: Callable[[], None] = lambda: None,
+) -> None:
+    """Apply an installation. Raises InstallError, and the errors of kubectl.
+
+    Admission webhooks are registered last: until the programs run, they refuse requests.
+    """
+    if installation.containers and cluster.record.engine == "oci":
+        raise InstallError(
+            "the nodes of --engine oci cannot reach a program of this machine: use --engine fake, or leave out the "
+            "program and load the operator's image with `minik8s image load`"
+        )
+    documents = _prepare_documents(cluster, installation)
+    webhooks = [each for each in documents if each["kind"] in WEBHOOK_CONFIGURATIONS]
+    others = [each for each in documents if each["kind"] not in WEBHOOK_CONFIGURATIONS]
+    if unknown := apply(cluster, others, installation.namespace):
+        report(f"not installed, as the cluster does not have their kinds: {', '.join(unknown)}")
+    if installation.unserved and cluster.record.engine == "fake":
+        report(f"webhooks that are not called, as no program serves their Service: {', '.join(installation.unserved)}")
+    before_webhooks()
+    _run_kubectl_apply(cluster, webhooks)
+
+
+def delete_webhooks(cluster: TargetCluster, installation: InstallationPlan) -> None:
+    """Delete the admission webhooks of an installation whose programs have ended. Raises the errors of kubectl."""
+    if webhooks := [each for each in installation.documents if each["kind"] in WEBHOOK_CONFIGURATIONS]:
+        cluster.kubectl("delete", "--ignore-not-found", "--filename=-", stdin=kubectl_input(webhooks))
+
+
+def apply(cluster: TargetCluster, documents: Sequence[Document], namespace: str) -> list[str]:
+    """Apply objects and create their namespaces. Returns the objects that are left out, as their kind is not served."""
+    definitions = [each for each in documents if each["kind"] == CRD]
+    _run_kubectl_apply(cluster, definitions)
+    cluster.wait_until_served([each["metadata"]["name"] for each in definitions])
+    rest = [each for each in documents if each["kind"] != CRD]
+    scopes = served_kinds(cluster, rest)
+    known = [
+        each
+        | {
+            "metadata": each["metadata"]
+            | {"namespace": namespace_and_name(each, namespace)[0] if is_namespaced else ""}
+        }
+        for each in rest
+        if (is_namespaced := scopes.get((each["apiVersion"], each["kind"]))) is not None
+    ]
+    api = admin_client(cluster)
+    _run_kubectl_apply(cluster, [each for each in known if each["kind"] == "Namespace"])
+    for name in {each["metadata"]["namespace"] for each in known} - {""}:
+        api.create("/api/v1/namespaces", {"metadata": {"name": name}}, REQUEST_S)
+    # Pods are refused, and only tried again later, if their ServiceAccount or PriorityClass is missing.
+    _run_kubectl_apply(
+        cluster, sorted((each for each in known if each["kind"] != "Namespace"), key=lambda one: bool(workloads([one])))
+    )
+    return [
+        f"{each['kind']} {each['metadata']['name']}"
+        for each in rest
+        if (each["apiVersion"], each["kind"]) not in scopes
+    ]
+
+
+def served_kinds(cluster: TargetCluster, documents: Iterable[Document]) -> dict[tuple[str, str], bool]:
+    """Return the kinds that a cluster has in the API versions of some objects, and whether each is namespaced."""
+    api, found = admin_client(cluster), dict[tuple[str, str], bool]()
+    versions = {each["groupVersion"] for group in api.get("/apis", REQUEST_S)["groups"] for each in group["versions"]}
+    for version in {each["apiVersion"] for each in documents} & {*versions, "v1"}:
+        try:
+            resources = api.get("/api/v1" if version == "v1" else f"/apis/{version}", REQUEST_S)["resources"]
+        except HTTPException as error:
+            raise InstallError(f"cannot list the kinds of {version}: {error}") from error
+        found |= {(version, each["kind"]): each["namespaced"] for each in resources if "/" not in each["name"]}
+    return found
+
+
+def kubectl_input(documents: Iterable[Document]) -> str:
+    """Return objects as input for kubectl."""
+    return "\n".join(map(json.dumps, documents))
+
+
+def _prepare_documents(cluster: TargetCluster, installation: InstallationPlan) -> list[Document]:
+    """Return the objects with certificates, and with as many pods of the replaced containers as this cluster needs."""
+    authority = CertificateAuthority(cluster.directory / FOLDER / "pki", "webhook-ca")
+
+    def issue(name: str, hosts: Sequence[str]) -> tuple[bytes, bytes, bytes]:
+        return authority.issue(name, user=name[:64], hosts=hosts).read()
+
+    try:
+        documents = with_certificates(installation.documents, installation.namespace, issue)
+    except (KeyError, TypeError, ValueError) as error:
+        raise InstallError(f"a field of a Certificate is missing or wrong: {error}") from error
+    # A simulated pod stands for the program, which may look for its own pod. A real one would run the image beside it.
+    replicas = int(cluster.record.engine == "fake")
+    replaced = {(each.kind, each.namespace, each.workload) for each in installation.containers}
+    return [
+        each | {"spec": each["spec"] | {"replicas": replicas}}
+        if (each["kind"], *namespace_and_name(each, installation.namespace)) in replaced
+        else each
+        for each in documents
+    ]
+
+
+def _run_kubectl_apply(cluster: TargetCluster, documents: Sequence[Document]) -> None:
+    if documents:  # Large CustomResourceDefinitions do not fit into the annotation of an apply on the client side.
+        cluster.kubectl("apply", "--server-side", "--force-conflicts", "--filename=-", stdin=kubectl_input(documents))

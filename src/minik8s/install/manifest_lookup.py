@@ -1,0 +1,55 @@
+"""Finds the parts of rendered objects that an installation depends on. Pure."""
+
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+Document = dict[str, Any]
+CRD = "CustomResourceDefinition"
+WEBHOOK_CONFIGURATIONS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
+
+
+def api_group_of(document: Document) -> str:
+    """Return the API group of an object."""
+    return str(document["apiVersion"]).rpartition("/")[0]
+
+
+def namespace_and_name(document: Document, namespace: str) -> tuple[str, str]:
+    """Return the namespace and the name of an object. `namespace` is for an object that names none."""
+    return document["metadata"].get("namespace") or namespace, document["metadata"]["name"]
+
+
+def workloads(documents: Iterable[Document]) -> list[Document]:
+    """Return the objects that can run an operator."""
+    return [
+        each for each in documents if api_group_of(each) == "apps" and each["kind"] in ("Deployment", "StatefulSet")
+    ]
+
+
+def defined_kinds(documents: Iterable[Document]) -> set[tuple[str, str]]:
+    """Return the group and the kind that each CustomResourceDefinition defines."""
+    return {(each["spec"]["group"], each["spec"]["names"]["kind"]) for each in documents if each["kind"] == CRD}
+
+
+def client_configs(document: Document) -> Iterator[Document]:
+    """Yield the parts of an object that tell the API server how to call a server: `service` and `caBundle`."""
+    spec = document.get("spec") or {}
+    if document["kind"] in WEBHOOK_CONFIGURATIONS:
+        yield from (webhook["clientConfig"] for webhook in document.get("webhooks") or ())
+    elif document["kind"] == "APIService":
+        yield spec
+    elif document["kind"] == CRD and (spec.get("conversion") or {}).get("strategy") == "Webhook":
+        yield spec["conversion"]["webhook"]["clientConfig"]
+
+
+def called_services(documents: Iterable[Document]) -> set[tuple[str, str, int]]:
+    """Return the namespace, name and port of the Services that the API server calls.
+
+    The conversion webhook of a kind with one version is never called.
+    """
+    return {
+        (service["namespace"], service["name"], service.get("port") or 443)
+        for document in documents
+        if document["kind"] != CRD or len(document["spec"]["versions"]) > 1
+        for config in client_configs(document)
+        if (service := config.get("service"))
+    }

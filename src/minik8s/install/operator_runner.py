@@ -1,0 +1,152 @@
+"""Runs the programs of an installation, and starts them again when they end, as their Deployments would."""
+
+import os
+import signal
+import socket
+import subprocess
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+from minik8s.cluster.processes.process_identity import cpu_s
+from minik8s.install.apply_objects import FOLDER, TargetCluster
+from minik8s.install.errors import InstallError
+from minik8s.install.installation_plan import InstallationPlan, ReplacedContainer
+from minik8s.install.local_pod import LocalPodEnvironment
+from minik8s.kit.time.clock import SystemClock
+
+_POLL_EVERY_S, _POLL_MAX_S, _STOP_S = 0.1, 1.0, 3.0
+_IDLE_S, _WORK_S, _START_MAX_S = 30.0, 1.0, 180.0
+_RESTART_S, _RESTART_MAX_S = 0.25, 10.0
+_FAILED_STARTS = 3
+"""Some operators end on purpose when they have written their first certificate."""
+_LOG_LINES, _LOG_BYTES = 15, 8000
+
+
+class AdaptiveStartTimeout:
+    """Decides how long a program may take until it is ready: longer while it computes, as on a busy machine. Pure."""
+
+    def __init__(self) -> None:
+        self._worked_at_s = self._used_s = 0.0
+
+    def is_exhausted(self, passed_s: float, used_s: float) -> bool:
+        """Whether to give up, given the time since the start and the CPU time that the program has used."""
+        if used_s - self._used_s >= _WORK_S:
+            self._worked_at_s, self._used_s = passed_s, used_s
+        return passed_s > min(self._worked_at_s + _IDLE_S, _START_MAX_S)
+
+
+class RunningOperator:
+    """The program of one replaced container, which is started again whenever it ends."""
+
+    def __init__(
+        self, container: ReplacedContainer, pod: LocalPodEnvironment, log: Path, variables: Mapping[str, str]
+    ) -> None:
+        self.container, self.log = container, log
+        self._pod, self._environment = pod, pod.environment | dict(variables)
+        self._command = [fill_placeholders(word, pod.environment["KUBECONFIG"]) for word in pod.command]
+        self._pid = 0
+        self._exit_codes: list[int] = []
+        self._is_stopped = threading.Event()
+
+    def start(self) -> None:
+        """Start the program. Raises OSError."""
+        self.log.write_bytes(b"")
+        self._thread = threading.Thread(target=self._keep_running, args=(self._spawn(),), daemon=True)
+        self._thread.start()
+
+    def stop(self) -> None:
+        """End the program with all of its processes."""
+        self._is_stopped.set()
+        self._thread.join()
+
+    def wait_until_ready(self) -> None:
+        """Wait for the readiness probe and the ports of webhooks. Raises InstallError with the end of the log."""
+        clock, patience = SystemClock(), AdaptiveStartTimeout()
+        begun_s = clock.monotonic_s()
+        while reason := self._pod.unready_reason():
+            self.check_crash_loop()
+            passed_s = clock.monotonic_s() - begun_s
+            if patience.is_exhausted(passed_s, cpu_s(self._pid)):
+                raise self._install_error(f"is not ready after {passed_s:.0f} s: {reason}")
+            self._is_stopped.wait(min(_POLL_EVERY_S + passed_s / 20, _POLL_MAX_S))
+
+    def check_crash_loop(self) -> None:
+        """Raise InstallError if the program ends again and again."""
+        if len(self._exit_codes) >= _FAILED_STARTS:
+            raise self._install_error(f"ends again and again, with the exit code {self._exit_codes[-1]}")
+
+    def _install_error(self, what: str) -> InstallError:
+        with self.log.open("rb") as log:
+            log.seek(max(0, self.log.stat().st_size - _LOG_BYTES))
+            lines = log.read().decode(errors="replace").splitlines()
+        lines = [*dict.fromkeys(reversed(lines))][:_LOG_LINES][::-1]  # Each start prints the same.
+        end = "Its last lines:\n  " + "\n  ".join(lines) if lines else "It has printed nothing."
+        return InstallError(f"`{' '.join(self.container.command)}`, in place of {self.container}, {what}. {end}")
+
+    def _spawn(self) -> "subprocess.Popen[bytes]":
+        with self.log.open("ab") as log:
+            process = subprocess.Popen(
+                self._command,
+                env=self._environment,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
+        self._pid = process.pid
+        return process
+
+    def _keep_running(self, process: "subprocess.Popen[bytes]") -> None:
+        while not self._is_stopped.wait(_POLL_EVERY_S):
+            if process.poll() is not None:
+                _send_signal(process, signal.SIGKILL)
+                self._exit_codes.append(process.returncode)
+                if self._is_stopped.wait(min(_RESTART_S * len(self._exit_codes), _RESTART_MAX_S)):
+                    return
+                process = self._spawn()
+        _send_signal(process, signal.SIGTERM)
+        with suppress(subprocess.TimeoutExpired):
+            process.wait(_STOP_S)
+        _send_signal(process, signal.SIGKILL)
+        process.wait()
+
+
+@contextmanager
+def run_operators(
+    cluster: TargetCluster, installation: InstallationPlan, variables: Mapping[str, str]
+) -> Iterator[Sequence[RunningOperator]]:
+    """Run the programs of an applied installation for the block, which begins when they are ready.
+
+    They get `variables` in addition to their own. Raises InstallError.
+    """
+    with ExitStack() as stack:
+        operators = []
+        for number, container in enumerate(installation.containers):
+            pod = stack.enter_context(LocalPodEnvironment(cluster, installation, container, number))
+            operator = RunningOperator(container, pod, log_path_of(cluster.directory, container), variables)
+            operator.start()
+            stack.callback(operator.stop)
+            operators.append(operator)
+        for operator in operators:
+            operator.wait_until_ready()
+        yield operators
+
+
+def fill_placeholders(argument: str, kubeconfig: str) -> str:
+    """Replace `{kubeconfig}` by this path, and each `{port}` by a free port."""
+    while "{port}" in argument:
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            argument = argument.replace("{port}", str(free.getsockname()[1]), 1)
+    return argument.replace("{kubeconfig}", kubeconfig)
+
+
+def log_path_of(directory: Path, container: ReplacedContainer) -> Path:
+    """Return the file with the output of a container's program, in the directory of a cluster."""
+    return directory / FOLDER / f"{container.namespace}.{container.workload}.{container.name}.log"
+
+
+def _send_signal(process: "subprocess.Popen[bytes]", number: int) -> None:
+    with suppress(ProcessLookupError):
+        os.killpg(process.pid, number)

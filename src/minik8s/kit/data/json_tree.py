@@ -1,0 +1,40 @@
+"""Copies, counts and compares JSON documents (trees of dicts, lists and values). Pure."""
+
+from collections.abc import Hashable
+from typing import Any, TypeVar
+
+import msgspec
+
+_encode = msgspec.json.Encoder(order="deterministic").encode
+
+T = TypeVar("T")
+
+
+def deep_copy(tree: T) -> T:
+    """Returns a deep copy. It is implemented in C, and a hundred times as fast as copy.deepcopy."""
+    copy: T = msgspec.to_builtins(tree)
+    return copy
+
+
+def count_keys_and_values(tree: Any) -> tuple[int, int]:
+    """Returns the number of object keys and the number of values in a tree."""
+    names, values = 0, [tree]
+    for value in values:
+        if type(value) is dict:
+            names += len(value)
+            values += value.values()
+        elif type(value) is list:
+            values += value
+    return names, len(values)
+
+
+def to_hashable(tree: Any) -> Hashable:
+    """Returns a hashable value. The values of two trees are equal if, and only if, the trees are equal."""
+    if isinstance(tree, dict):
+        return dict, frozenset((name, to_hashable(item)) for name, item in tree.items())
+    return (list, *map(to_hashable, tree)) if isinstance(tree, list) else tree
+
+
+def is_same_json(left: object, right: object) -> bool:
+    """Returns whether two trees are the same JSON. In Python 1 == True == 1.0, which are different in JSON."""
+    return left == right and _encode(left) == _encode(right)

@@ -1,0 +1,14 @@
+"""Lets equal strings share one object, so that caches of thousands of similar objects need less memory.
+
+Unlike `sys.intern`, it keeps only recently used strings: some releases of Python 3.12 never free interned ones.
+"""
+
+from functools import lru_cache
+
+_STRINGS_MAX = 16_384  # enough for the names of all nodes of a large cluster
+
+
+@lru_cache(_STRINGS_MAX)
+def intern_string(text: str) -> str:
+    """Returns a string that equals `text`: the same object as for an earlier call, if that was recent."""
+    return text

@@ -1,0 +1,47 @@
+"""Data entries of ConfigMaps and Secrets, for `kubectl create` and kustomizations. Pure."""
+
+import base64
+import re
+from collections.abc import Iterator, Mapping
+
+from minik8s.kit.data.text_encoding import as_utf8, first_non_utf8_line
+from minik8s.kubectl.connection.errors import CommandError, go_quote
+
+_NAME = re.compile(r"(?!\.\.|\.\Z)[-._a-zA-Z][-._a-zA-Z0-9]*")
+_RULE = (
+    "a valid environment variable name must consist of alphabetic characters, digits, '_', '-', or '.', "
+    "and must not start with a digit"
+)
+
+
+def configmap_data(entries: Mapping[str, bytes]) -> dict[str, dict[str, str]]:
+    """Returns the fields of a ConfigMap for these entries. Values that are not UTF-8 go to `binaryData`."""
+    text, binary = {}, {}
+    for key, value in entries.items():
+        try:
+            text[key] = value.decode()
+        except UnicodeDecodeError:
+            binary[key] = base64.b64encode(value).decode()
+    return ({"data": text} if text else {}) | ({"binaryData": binary} if binary else {})
+
+
+def strip_quotes(value: str) -> str:
+    """Returns the value of a literal without surrounding quotes."""
+    return value[1:-1] if len(value) > 1 and value[0] == value[-1] and value[0] in "'\"" else value
+
+
+def of_env_file(data: bytes, path: str, environment: Mapping[str, str]) -> Iterator[tuple[str, bytes]]:
+    """Yields name and value of each line that is not a comment.
+
+    `environment` provides the values of names without one. Raises CommandError.
+    """
+    text = as_utf8(data)
+    if line := first_non_utf8_line(text):
+        raise CommandError(f"env file {path} contains invalid utf8 bytes at line {line}: save it in UTF-8")
+    for entry in re.split(r"\r?\n", text.decode()):
+        name, equals, value = entry.lstrip().partition("=")
+        if not (name or equals) or name.startswith("#"):
+            continue
+        if not _NAME.fullmatch(name):
+            raise CommandError(f"{go_quote(name)} is not a valid key name: {_RULE}")
+        yield name, (value if equals else environment.get(name, "")).encode()

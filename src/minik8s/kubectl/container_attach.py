@@ -1,0 +1,111 @@
+"""Attaches to the first process of a container, for `kubectl attach` and `kubectl run -it`."""
+
+import sys
+from typing import Any
+
+from minik8s.kubectl import remote_command
+from minik8s.kubectl.connection.command_line import FlagValues
+from minik8s.kubectl.connection.errors import CommandError
+from minik8s.kubectl.connection.session import CommandContext
+from minik8s.kubectl.create.generator import create_or_print
+from minik8s.kubectl.delete_flags import delete_options
+from minik8s.kubectl.resource_arguments import ResourceArgument
+from minik8s.kubectl.wait_for_object import Deadline, wait_until_deleted, watch_states
+
+Document = dict[str, Any]
+
+
+def attach(kubectl: CommandContext, pod: Document, container: str, flags: FlagValues) -> None:
+    """Connects standard streams to the container, until the container or the input ends."""
+    if not flags.quiet:
+        print("If you don't see a command prompt, try pressing enter.", file=sys.stderr)
+    every = [*pod["spec"]["containers"], *(pod["spec"].get("ephemeralContainers") or [])]
+    spec: Document = next((each for each in every if each["name"] == container), {})
+    wants_terminal = flags.tty and spec.get("tty", False)
+    if flags.tty and not wants_terminal:
+        print(f"error: Unable to use a TTY - container {container} did not allocate one", file=sys.stderr)
+    ends = remote_command.StreamDescriptors(
+        stdin=0 if flags.stdin else None, is_terminal=wants_terminal and remote_command.uses_terminal(flags)
+    )
+    metadata = pod["metadata"]
+    path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}/attach"
+    remote_command.exit_code(remote_command.run(kubectl.rest, path, ends, container=container))
+
+
+def run_attached(kubectl: CommandContext, document: Document, flags: FlagValues) -> int:
+    """Creates a pod and attaches to it. With --rm, the pod is deleted at the end.
+
+    Returns the exit code of the container if the pod does not restart it.
+    """
+    is_quiet = flags.quiet
+    item = _create_pod(kubectl, document, flags, is_quiet=is_quiet)
+    try:
+        pod = _wait_for_phase(kubectl, item, ("Running", "Succeeded", "Failed"), flags.pod_running_timeout)
+        _print_pod_output(kubectl, item, pod, flags)
+        if flags.restart == "Always" or flags.leave_stdin_open:
+            return 0
+        return _pod_exit_code(_wait_for_phase(kubectl, item, ("Succeeded", "Failed"), 0), is_quiet=is_quiet)
+    finally:
+        if flags.rm:
+            uid = item.document["metadata"]["uid"]
+            kubectl.rest.request_document("DELETE", item.url_path(), delete_options(flags))
+            if not is_quiet:
+                print(f'pod "{item.name}" deleted')
+            wait_until_deleted(kubectl, item, uid, Deadline(flags.timeout))
+
+
+def _print_pod_output(kubectl: CommandContext, item: ResourceArgument, pod: Document, flags: FlagValues) -> None:
+    """Prints the complete output of a pod. Output from before the attach is read from the log."""
+    container = pod["spec"]["containers"][0]["name"]
+
+    def show_log() -> None:
+        remote_command.write_all(1, kubectl.rest.request_bytes("GET", item.url_path("log"), container=container))
+
+    if pod["status"]["phase"] != "Running":
+        return show_log()
+    try:
+        show_log()
+    except CommandError as failure:
+        print(f"warning: couldn't fetch pre-attach logs: {failure}", file=sys.stderr)
+    try:
+        attach(kubectl, pod, container, flags)
+    except CommandError as failure:  # The container ended before the attach.
+        why = f"couldn't attach to pod/{item.name}, falling back to streaming logs: {failure}"
+        print(f"warning: {why}", file=sys.stderr)
+        show_log()
+
+
+def _create_pod(kubectl: CommandContext, document: Document, flags: FlagValues, *, is_quiet: bool) -> ResourceArgument:
+    from minik8s.kubectl.resource_arguments import argument_for_document
+    from minik8s.kubectl.write_requests import create
+
+    if not flags.rm and not is_quiet:
+        return create_or_print(kubectl, document, flags)
+    item = argument_for_document(kubectl, document)
+    create(kubectl, item, flags)
+    return item
+
+
+def _wait_for_phase(
+    kubectl: CommandContext, item: ResourceArgument, phases: tuple[str, ...], timeout_s: float
+) -> Document:
+    """Waits until the pod is in one of `phases`, and returns it. Raises CommandError."""
+    for state in watch_states(kubectl, item, Deadline(timeout_s)):
+        if state is None:
+            raise CommandError(f'pods "{item.name}" not found')
+        if (state.get("status") or {}).get("phase") in phases:
+            return state
+    raise AssertionError("states end only by raising")
+
+
+def _pod_exit_code(pod: Document, *, is_quiet: bool) -> int:
+    statuses = pod["status"].get("containerStatuses") or [{}]
+    ended = (statuses[0].get("state") or {}).get("terminated") or {}
+    code: int = ended.get("exitCode", 0)
+    if code and not is_quiet:
+        metadata = pod["metadata"]
+        print(
+            f"pod {metadata['namespace']}/{metadata['name']} terminated ({ended.get('reason', 'Error')})",
+            file=sys.stderr,
+        )
+    return code

@@ -1,0 +1,41 @@
+"""Flags for the deletion of objects, shared by `delete`, `replace` and `run`, and the DeleteOptions made from them."""
+
+from typing import Any
+
+from minik8s.kubectl.connection.command_line import FlagDefinition, FlagValues
+from minik8s.kubectl.connection.errors import CommandError
+from minik8s.kubectl.output.printers import dry_run_strategy
+
+Document = dict[str, Any]
+_CASCADES = {"true": "Background", "background": "Background", "false": "Orphan", "orphan": "Orphan"}
+_CASCADES |= {"foreground": "Foreground"}
+DELETION = (
+    FlagDefinition(
+        "cascade", default="background", bare="background", help='Must be "background", "orphan", or "foreground".'
+    ),
+    FlagDefinition("force", kind="bool", help="Delete immediately, without a grace period."),
+    FlagDefinition(
+        "grace-period", kind="int", default=-1, help="Grace period in seconds. Negative: use the object's own."
+    ),
+    FlagDefinition("now", kind="bool", help="Same as --grace-period=1."),
+    FlagDefinition("timeout", kind="duration", help="How long to wait for the deletion; 0: no limit."),
+)
+
+
+def delete_options(flags: FlagValues) -> Document:
+    """Returns the DeleteOptions of the request. Raises CommandError for flags that exclude each other."""
+    if flags.cascade not in _CASCADES:
+        raise CommandError(f'invalid cascade value ({flags.cascade}). Must be "background", "foreground", or "orphan"')
+    grace_s = flags.grace_period
+    if flags.now:
+        if grace_s != -1:
+            raise CommandError("--now and --grace-period cannot be specified together")
+        grace_s = 1
+    if flags.force and grace_s == -1:
+        grace_s = 0
+    if grace_s == 0 and not flags.force:
+        grace_s = 1  # As upstream: only --force deletes a pod without confirmation from its node.
+    options: Document = {"propagationPolicy": _CASCADES[flags.cascade]}
+    if grace_s >= 0:
+        options["gracePeriodSeconds"] = grace_s
+    return options | ({"dryRun": ["All"]} if dry_run_strategy(flags) == "server" else {})

@@ -1,0 +1,88 @@
+"""Finds the pods of a workload or Service, and the container to use, for `logs`, `exec` and `port-forward`."""
+
+import sys
+from typing import Any
+
+from minik8s.api.syntax.selectors import from_label_selector
+from minik8s.kubectl.connection.errors import CommandError, go_quote
+from minik8s.kubectl.connection.session import CommandContext
+from minik8s.kubectl.resource_arguments import parse_arguments
+from minik8s.kubectl.wait_for_object import Deadline, WaitTimeout
+
+Document = dict[str, Any]
+DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
+_PHASES = ("Running", "Unknown", "Pending")
+
+
+def pod_selector_of(document: Document) -> str:
+    """Returns the label selector for an object's pods. Raises CommandError for kinds without pods."""
+    selector = (document.get("spec") or {}).get("selector")
+    if not isinstance(selector, dict) or not selector:
+        raise CommandError(
+            f"cannot find the pods of {document['kind']}/{document['metadata']['name']}: it selects none"
+        )
+    is_plain = not {"matchLabels", "matchExpressions"} & set(selector)
+    return str(from_label_selector({"matchLabels": selector} if is_plain else selector))
+
+
+def list_matching_pods(
+    kubectl: CommandContext, namespace: str, selector: str, field_selector: str = ""
+) -> list[Document]:
+    """Returns the matching pods, the most useful ones first: running, ready, and with the longest uptime."""
+    path = f"/api/v1/namespaces/{namespace}/pods" if namespace else "/api/v1/pods"
+    pods = kubectl.rest.get(path, labelSelector=selector, fieldSelector=field_selector).get("items") or []
+    return sorted(pods, key=_pod_preference_key)
+
+
+def _pod_preference_key(pod: Document) -> tuple[bool, int, bool, str]:
+    phase = (pod.get("status") or {}).get("phase", "")
+    is_unassigned = not pod["spec"].get("nodeName")
+    place = _PHASES.index(phase) if phase in _PHASES else len(_PHASES)
+    return is_unassigned, place, not is_ready(pod), pod["metadata"]["creationTimestamp"]
+
+
+def is_ready(pod: Document) -> bool:
+    conditions = (pod.get("status") or {}).get("conditions") or []
+    return any(each["type"] == "Ready" and each["status"] == "True" for each in conditions)
+
+
+def pods_for_argument(kubectl: CommandContext, word: str) -> list[Document]:
+    """Returns the pod with this name, or the pods of `deployment/web`. Raises CommandError."""
+    [(resource, name)] = parse_arguments(kubectl, [word if "/" in word else f"pods/{word}"])
+    document = kubectl.rest.get(resource.url_path(kubectl.namespace, name))
+    if resource.full_name == "pods":
+        return [document]
+    return list_matching_pods(kubectl, kubectl.namespace, pod_selector_of(document))
+
+
+def wait_for_pod(kubectl: CommandContext, word: str, timeout_s: float) -> Document:
+    """Returns one pod for the argument, and waits until there is one. Raises CommandError."""
+    deadline = Deadline(timeout_s)
+    while not (pods := pods_for_argument(kubectl, word)):
+        if deadline.remaining_s() <= 0:
+            raise WaitTimeout("timed out waiting for the condition")
+        deadline.pause()
+    return pods[0]
+
+
+def select_container(pod: Document, name: str, *, is_quiet: bool = False) -> str:
+    """Returns the container with this name, or the default one.
+
+    If the pod has several containers, the choice is printed. Raises CommandError.
+    """
+    spec, metadata = pod["spec"], pod["metadata"]
+    kinds = ("containers", "initContainers", "ephemeralContainers")
+    names = [each["name"] for kind in kinds for each in spec.get(kind) or []]
+    if name:
+        if name not in names:
+            raise CommandError(f"container {name} is not valid for pod {metadata['name']}")
+        return name
+    annotated: str = (metadata.get("annotations") or {}).get(DEFAULT_CONTAINER, "")
+    if annotated in names:
+        return annotated
+    if len(names) > 1 and not is_quiet:
+        choices = [each["name"] for each in spec["containers"]]
+        choices += [f"{each['name']} (init)" for each in spec.get("initContainers") or []]
+        choices += [f"{each['name']} (ephem)" for each in spec.get("ephemeralContainers") or []]
+        print(f"Defaulted container {go_quote(names[0])} out of: {', '.join(choices)}", file=sys.stderr)
+    return names[0]

@@ -1,0 +1,67 @@
+"""Waits until an object reaches a state, for `kubectl wait`, `delete`, `rollout status` and `run`."""
+
+from collections.abc import Callable, Iterator
+from math import ceil
+from time import sleep
+from typing import Any
+
+from minik8s.kit.time.clock import SystemClock
+from minik8s.kubectl.connection.errors import CommandError
+from minik8s.kubectl.connection.session import CommandContext
+from minik8s.kubectl.resource_arguments import ResourceArgument
+
+Document = dict[str, Any]
+WATCH_S_MAX = 300
+
+
+class WaitTimeout(CommandError):
+    """The time limit of a wait has passed."""
+
+
+class Deadline:
+    """A time limit that begins now. As in kubectl, 0 or less means a week."""
+
+    def __init__(self, timeout_s: float) -> None:
+        self._clock = SystemClock()
+        self._end_s = self._clock.monotonic_s() + (timeout_s if timeout_s > 0 else 7 * 86400)
+
+    def remaining_s(self) -> float:
+        return self._end_s - self._clock.monotonic_s()
+
+    def pause(self, seconds: float = 0.5) -> None:
+        """Sleeps before the next check, for conditions that cannot be watched."""
+        sleep(max(0.0, min(seconds, self.remaining_s())))
+
+
+def watch_states(kubectl: CommandContext, item: ResourceArgument, deadline: Deadline) -> Iterator[Document | None]:
+    """Yields the object in its current state and after each change; None while it does not exist.
+
+    Raises WaitTimeout.
+    """
+    path, only = item.resource.url_path(item.namespace), f"metadata.name={item.name}"
+    own = {"apiVersion": item.resource.api_version, "kind": item.resource.kind}
+    while True:
+        response = kubectl.rest.get(path, fieldSelector=only)
+        yield own | response["items"][0] if response.get("items") else None
+        left_s = ceil(deadline.remaining_s())
+        if left_s <= 0:
+            raise WaitTimeout("timed out waiting for the condition")
+        revision = response["metadata"]["resourceVersion"]
+        seconds = min(left_s, WATCH_S_MAX)
+        for event in kubectl.rest.watch(path, fieldSelector=only, resourceVersion=revision, timeoutSeconds=seconds):
+            if event["type"] != "BOOKMARK":
+                yield None if event["type"] == "DELETED" else event["object"]
+
+
+def wait_until(
+    kubectl: CommandContext, item: ResourceArgument, holds: Callable[[Document | None], bool], deadline: Deadline
+) -> None:
+    """Waits until `holds` returns True for the object. Raises WaitTimeout."""
+    for state in watch_states(kubectl, item, deadline):
+        if holds(state):
+            return
+
+
+def wait_until_deleted(kubectl: CommandContext, item: ResourceArgument, uid: str, deadline: Deadline) -> None:
+    """Waits until the object with this uid is deleted. Raises WaitTimeout."""
+    wait_until(kubectl, item, lambda state: state is None or state["metadata"]["uid"] != uid, deadline)

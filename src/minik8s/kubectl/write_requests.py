@@ -1,0 +1,116 @@
+"""Create and patch requests for a single object, with dry run, validation and the last-applied annotation.
+
+Shared by `create`, `apply`, `patch` and other commands that change objects.
+"""
+
+from typing import Any
+
+from minik8s.api.encoding.go_format import encode_go_json
+from minik8s.kubectl import apply_patch
+from minik8s.kubectl.connection import openapi
+from minik8s.kubectl.connection.command_line import FlagDefinition, FlagValues
+from minik8s.kubectl.connection.discovery import DiscoveredResource
+from minik8s.kubectl.connection.errors import CommandError, ServerStatusError, go_quote
+from minik8s.kubectl.connection.rest import MERGE_PATCH, STRATEGIC_PATCH
+from minik8s.kubectl.connection.session import CommandContext
+from minik8s.kubectl.output.printers import dry_run_strategy
+from minik8s.kubectl.resource_arguments import ResourceArgument
+
+Document = dict[str, Any]
+_STATUS = DiscoveredResource(group="", version="v1", kind="Status", plural="", singular="status", is_namespaced=False)
+LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+VALIDATE = FlagDefinition(
+    "validate",
+    default="strict",
+    bare="strict",
+    help="How the server treats unknown or duplicate fields: strict, warn or ignore.",
+)
+SAVE_CONFIG = FlagDefinition(
+    "save-config", kind="bool", help="Save the configuration in an annotation, so that a later apply can compare it."
+)
+
+
+def field_manager_flag(default: str) -> FlagDefinition:
+    return FlagDefinition("field-manager", default=default, help="Name of the manager used to track field ownership.")
+
+
+def with_last_applied(document: Document) -> Document:
+    """Returns the object with its own configuration in the last-applied annotation."""
+    metadata = document["metadata"]
+    annotations = {key: value for key, value in (metadata.get("annotations") or {}).items() if key != LAST_APPLIED}
+    bare = document | {"metadata": metadata | {"annotations": annotations}}
+    text = encode_go_json(bare) + "\n"
+    return document | {"metadata": metadata | {"annotations": annotations | {LAST_APPLIED: text}}}
+
+
+def write_query_parameters(flags: FlagValues) -> Document:
+    """Returns the query parameters of a write request: fieldManager, fieldValidation and dryRun."""
+    values = vars(flags)
+    parameters = {"fieldManager": values.get("field_manager")}
+    if "validate" in values:
+        names = {"strict": "Strict", "true": "Strict", "warn": "Warn", "ignore": "Ignore", "false": "Ignore"}
+        if flags.validate.lower() not in names:
+            raise CommandError(f"invalid - validate option {go_quote(flags.validate)}")
+        parameters["fieldValidation"] = names[flags.validate.lower()]
+    if "dry_run" in values and dry_run_strategy(flags) == "server":
+        parameters["dryRun"] = "All"
+    return parameters
+
+
+def create(kubectl: CommandContext, item: ResourceArgument, flags: FlagValues) -> None:
+    """Sends the item's document as a POST request, and replaces it by the server's response."""
+    if "dry_run" in vars(flags) and dry_run_strategy(flags) == "client":
+        return
+    try:
+        item.document = kubectl.rest.request_document(
+            "POST", item.resource.url_path(item.namespace), item.document, **write_query_parameters(flags)
+        )
+    except ServerStatusError as failure:
+        raise error_with_source(failure, "creating", item.source) from failure
+    # The response to a Binding is a Status. kubectl prints the kind of the response.
+    if item.document["kind"] == "Status":
+        item.resource, item.name = _STATUS, "<unknown>"
+    else:
+        item.name = item.document["metadata"]["name"]
+
+
+def patch(
+    kubectl: CommandContext,
+    item: ResourceArgument,
+    change: Any,
+    flags: FlagValues,
+    content_type: str = MERGE_PATCH,
+    subresource: str = "",
+) -> None:
+    """Sends a PATCH request, and sets the item's document to the server's response.
+
+    With --dry-run=client it sends nothing.
+    """
+    if "dry_run" in vars(flags) and dry_run_strategy(flags) == "client":
+        return
+    path = item.url_path(subresource)
+    item.document = kubectl.rest.request_document(
+        "PATCH", path, change, content_type=content_type, **write_query_parameters(flags)
+    )
+
+
+def error_with_source(failure: ServerStatusError, verb: str, source: str) -> ServerStatusError:
+    """Returns the error with the name of the file that contains the object."""
+    return ServerStatusError(failure.status, f"error when {verb} {go_quote(source)}" if source else "")
+
+
+def compute_patch(
+    kubectl: CommandContext, item: ResourceArgument, original: Document, desired: Document, current: Document
+) -> tuple[Document, str]:
+    """Returns a patch from the live object to the wanted one, and its media type.
+
+    The patch is empty if nothing differs.
+    """
+    change = apply_patch.merge_patch(original, desired, current)
+    if not change:
+        return {}, MERGE_PATCH
+    described = openapi.fetch_openapi(kubectl.rest, item.resource)
+    if not openapi.takes_strategic_patches(described, item.resource):
+        return change, MERGE_PATCH
+    schema = apply_patch.MergeSchema(described, openapi.kind_schema(described, item.resource))
+    return apply_patch.strategic_patch(original, desired, current, schema), STRATEGIC_PATCH

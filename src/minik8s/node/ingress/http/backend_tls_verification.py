@@ -1,0 +1,75 @@
+"""Verifies the certificates of backends, as a BackendTLSPolicy wants it."""
+
+import asyncio
+import functools
+import ssl
+from typing import Any
+
+import msgspec
+
+from minik8s.kit.crypto.pem import use_in_memory_certificate
+from minik8s.kit.crypto.tls import context_trusting_ca
+
+
+class ExpectedBackendIdentity(msgspec.Struct, frozen=True):
+    """What the certificate of a backend must prove."""
+
+    hostname: str
+    """The name with which the connection is opened. The certificate must be for it, unless `names` are given."""
+    authorities: str = ""
+    """The trusted CA certificates (PEM); "" for those of this machine."""
+    names: tuple[str, ...] = ()
+    """Host names and URIs, of which the certificate must have one."""
+    client_certificate: bytes = b""
+    """The certificate, with its key (PEM), that the backend gets; b"" for none."""
+
+
+@functools.lru_cache(maxsize=256)
+def are_certificates(text: str) -> bool:
+    """Returns whether a text contains certificates (PEM), and no invalid ones. Pure."""
+    try:
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=text)
+    except (ssl.SSLError, TypeError, ValueError):  # The latter two for a text that is empty or not ASCII.
+        return False
+    return True
+
+
+@functools.lru_cache(maxsize=256)
+def verifying_tls_context(identity: ExpectedBackendIdentity, protocol: str = "") -> ssl.SSLContext:
+    """Returns a TLS context that trusts only these authorities. Raises SSLError if they are invalid.
+
+    `protocol` is the one that connections use (ALPN), such as `h2`; "" if the backend need not know it.
+    """
+    context = context_trusting_ca(cadata=identity.authorities or None)
+    context.check_hostname = not identity.names
+    if protocol:
+        context.set_alpn_protocols([protocol])
+    if identity.client_certificate:
+        use_in_memory_certificate(context, identity.client_certificate)
+    return context
+
+
+def verify_peer(transport: asyncio.BaseTransport, identity: ExpectedBackendIdentity | None) -> None:
+    """Closes a new connection and raises ConnectionError if the certificate has none of the required names."""
+    if identity and (why := certificate_error(identity, transport.get_extra_info("peercert") or {})):
+        transport.close()
+        raise ConnectionAbortedError(why)
+
+
+def certificate_error(identity: ExpectedBackendIdentity, certificate: dict[str, Any]) -> str:
+    """Returns why a certificate that a trusted authority has issued is not accepted; "" if it is. Pure."""
+    if not identity.names:
+        return ""  # OpenSSL has checked the host name.
+    found = [(kind, value.lower()) for kind, value in certificate.get("subjectAltName", ())]
+    for name in identity.names:
+        kind = "URI" if "://" in name or ":" in name else "DNS"
+        if (kind, name.lower()) in found or (
+            kind == "DNS" and any(_matches_hostname(value, name) for _, value in found)
+        ):
+            return ""
+    return f"the certificate is for {', '.join(value for _, value in found)}, not for {', '.join(identity.names)}"
+
+
+def _matches_hostname(pattern: str, name: str) -> bool:
+    """Returns whether a name in a certificate, such as `*.example`, is for a host."""
+    return pattern.startswith("*.") and pattern[2:] == name.lower().partition(".")[2]

@@ -1,0 +1,188 @@
+"""The parts of a kubelet whose containers run programs: volumes, devices, logs, images, cgroups and eviction."""
+
+import asyncio
+from collections.abc import Collection
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+from minik8s.api.core_v1 import PODS, SERVICES, Pod
+from minik8s.api.discovery_v1 import ENDPOINTSLICES
+from minik8s.api.kind import Kind
+from minik8s.api.storage_v1 import CSIDRIVERS
+from minik8s.api.syntax import quantity
+from minik8s.client.events import EventRecorder
+from minik8s.client.informer import Informer
+from minik8s.kit.data.backoff import Backoff
+from minik8s.kit.linux import mount_propagation
+from minik8s.node.kubelet.devices import device_plugins
+from minik8s.node.kubelet.devices import dra_drivers as dra
+from minik8s.node.kubelet.devices.claim_preparation import ResourceClaimPreparer
+from minik8s.node.kubelet.devices.device_health import Device, DeviceHealthCache, HealthMonitor
+from minik8s.node.kubelet.devices.device_plugins import DevicePluginManager
+from minik8s.node.kubelet.devices.dra_drivers import DraDriverRegistry
+from minik8s.node.kubelet.devices.slice_removal import ResourceSliceCleaner
+from minik8s.node.kubelet.images.image_gc import ImageGarbageCollector
+from minik8s.node.kubelet.logs.log_rotation import LogRotator
+from minik8s.node.kubelet.node import machine_facts
+from minik8s.node.kubelet.node.heartbeat import CHECK_S
+from minik8s.node.kubelet.pod_admission import apparmor
+from minik8s.node.kubelet.pod_eviction.eviction_manager import EvictionManager
+from minik8s.node.kubelet.pods.cgroups import PodCgroupManager
+from minik8s.node.kubelet.pods.hosts_files import EtcHostsWriter
+from minik8s.node.kubelet.pods.launcher import PodLauncher
+from minik8s.node.kubelet.pods.report_policy import StatusReportPolicy
+from minik8s.node.kubelet.spec.resources import HostResources
+from minik8s.node.kubelet.subsystems import SubsystemContext
+from minik8s.node.kubelet.volumes.csi.registry import CsiDriverRegistry
+from minik8s.node.kubelet.volumes.csi.volumes import CsiVolumeMounter
+from minik8s.node.kubelet.volumes.iscsi.iscsi import IscsiPlugin
+from minik8s.node.kubelet.volumes.tokens import TokenManager
+
+UNIFIED_CGROUPS = Path("/sys/fs/cgroup/cgroup.controllers")
+"""This file exists on machines with cgroups v2."""
+
+# Volume calls to a storage server that does not respond block a thread each. The default pool would soon be exhausted.
+_THREADS_MAX = 128
+
+_DATA_DIRECTORIES = ("pods", "plugins", "plugins_registry")
+"""These exist from the start, as upstream: manifests of drivers mount them with the type Directory."""
+
+
+class HostSubsystems:
+    """The KubeletSubsystems of a real node."""
+
+    pod_kind: Kind[Any] = PODS
+    reports = StatusReportPolicy()
+    check_s = CHECK_S
+
+    def __init__(self, context: SubsystemContext) -> None:
+        config, client, clock, rng = context.config, context.client, context.clock, context.rng
+        root, name = config.root, context.machine.name
+        self._context = context
+        self.events = EventRecorder(client, "kubelet", clock=clock, host=name)
+        self.has_apparmor = machine_facts.read_text_or_empty(apparmor.KERNEL_SETTING) == "Y"
+        self._services = Informer(client, SERVICES, clock=clock, rng=rng)
+        self._slices = Informer(client, ENDPOINTSLICES, clock=clock, rng=rng)
+        self._hosts = EtcHostsWriter(
+            config.dns, self._services.items.values, self._slices.items.values, home=lambda uid: root / "pods" / uid
+        )
+        self._plugins = DevicePluginManager(root / "device-plugins", context.wake)
+        dra_drivers, health = DraDriverRegistry(root=root), DeviceHealthCache(clock)
+        self._health_monitor = HealthMonitor(dra_drivers, health, self._on_device_health_changed)
+        self._devices = ResourceClaimPreparer(client, dra_drivers, root / "dra_manager_state", health)
+        self._slice_removal = ResourceSliceCleaner(
+            client, name, dra_drivers, clock, Backoff(rng, first_s=1.0, max_s=30.0)
+        )
+        self._csidrivers = Informer(client, CSIDRIVERS, clock=clock, rng=rng)
+        self._registry = CsiDriverRegistry(
+            root / "plugins_registry",
+            context.announcer,
+            clock,
+            rng,
+            about=self._csidrivers.get,
+            others={dra.TYPE: dra_drivers, device_plugins.TYPE: self._plugins},
+        )
+        tokens, servers = TokenManager(client, clock), IscsiPlugin(root, config.storage_network)
+        self._drivers = CsiVolumeMounter(
+            client, self._registry, tokens, clock=clock, node_name=name, root=root, servers=servers
+        )
+        self.launcher = self._make_launcher(tokens)
+        self._images = ImageGarbageCollector(
+            context.cri, config.images, events=self.events, node=context.node, clock=clock
+        )
+        self._eviction = EvictionManager(
+            config.eviction,
+            context.cri,
+            root=root,
+            workers=context.workers.values,
+            reclaim=self._images.remove_unused_images,
+            events=self.events,
+            node=context.node,
+            clock=clock,
+        )
+        self._prepared: set[str] = set()  # UIDs of pods that got devices from an earlier kubelet
+
+    def has_group_policies(self) -> bool:
+        return bool(self._context.runtime().has_group_policies)
+
+    def pressure_conditions(self) -> Collection[str]:
+        return self._eviction.conditions
+
+    def effective_pod(self, pod: Pod) -> Pod:
+        return pod
+
+    def prepare(self) -> None:
+        config = self._context.config
+        for name in _DATA_DIRECTORIES:
+            (config.root / name).mkdir(exist_ok=True, mode=0o700)
+        if config.propagates_mounts:
+            mount_propagation.ensure_propagation(config.root)
+        self._prepared = self._devices.load() | self._plugins.load_checkpoint()
+
+    async def recovered_pod_uids(self) -> Collection[str]:
+        return self._prepared.union(await self._drivers.load_records())
+
+    async def wait_for_services(self) -> None:
+        await self._services.synced.wait()
+
+    async def run(self) -> None:
+        context = self._context
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(_THREADS_MAX, "kubelet"))
+        rotation = LogRotator(self.launcher.logs_directory, context.config.logs, context.cri, context.clock)
+        async with asyncio.TaskGroup() as group:
+            if context.config.dns.has_hosts_file:
+                self._keep_hosts_files_updated(group)
+            for part in (self.events, self._services, self._images, self._csidrivers, self._registry):
+                group.create_task(part.run())
+            for other in (self._slice_removal, self._health_monitor, self._plugins, self._eviction, rotation):
+                group.create_task(other.run())
+            group.create_task(self._drivers.run(Backoff(context.rng, first_s=0.5, max_s=122.0)))
+
+    def _make_launcher(self, tokens: TokenManager) -> PodLauncher:
+        context, config, machine = self._context, self._context.config, self._context.machine
+        cgroups = None
+        if config.has_pod_cgroups:
+            cpu_milli = quantity.milli_value(machine.allocatable["cpu"])
+            cgroups = PodCgroupManager(
+                context.cgroup_driver, context.admitted, cpu_milli=cpu_milli, parents=config.cgroup_parents
+            )
+        return PodLauncher(
+            cri=context.cri,
+            client=context.client,
+            events=self.events,
+            tokens=tokens,
+            services=self._services.items.values,
+            hosts=self._hosts,
+            resolv_conf=config.resolv_conf,
+            root=config.root,
+            node_ips=machine.ips,
+            allocatable=machine.allocatable,
+            host=HostResources(machine.capacity, has_unified_cgroups=UNIFIED_CGROUPS.exists()),
+            local_volumes=config.local_volumes,
+            storage_network=config.storage_network,
+            drivers=self._drivers,
+            devices=self._devices,
+            plugins=self._plugins,
+            runs_as_root=config.runs_as_root,
+            refresh_s=config.sync_s,
+            runtime=context.runtime,
+            has_memory_volumes=config.has_memory_volumes,
+            cgroups=cgroups,
+        )
+
+    def _keep_hosts_files_updated(self, group: asyncio.TaskGroup) -> None:
+        """Keeps the Services in pods' hosts files up to date.
+
+        Pods do not wait for EndpointSlices: other API servers do not let nodes read them.
+        """
+        for informer in (self._services, self._slices):
+            informer.add_handler(self._hosts.on_services_changed)
+        workers = self._context.workers
+        group.create_task(self._slices.run())
+        group.create_task(self._hosts.run(lambda: [worker.pod for worker in workers.values() if worker.pod]))
+
+    def _on_device_health_changed(self, devices: Collection[Device]) -> None:
+        """Updates the status of the pods that use these devices."""
+        for uid in self._devices.pods_using_devices(devices) if devices else ():
+            self._context.wake(uid)

@@ -1,0 +1,210 @@
+"""Builds the Node object with its status and conditions. Pure; heartbeat.py sends it."""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from functools import cached_property
+from typing import Any
+
+import msgspec
+
+from minik8s.api.compute_resources.resource_lists import add, is_extended_resource, subtract, sum_lists
+from minik8s.api.core_v1 import Node
+from minik8s.node.kubelet.runtime.runtime_view import RuntimeView
+
+KUBELET_VERSION = "v1.36.0+minik8s"
+UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
+
+Document = dict[str, Any]
+
+_DECLARED = (
+    "InPlacePodLevelResourcesVerticalScaling",
+    "InPlacePodVerticalScalingInitContainers",
+    "RestartAllContainersOnContainerExits",
+)
+"""Features of this kubelet that API servers and schedulers cannot expect of every kubelet."""
+
+_IMAGES_MAX = 50
+_IMAGE_NAMES_MAX = 5
+
+_UNKNOWN_RUNTIME = RuntimeView()
+
+# The pressure conditions of a Node: (reason, message) when they are false, and when they are true.
+CONDITION_MESSAGES = {
+    "MemoryPressure": (
+        ("KubeletHasSufficientMemory", "kubelet has sufficient memory available"),
+        ("KubeletHasInsufficientMemory", "kubelet has insufficient memory available"),
+    ),
+    "DiskPressure": (
+        ("KubeletHasNoDiskPressure", "kubelet has no disk pressure"),
+        ("KubeletHasDiskPressure", "kubelet has disk pressure"),
+    ),
+    "PIDPressure": (
+        ("KubeletHasSufficientPID", "kubelet has sufficient PID available"),
+        ("KubeletHasInsufficientPID", "kubelet has insufficient PID available"),
+    ),
+}
+
+
+class StaticNodeInfo(msgspec.Struct, frozen=True, dict=True):
+    """What does not change about a node while its kubelet runs: properties of the machine, and settings from flags."""
+
+    name: str
+    ip: str
+    port: int
+    capacity: Mapping[str, str]  # cpu, memory, pods, …
+    kernel: str = ""
+    os_image: str = ""
+    architecture: str = "amd64"
+    machine_id: str = ""
+    boot_id: str = ""
+    labels: Mapping[str, str] = msgspec.field(default_factory=dict)
+    taints: Sequence[Document] = ()
+    pod_cidr: str = ""  # one range, or two of different IP families with a comma; "": a controller assigns it
+    has_cloud: bool = False  # a cloud controller sets the node's addresses and labels
+    reserved: Mapping[str, str] = msgspec.field(default_factory=dict)  # the part of the capacity that pods cannot use
+    secondary_ip: str = ""  # of the other IP family; "": the node has only one
+
+    @property
+    def ips(self) -> tuple[str, ...]:
+        """The addresses of the node, with the primary one first."""
+        return (self.ip, self.secondary_ip) if self.secondary_ip else (self.ip,)
+
+    @cached_property
+    def allocatable(self) -> dict[str, str]:
+        """What pods may request. Huge pages are subtracted from the memory."""
+        pages = sum_lists(
+            [{"memory": amount} for name, amount in self.capacity.items() if name.startswith("hugepages-")]
+        )
+        return subtract(self.capacity, add(self.reserved, pages))
+
+    def all_labels(self) -> dict[str, str]:
+        """Returns the labels that every kubelet sets, and those of the operator."""
+        return {
+            "kubernetes.io/hostname": self.name,
+            "kubernetes.io/os": "linux",
+            "kubernetes.io/arch": self.architecture,
+            "beta.kubernetes.io/os": "linux",
+            "beta.kubernetes.io/arch": self.architecture,
+            **self.labels,
+        }
+
+
+def node_document(machine: StaticNodeInfo) -> Document:
+    """Returns the Node to create. With a cloud controller it has a taint until that has initialized it."""
+    taints = list(machine.taints)
+    if machine.has_cloud:
+        taints.append({"key": UNINITIALIZED, "value": "true", "effect": "NoSchedule"})
+    spec: Document = {"taints": taints} if taints else {}
+    if machine.pod_cidr:
+        cidrs = machine.pod_cidr.split(",")
+        spec |= {"podCIDR": cidrs[0], "podCIDRs": cidrs}
+    return {"metadata": {"name": machine.name, "labels": machine.all_labels()}, "spec": spec}
+
+
+def image_list(images: Iterable[tuple[Sequence[str], int]]) -> list[Document]:
+    """Returns the images for the node's status, which schedulers read: the largest ones, as upstream."""
+    largest = sorted(images, key=lambda image: -image[1])[:_IMAGES_MAX]
+    return [{"names": list(names[:_IMAGE_NAMES_MAX]), "sizeBytes": size} for names, size in largest]
+
+
+def node_status(
+    machine: StaticNodeInfo,
+    runtime_version: str,
+    conditions: list[Document],
+    images: Sequence[Document] = (),
+    runtime: RuntimeView = _UNKNOWN_RUNTIME,
+) -> Document:
+    """Returns the complete status of the Node."""
+    features = {"supplementalGroupsPolicy": runtime.has_group_policies}
+    return {
+        "addresses": [
+            *({"type": "InternalIP", "address": ip} for ip in machine.ips),
+            {"type": "Hostname", "address": machine.name},
+        ],
+        "capacity": dict(machine.capacity),
+        "allocatable": machine.allocatable,
+        "conditions": conditions,
+        "images": list(images) or None,
+        "features": None if runtime.has_group_policies is None else features,
+        "declaredFeatures": [*_DECLARED],
+        "runtimeHandlers": [
+            {
+                "name": name,
+                "features": {
+                    "recursiveReadOnlyMounts": handler.has_recursive_readonly,
+                    "userNamespaces": handler.has_user_namespaces,
+                },
+            }
+            for name, handler in runtime.handlers.items()
+        ],
+        "daemonEndpoints": {"kubeletEndpoint": {"Port": machine.port}},
+        "nodeInfo": {
+            "architecture": machine.architecture,
+            "bootID": machine.boot_id,
+            "containerRuntimeVersion": runtime_version,
+            "kernelVersion": machine.kernel,
+            "kubeProxyVersion": "",
+            "kubeletVersion": KUBELET_VERSION,
+            "machineID": machine.machine_id,
+            "operatingSystem": "linux",
+            "osImage": machine.os_image,
+            "systemUUID": machine.machine_id,
+        },
+    }
+
+
+def node_conditions(
+    problems: Sequence[str], pressures: Collection[str], former: Sequence[Document], now: str
+) -> list[Document]:
+    """Returns the conditions: `pressures` are true, and Ready is if there are no problems.
+
+    A condition that did not change keeps its lastTransitionTime.
+    """
+    ready = ("True", "KubeletReady", "kubelet is posting ready status")
+    if problems:
+        ready = ("False", "KubeletNotReady", "[" + ", ".join(problems) + "]" if len(problems) > 1 else problems[0])
+    desired = {
+        type_: (str(type_ in pressures), *texts[type_ in pressures]) for type_, texts in CONDITION_MESSAGES.items()
+    }
+    desired["Ready"] = ready
+    before = {condition["type"]: condition for condition in former}
+    conditions = []
+    for type_, (status, reason, message) in desired.items():
+        old = before.get(type_)
+        changed = old["lastTransitionTime"] if old and old["status"] == status else now
+        conditions.append(
+            {
+                "type": type_,
+                "status": status,
+                "lastHeartbeatTime": now,
+                "lastTransitionTime": changed,
+                "reason": reason,
+                "message": message,
+            }
+        )
+    return conditions
+
+
+def extended_allocatable(node: Node | None) -> dict[str, str | None]:
+    """Returns what is allocatable of the extended resources that others have written into the Node's capacity.
+
+    The amount is None for one that they have removed from there.
+    """
+    if node is None or node.status is None:
+        return {}
+    capacity, allocatable = node.status.capacity or {}, node.status.allocatable or {}
+    return {name: None for name in allocatable if is_extended_resource(name) and name not in capacity} | {
+        name: str(amount) for name, amount in capacity.items() if is_extended_resource(name)
+    }
+
+
+def has_status_changed(old: Document | None, new: Document) -> bool:
+    """Returns whether a status differs from the last one, apart from heartbeat times."""
+    return old is None or _without_heartbeat_times(old) != _without_heartbeat_times(new)
+
+
+def _without_heartbeat_times(status: Document) -> Document:
+    conditions = [
+        {key: value for key, value in condition.items() if key != "lastHeartbeatTime"}
+        for condition in status["conditions"]
+    ]
+    return status | {"conditions": conditions}

@@ -1,0 +1,78 @@
+"""The parts of a kubelet on the engine `fake`, whose containers run no programs.
+
+Such a node has no drivers, logs, stored images or cgroups, and is never under pressure.
+"""
+
+from collections.abc import Collection
+from typing import Any
+
+from minik8s.api.core_v1 import Pod
+from minik8s.api.kind import Kind
+from minik8s.client.compact_pods import COMPACT_PODS
+from minik8s.client.events import EventRecorder
+from minik8s.node.kubelet.node.heartbeat import IMAGES_S
+from minik8s.node.kubelet.pods.hosts_files import EtcHostsWriter
+from minik8s.node.kubelet.pods.launcher import PodLauncher
+from minik8s.node.kubelet.pods.report_policy import StatusReportPolicy
+from minik8s.node.kubelet.pods.simulated_events import RoutineEventFilter
+from minik8s.node.kubelet.pods.simulated_launcher import SimulatedLauncher
+from minik8s.node.kubelet.pods.simulated_pods import simulated_pod
+from minik8s.node.kubelet.spec.resources import HostResources
+from minik8s.node.kubelet.subsystems import SubsystemContext
+from minik8s.node.kubelet.volumes.tokens import TokenManager
+
+
+class SimulatedSubsystems:
+    """The KubeletSubsystems of a simulated node."""
+
+    pod_kind: Kind[Any] = COMPACT_PODS
+    has_apparmor = True
+    check_s = IMAGES_S  # Only the list of images can change.
+
+    def __init__(self, context: SubsystemContext) -> None:
+        config, machine, client = context.config, context.machine, context.client
+        self._config = config
+        # No client attaches to a simulated container, so it is shown as running even if it completes at once.
+        self.reports = (
+            StatusReportPolicy(is_short=True) if config.has_short_lifecycle else StatusReportPolicy(settling_s=0.0)
+        )
+        recorder = RoutineEventFilter if config.has_short_lifecycle else EventRecorder
+        self.events = recorder(client, "kubelet", clock=context.clock, host=machine.name)
+        self.launcher: PodLauncher = SimulatedLauncher(
+            cri=context.cri,
+            client=client,
+            events=self.events,
+            tokens=TokenManager(client, context.clock),
+            services=tuple,
+            hosts=EtcHostsWriter(config.dns, tuple, tuple, home=lambda uid: config.root / "pods" / uid),
+            resolv_conf=None,
+            root=config.root,
+            node_ips=machine.ips,
+            allocatable=machine.allocatable,
+            host=HostResources(machine.capacity),
+            refresh_s=config.sync_s,
+            runtime=context.runtime,
+        )
+
+    def has_group_policies(self) -> bool:
+        return True
+
+    def pressure_conditions(self) -> Collection[str]:
+        return ()
+
+    def effective_pod(self, pod: Pod) -> Pod:
+        config = self._config
+        is_short = config.has_short_lifecycle
+        return simulated_pod(pod, missing=config.missing, completion=config.completion, is_short=is_short)
+
+    def prepare(self) -> None:
+        pass
+
+    async def recovered_pod_uids(self) -> Collection[str]:
+        return ()
+
+    async def wait_for_services(self) -> None:
+        pass
+
+    async def run(self) -> None:
+        await self.events.run()

@@ -1,0 +1,77 @@
+"""The interface between a kubelet and those of its parts that differ between real and simulated nodes.
+
+kubelet.py chooses host_parts.py or simulated_parts.py once. No other code asks which kind of node it runs on.
+"""
+
+import random
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Any, Protocol
+
+import msgspec
+
+from minik8s.api.core_v1 import Node, Pod
+from minik8s.api.kind import Kind
+from minik8s.client.client import Client
+from minik8s.client.events import EventRecorder
+from minik8s.kit.time.clock import Clock
+from minik8s.node.kubelet.config import Config
+from minik8s.node.kubelet.node.node_object import StaticNodeInfo
+from minik8s.node.kubelet.pods.cgroups import Driver
+from minik8s.node.kubelet.pods.launcher import PodLauncher
+from minik8s.node.kubelet.pods.pod_worker import PodWorker
+from minik8s.node.kubelet.pods.report_policy import StatusReportPolicy
+from minik8s.node.kubelet.runtime.cri import CriClient
+from minik8s.node.kubelet.runtime.runtime_view import RuntimeView
+from minik8s.node.kubelet.volumes.csi.csi_node import CsiNodeWriter
+
+
+class SubsystemContext(msgspec.Struct, frozen=True, kw_only=True):
+    """What the parts get from their kubelet."""
+
+    config: Config
+    machine: StaticNodeInfo  # with its reserved resources
+    node: Node  # only its name, for events
+    client: Client
+    cri: CriClient
+    announcer: CsiNodeWriter
+    workers: Mapping[str, PodWorker]  # by the UID of their pod
+    wake: Callable[[str], None]  # wakes the worker of the pod with this UID
+    runtime: Callable[[], RuntimeView]
+    cgroup_driver: Callable[[], Driver]
+    admitted: Callable[[], Sequence[Pod]]  # the pods that use resources of the node
+    clock: Clock
+    rng: random.Random
+
+
+class KubeletSubsystems(Protocol):
+    """The parts of a kubelet that depend on whether its containers run programs."""
+
+    pod_kind: Kind[Any]
+    """The model in which the kubelet reads pods."""
+    events: EventRecorder
+    launcher: PodLauncher
+    reports: StatusReportPolicy
+    has_apparmor: bool
+    check_s: float
+    """The interval between checks of the runtime, while the node is ready."""
+
+    def has_group_policies(self) -> bool:
+        """Returns whether pods can set supplementalGroupsPolicy."""
+
+    def pressure_conditions(self) -> Collection[str]:
+        """Returns the pressure conditions of the node that are true."""
+
+    def effective_pod(self, pod: Pod) -> Pod:
+        """Returns a pod of the API as this node runs it."""
+
+    def prepare(self) -> None:
+        """Creates directories, and reads the state of an earlier kubelet. Blocking. Raises OSError and ValueError."""
+
+    async def recovered_pod_uids(self) -> Collection[str]:
+        """Returns the UIDs of the pods that got volumes or devices from an earlier kubelet."""
+
+    async def wait_for_services(self) -> None:
+        """Waits until the Services are known, if containers get environment variables for them."""
+
+    async def run(self) -> None:
+        """Runs the parts until cancelled."""

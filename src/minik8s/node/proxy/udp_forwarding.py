@@ -1,0 +1,177 @@
+"""Forwards UDP in user space. The datagrams between a client's address and port and one endpoint form a flow.
+
+Each flow has its own socket to the endpoint, so that responses reach their client. It ends when it was idle for a
+while, when its endpoint is removed or refuses, or when there are too many flows and it is the one longest unused.
+Datagrams that cannot be forwarded at once are dropped, as in networks. It uses plain sockets, as asyncio needs a task
+to open one.
+"""
+
+import asyncio
+import socket
+from asyncio import sleep
+from collections import OrderedDict
+
+from minik8s.kit.time.clock import Clock
+from minik8s.node.proxy.balancer import EndpointBalancer
+from minik8s.node.proxy.endpoints import ServiceEndpoint
+from minik8s.node.proxy.rules import FrontendRule
+from minik8s.node.proxy.sockets import OWN_NETWORK, Address, SocketOpener
+
+IDLE_S = 120.0  # as the kernel's connection tracking keeps a UDP stream
+FLOWS_MAX = 4096  # of a whole proxy; each is an open file
+DATAGRAM_BYTES_MAX = 65_535
+BURST = 64  # datagrams of one socket before others are read
+
+
+class UdpFlow:
+    """The flow between one UDP client and one endpoint."""
+
+    def __init__(self, server: "UdpServiceForwarder", client: Address, endpoint: ServiceEndpoint) -> None:
+        """Raises OSError."""
+        self.server, self.client, self.endpoint = server, client, endpoint
+        self.used_s = 0.0
+        self.socket = server.network.create_socket(socket.SOCK_DGRAM)
+        try:
+            self.socket.setblocking(False)
+            self.socket.connect((endpoint.ip, endpoint.port))
+        except OSError:
+            self.socket.close()
+            raise
+
+
+class UdpFlows:
+    """All UDP flows of a proxy, by frontend and client; the one longest unused comes first."""
+
+    def __init__(self, *, clock: Clock, idle_s: float = IDLE_S, flows_max: int = FLOWS_MAX) -> None:
+        self._clock = clock
+        self._idle_s = idle_s
+        self._flows_max = flows_max
+        self._flows: OrderedDict[tuple[UdpServiceForwarder, Address], UdpFlow] = OrderedDict()
+
+    def __len__(self) -> int:
+        return len(self._flows)
+
+    def servers_with_flows(self) -> set["UdpServiceForwarder"]:
+        """Returns the frontends that have flows."""
+        return {server for server, _ in self._flows}
+
+    async def run(self) -> None:
+        """Ends idle flows until cancelled."""
+        while True:
+            await sleep(self._idle_s / 4)
+            self.close_idle_flows()
+
+    def close_idle_flows(self) -> None:
+        """Ends the flows that were not used for `idle_s`."""
+        before_s = self._clock.monotonic_s() - self._idle_s
+        while self._flows and (flow := next(iter(self._flows.values()))).used_s <= before_s:
+            self.close_flow(flow)
+
+    def find(self, server: "UdpServiceForwarder", client: Address) -> UdpFlow | None:
+        return self._flows.get((server, client))
+
+    def add_flow(self, flow: UdpFlow) -> None:
+        """Adds a new flow, and starts forwarding its responses."""
+        if len(self._flows) >= self._flows_max:
+            self.close_flow(next(iter(self._flows.values())))
+        self._flows[flow.server, flow.client] = flow
+        self.mark_used(flow)
+        asyncio.get_running_loop().add_reader(flow.socket, flow.server.forward_to_client, flow)
+
+    def mark_used(self, flow: UdpFlow) -> None:
+        """Records that the flow was used now."""
+        flow.used_s = self._clock.monotonic_s()
+        self._flows.move_to_end((flow.server, flow.client))
+
+    def close_flow(self, flow: UdpFlow) -> None:
+        del self._flows[flow.server, flow.client]
+        asyncio.get_running_loop().remove_reader(flow.socket)
+        flow.socket.close()
+
+    def close_stale_flows(self, server: "UdpServiceForwarder", endpoints: tuple[ServiceEndpoint, ...]) -> None:
+        """Ends the flows of a frontend whose endpoint is not in `endpoints`."""
+        for flow in list(self._flows.values()):
+            if flow.server is server and flow.endpoint not in endpoints:
+                self.close_flow(flow)
+
+
+class UdpServiceForwarder:
+    """Forwards the UDP datagrams of one Service address to endpoints, and their responses to the clients.
+
+    `network` provides the sockets to endpoints.
+    """
+
+    def __init__(
+        self, listener: socket.socket, balancer: EndpointBalancer, flows: UdpFlows, network: SocketOpener = OWN_NETWORK
+    ) -> None:
+        self._balancer, self._flows, self.network = balancer, flows, network
+        self._listener = listener
+        self._listener.setblocking(False)
+        asyncio.get_running_loop().add_reader(self._listener, self._receive_from_clients)
+
+    def update(self, rule: FrontendRule) -> None:
+        """Sets a new rule. Clients of removed endpoints get another one with their next datagram."""
+        if rule.endpoints != self._balancer.rule.endpoints:
+            self._flows.close_stale_flows(self, rule.endpoints)
+        self._balancer.update(rule)
+
+    def close(self) -> None:
+        self._flows.close_stale_flows(self, ())
+        asyncio.get_running_loop().remove_reader(self._listener)
+        self._listener.close()
+
+    def _receive_from_clients(self) -> None:
+        for _ in range(BURST):
+            try:
+                data, client = self._listener.recvfrom(DATAGRAM_BYTES_MAX)
+            except OSError:  # BlockingIOError is one
+                return
+            self.forward_to_endpoint(data, client)
+
+    def forward_to_endpoint(self, data: bytes, client: Address) -> None:
+        """Forwards a client's datagram to its endpoint."""
+        flow = self._flows.find(self, client)
+        if flow is not None and self._send_on_flow(flow, data):
+            return
+        for endpoint in self._balancer.candidate_endpoints(client[0]):
+            try:
+                flow = UdpFlow(self, client, endpoint)
+            except OSError:
+                self._balancer.record_failure(endpoint)
+                continue
+            self._flows.add_flow(flow)
+            self._balancer.record_success(client[0], endpoint)
+            if self._send_on_flow(flow, data):
+                return
+
+    def _send_on_flow(self, flow: UdpFlow, data: bytes) -> bool:
+        """Sends to the endpoint. Returns False if it has refused an earlier datagram: the flow is ended."""
+        try:
+            flow.socket.send(data)
+        except BlockingIOError:
+            return True
+        except OSError:
+            self._on_flow_refused(flow)
+            return False
+        self._flows.mark_used(flow)
+        return True
+
+    def forward_to_client(self, flow: UdpFlow) -> None:
+        """Forwards the responses of an endpoint to its client."""
+        for _ in range(BURST):
+            try:
+                data = flow.socket.recv(DATAGRAM_BYTES_MAX)
+            except BlockingIOError:
+                return
+            except OSError:
+                self._on_flow_refused(flow)
+                return
+            self._flows.mark_used(flow)
+            try:
+                self._listener.sendto(data, flow.client)
+            except OSError:  # A full buffer, or a client that does not exist any more.
+                return
+
+    def _on_flow_refused(self, flow: UdpFlow) -> None:
+        self._flows.close_flow(flow)
+        self._balancer.record_failure(flow.endpoint)

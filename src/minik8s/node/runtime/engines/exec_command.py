@@ -1,0 +1,194 @@
+"""Runs additional commands in a container, for exec, exec probes and lifecycle hooks, with pipes or on a terminal.
+
+The command has its own session. As with containerd, it continues when its client disconnects: its input ends, and
+writing output fails with a broken pipe. On a terminal it gets SIGHUP, which ends shells.
+"""
+
+import asyncio
+import os
+import shutil
+import signal
+import subprocess
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import IO, Any
+
+import msgspec
+
+from minik8s.kit.linux import system_calls
+from minik8s.node.runtime.engines import signal_guard, terminal
+from minik8s.node.runtime.engines.kill import kill_command, kill_group, parent_pid
+from minik8s.node.runtime.engines.pipes import PipeReader, PipeWriter, wait_readable
+from minik8s.node.runtime.errors import CriCallError, operation_failed
+
+OUTPUT_BYTES_MAX = 16 * 1024 * 1024  # the limit of `run_to_completion` for stdout and for stderr; as containerd
+
+
+class ExecSpec(msgspec.Struct, frozen=True):
+    """The process to start on the node for a container's command: the command itself, or a helper such as runc.
+
+    The working directory and environment are those of this process. A helper sets those of the container.
+    """
+
+    argv: Sequence[str]  # begins with the absolute path of the program
+    cwd: Path
+    env: Mapping[str, str]
+    pid_file: Path | None = None
+    """If `argv` starts the command as a child process, as runc does: the file to which it writes the command's PID."""
+    enter: Sequence[str] = ()
+    """A prefix for `argv` that runs the command in other namespaces (namespace.py), and ends with it."""
+    is_guarded: bool = False
+    """Whether a seccomp filter prevents it from sending signals to the machine's process 1 (signal_guard.py)."""
+    arrange: str = ""
+    """Shell commands that the shim runs first in the namespaces. $dir is the container's directory."""
+
+
+class CommandResult(msgspec.Struct, frozen=True):
+    """The output and the exit code of a command that has ended."""
+
+    stdout: bytes
+    stderr: bytes
+    exit_code: int
+
+
+class RunningCommand:
+    """A running command with its pipes or its terminal. The caller must call `close` and `wait`."""
+
+    def __init__(
+        self,
+        task: ExecSpec,
+        process: "subprocess.Popen[bytes]",
+        stdin: IO[bytes] | None,
+        stdout: IO[bytes],
+        stderr: IO[bytes] | None,
+    ) -> None:
+        self.stdin = PipeWriter(stdin) if stdin else None
+        self.stdout = PipeReader(stdout)
+        self.stderr = PipeReader(stderr) if stderr else None
+        """None on a terminal, which has a single output."""
+        self.was_started = True
+        """Valid after `wait`. If it is False, stderr contains the reason why the command could not be started."""
+        self._task = task
+        self._process = process
+        self._terminal = stdout
+        self._pidfd = system_calls.pidfd_open(process.pid)
+        self._is_killed = False
+
+    async def wait_without_reaping(self) -> None:
+        """Waits for the end of the command. Its PID is not reused until `wait`."""
+        await wait_readable(self._pidfd)
+
+    async def wait(self) -> int:
+        """Waits for the end and returns the exit code; 128+n for signal n.
+
+        Without this call the process remains a zombie.
+        """
+        if self._process.returncode is None:
+            await self.wait_without_reaping()
+            if self._is_killed:
+                kill_group(self._process.pid)
+            self._process.wait()
+            os.close(self._pidfd)
+            if self._task.pid_file:
+                self.was_started = self._task.pid_file.exists()
+                self._task.pid_file.unlink(missing_ok=True)
+        code = self._process.returncode
+        return 128 - code if code < 0 else code
+
+    def resize_terminal(self, size: bytes) -> None:
+        """Sets the size of the terminal, in the format of `terminal.pack_window_size`."""
+        with suppress(OSError, ValueError):  # the terminal is closed
+            terminal.resize(self._terminal.fileno(), size)
+
+    def kill(self) -> None:
+        """Sends SIGKILL to the command's session. Do not call it after `wait`."""
+        with suppress(OSError, ValueError):
+            if self._task.pid_file and parent_pid(pid := int(self._task.pid_file.read_text())) == self._process.pid:
+                os.kill(pid, signal.SIGKILL)
+                return  # its parent process ends with it and reaps it
+        self._is_killed = True
+        kill_command(self._process.pid)
+
+    def close(self) -> None:
+        """Closes the pipes or the terminal."""
+        for end in (self.stdin, self.stdout, self.stderr):
+            if end:
+                end.close()
+
+
+def start(task: ExecSpec, *, has_stdin: bool) -> RunningCommand:
+    """Starts a command with pipes. Without `has_stdin`, its input is empty. Raises CriCallError."""
+    pipe, stdin = subprocess.PIPE, subprocess.PIPE if has_stdin else subprocess.DEVNULL
+    process = _spawn(task, stdin=stdin, stdout=pipe, stderr=pipe, start_new_session=True)
+    assert process.stdout
+    return RunningCommand(task, process, process.stdin, process.stdout, process.stderr)
+
+
+def start_on_terminal(task: ExecSpec, size: bytes = b"") -> RunningCommand:
+    """Starts a command on a new terminal, optionally with an initial size. Raises CriCallError."""
+    setsid = shutil.which("setsid", path="/usr/bin:/bin")
+    if setsid is None:
+        raise operation_failed("setsid is not installed on the host; it is needed for terminals")
+    master, slave = os.openpty()
+    if size:
+        terminal.resize(master, size)
+    with os.fdopen(slave, "rb", 0):
+        # Two files, so that closing the input does not close the terminal.
+        output, stdin = os.fdopen(master, "rb", 0), os.fdopen(os.dup(master), "wb", 0)
+        try:
+            # With other namespaces it needs its own session there, or a shell could not determine the terminal's
+            # process group.
+            streams = dict.fromkeys(("stdin", "stdout", "stderr"), slave)
+            process = _spawn(task, setsid, "--wait", "-c", start_new_session=bool(task.enter), **streams)
+        except CriCallError:
+            output.close()
+            stdin.close()
+            raise
+    return RunningCommand(task, process, stdin, output, None)
+
+
+async def run_to_completion(task: ExecSpec, timeout_s: float) -> CommandResult:
+    """Runs a command to its end. `timeout_s` 0 means no timeout. Raises CriCallError.
+
+    As with containerd, background processes of the command continue: some hooks start servers in this way.
+    """
+    command = start(task, has_stdin=False)
+    assert command.stderr
+    try:
+        async with asyncio.timeout(timeout_s or None):
+            outputs = await asyncio.gather(_read_bounded(command.stdout), _read_bounded(command.stderr))
+            await command.wait_without_reaping()
+    except BaseException as error:
+        command.kill()
+        if isinstance(error, TimeoutError):
+            message = f"command {task.argv[0]!r} timed out after {timeout_s:g} s"
+            raise CriCallError("DEADLINE_EXCEEDED", message) from error
+        raise
+    finally:
+        exit_code = await command.wait()
+        command.close()
+    if not command.was_started:
+        raise operation_failed(f"failed to exec in container: {outputs[1].decode(errors='replace').strip()}")
+    return CommandResult(*outputs, exit_code)
+
+
+def _spawn(task: ExecSpec, *before: str, **streams: Any) -> "subprocess.Popen[bytes]":
+    # Not asyncio's subprocesses: uvloop runs Python code between fork and exec, which occasionally crashes if gRPC has
+    # threads. subprocess.Popen runs none here, and returns after the program was loaded.
+    def start() -> "subprocess.Popen[bytes]":
+        argv = [*task.enter, *before, *task.argv]
+        return subprocess.Popen(argv, bufsize=0, cwd=task.cwd, env=task.env, **streams)
+
+    try:
+        return signal_guard.call_with_filter(start) if task.is_guarded else start()
+    except OSError as error:
+        raise operation_failed(f'exec: "{task.argv[0]}": {error.strerror}') from error
+
+
+async def _read_bounded(source: PipeReader) -> bytes:
+    """Reads all output, and drops what exceeds the limit, so that the command can end."""
+    kept = bytearray()
+    while data := await source.read():
+        kept += data[: OUTPUT_BYTES_MAX - len(kept)]
+    return bytes(kept)

@@ -1,0 +1,110 @@
+"""Calls a CNI plugin by name: the program in the plugin directory, or else the built-in plugin."""
+
+import json
+import subprocess
+from collections.abc import Collection, Mapping
+from pathlib import Path
+from types import MappingProxyType
+
+from minik8s.node.runtime.engines.oci import cni
+from minik8s.node.runtime.engines.oci.cni import VERSIONS, CniError, Document
+from minik8s.node.runtime.engines.oci.plugins import bridge, host_local, loopback, portmap, ptp
+from minik8s.node.runtime.engines.oci.plugins.protocol import CniPlugin, PluginCall, unknown_fields
+
+PLUGIN_TIMEOUT_S = 60.0
+OWN: Mapping[str, CniPlugin] = MappingProxyType(
+    {
+        "bridge": CniPlugin(bridge.FIELDS, bridge.add, ptp.delete, ptp.check),
+        "host-local": CniPlugin(host_local.FIELDS, host_local.add, host_local.delete, host_local.check),
+        "loopback": CniPlugin((), loopback.add, loopback.do_nothing, loopback.do_nothing),
+        "portmap": CniPlugin(portmap.FIELDS, portmap.add, portmap.delete, portmap.check),
+        "ptp": CniPlugin(ptp.FIELDS, ptp.add, ptp.delete, ptp.check),
+    }
+)
+
+
+def uses_builtin_plugin(directory: Path, plugin: str) -> bool:
+    """Returns whether the built-in plugin is used, as there is no program with this name."""
+    return plugin in OWN and not (directory / plugin).exists()
+
+
+def call_plugin(
+    plugin: str, document: Document, environment: Mapping[str, str], *, was_ours: Collection[str] = ()
+) -> Document:
+    """Calls a plugin with the command in `environment` and returns its result. Raises CniError.
+
+    Plugins in `was_ours` were built-in when the pod was attached. They must handle the pod to its end, even if a
+    program with the same name exists now.
+    """
+    directory = Path(environment["CNI_PATH"])
+    if plugin not in was_ours and not uses_builtin_plugin(directory, plugin):
+        return _run_plugin_program(directory / plugin, document, environment)
+    request = PluginCall(
+        environment["CNI_CONTAINERID"],
+        environment["CNI_NETNS"],
+        environment["CNI_IFNAME"],
+        document,
+        lambda configuration: call_plugin(_ipam_plugin_name(configuration), configuration, environment),
+    )
+    try:
+        if unknown := _unknown_fields_error(plugin, document):
+            raise CniError(unknown)
+        return _run_builtin_plugin(OWN[plugin], environment["CNI_COMMAND"], request)
+    except (CniError, OSError) as error:
+        raise CniError(f'plugin type="{plugin}" failed: {error}') from error
+
+
+def plugin_config_error(directory: Path, document: Document, version: str = cni.VERSION) -> str:
+    """Returns the reason why a plugin cannot work with this configuration; "" if it can."""
+    programs = [name for name in (document["type"], (document.get("ipam") or {}).get("type")) if name]
+    absent = [name for name in programs if not (directory / name).exists()]
+    if missing := [name for name in absent if name not in OWN]:
+        return f"no CNI plugin {', '.join(missing)} in {directory}"
+    if absent and version not in VERSIONS:
+        return f"the built-in CNI plugin {absent[0]} does not support CNI version {version}"
+    return next(filter(None, (_unknown_fields_error(name, document) for name in absent)), "")
+
+
+def _run_builtin_plugin(plugin: CniPlugin, command: str, plugin_call: PluginCall) -> Document:
+    if command == "ADD":
+        return plugin.add(plugin_call)
+    (plugin.delete if command == "DEL" else plugin.check)(plugin_call)
+    return {}
+
+
+def _ipam_plugin_name(configuration: Document) -> str:
+    """Returns the name of the IPAM plugin in a configuration. Raises CniError."""
+    if name := (configuration.get("ipam") or {}).get("type"):
+        return str(name)
+    raise CniError("the configuration has no IPAM plugin")
+
+
+def _unknown_fields_error(name: str, document: Document) -> str:
+    """Returns an error message if the configuration has fields that the built-in plugin does not support."""
+    part = document.get("ipam") or {} if name == "host-local" else document
+    unknown = unknown_fields(part, OWN[name].fields)
+    return f'the built-in CNI plugin {name} does not support "{", ".join(unknown)}"' if unknown else ""
+
+
+def _run_plugin_program(program: Path, document: Document, environment: Mapping[str, str]) -> Document:
+    name, command = program.name, environment["CNI_COMMAND"]
+    try:
+        done = subprocess.run(
+            [program],
+            input=json.dumps(document).encode(),
+            capture_output=True,
+            env=environment,
+            timeout=PLUGIN_TIMEOUT_S,
+            check=False,
+        )
+    except subprocess.TimeoutExpired as error:
+        raise CniError(f'plugin type="{name}" did not complete {command} within {PLUGIN_TIMEOUT_S:g} s') from error
+    except OSError as error:
+        raise CniError(f'failed to find plugin "{name}" in path [{program.parent}]: {error.strerror}') from error
+    if done.returncode != 0:
+        raise CniError(cni.error_message(name, done.stdout, done.stderr))
+    try:
+        answer = json.loads(done.stdout or b"{}")
+    except ValueError as error:
+        raise CniError(f'plugin type="{name}" returned invalid JSON for {command}') from error
+    return answer if isinstance(answer, dict) else {}

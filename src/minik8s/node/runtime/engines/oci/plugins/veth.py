@@ -1,0 +1,120 @@
+"""Creates and checks the pair of network interfaces (veth) between a pod and its node, with the command `ip`."""
+
+import fcntl
+import hashlib
+import json
+import socket
+import struct
+import subprocess
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+
+from minik8s.kit.linux import kernel
+from minik8s.node.runtime.engines.oci.cni import CniError, Document
+from minik8s.node.runtime.engines.oci.plugins.protocol import PluginCall, PluginResult, PodAddress, parse_plugin_result
+
+PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+_SIOCGIFHWADDR = 0x8927
+
+
+def host_interface_name(call: PluginCall) -> str:
+    """Returns the name of the interface on the node."""
+    return f"veth{hashlib.sha256(call.owner.encode()).hexdigest()[:8]}"
+
+
+def derive_mac_address(address: str, kind: str = "0a:58") -> str:
+    """Returns a MAC address derived from an IP address, so that ARP caches remain valid if the address is reused."""
+    return ":".join([kind, *(f"{byte:02x}" for byte in socket.inet_pton(_address_family(address), address)[-4:])])
+
+
+def veth_pair_command(call: PluginCall, addresses: Sequence[PodAddress]) -> tuple[str, list[Document]]:
+    """Returns the command that creates both interfaces, and their description for CNI results."""
+    mtu = f"mtu {int(call.configuration['mtu'])} " if call.configuration.get("mtu") else ""
+    own = str(addresses[0].own.ip)
+    here, there = (
+        {"name": host_interface_name(call), "mac": derive_mac_address(own, "0a:59")},
+        {"name": call.interface, "mac": derive_mac_address(own), "sandbox": call.netns},
+    )
+    command = f"link add {here['name']} {mtu}address {here['mac']} type veth "
+    command += f"peer name {there['name']} {mtu}address {there['mac']} netns {call.netns}"
+    return command, [here, there]
+
+
+def add_address_command(address: str, link: str, more: str = "") -> str:
+    """Returns a command for `run_ip_commands` that adds an address, for IPv6 without duplicate address detection."""
+    return f"addr replace {address} dev {link} {more}{'nodad' if ':' in address else 'brd +'}"
+
+
+def route_commands(call: PluginCall, answer: PluginResult) -> list[str]:
+    """Returns the commands for the configured routes, by default via the gateway of the pod's address."""
+    gateways = {":" in each.gateway: each.gateway for each in reversed(answer.addresses)}
+    ways = ((route["dst"], route.get("gw") or gateways.get(":" in route["dst"])) for route in answer.routes)
+    return [f"route add {network} via {gateway} dev {call.interface}" for network, gateway in ways if gateway]
+
+
+def run_ip_commands(commands: Iterable[str], netns: str = "") -> None:
+    """Runs `ip` commands in a network namespace, or on the node. Raises CniError with the error message of `ip`."""
+
+    def work() -> "subprocess.CompletedProcess[str]":
+        if netns:
+            kernel.enter_namespace(Path(netns))
+        return _run_ip("-batch", "-", input_text="\n".join(commands))
+
+    done = kernel.in_new_thread(work) if netns else work()
+    if done.returncode:
+        raise CniError(done.stderr.strip())
+
+
+def exists(link: str) -> bool:
+    """Returns whether an interface exists in the network namespace of the calling thread."""
+    return link in (name for _, name in socket.if_nameindex())
+
+
+def read_mac_address(link: str) -> str:
+    """Returns the MAC address of an interface of the node. Raises OSError."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
+        answer = fcntl.ioctl(control, _SIOCGIFHWADDR, struct.pack("16s24x", link.encode()))
+    return answer[18:24].hex(":")
+
+
+def remove_veth_pair(call: PluginCall) -> None:
+    """Deletes the pair of interfaces if it exists. Raises CniError, OSError."""
+
+    def work() -> str:
+        kernel.enter_namespace(Path(call.netns))
+        return _run_ip("link", "delete", call.interface).stderr.strip() if exists(call.interface) else ""
+
+    if call.netns and (error := kernel.in_new_thread(work)):
+        raise CniError(error)
+
+
+def check_pod_addresses(call: PluginCall) -> None:
+    """Raises CniError if the pod's interface has lost an address."""
+
+    def work() -> str:
+        kernel.enter_namespace(Path(call.netns))
+        return _run_ip("-json", "addr", "show", "dev", call.interface).stdout
+
+    interfaces = json.loads(kernel.in_new_thread(work) or "[]")
+    present = {f"{each['local']}/{each['prefixlen']}" for link in interfaces for each in link.get("addr_info", ())}
+    assigned = {str(each.own) for each in parse_plugin_result(call.configuration.get("prevResult") or {}).addresses}
+    if lost := assigned - present:
+        raise CniError(f"{call.interface} in {call.netns} has no address {', '.join(sorted(lost))}")
+
+
+def enable_ip_forwarding(addresses: Iterable[PodAddress]) -> None:
+    """Enables IP forwarding on the node. Raises OSError."""
+    for family in {each.family for each in addresses}:
+        place = Path("/proc/sys/net", "ipv4/ip_forward" if family == "ip" else "ipv6/conf/all/forwarding")
+        if place.read_text().strip() != "1":
+            place.write_text("1")
+
+
+def _run_ip(*arguments: str, input_text: str = "") -> "subprocess.CompletedProcess[str]":
+    return subprocess.run(
+        ["ip", *arguments], input=input_text, capture_output=True, text=True, env={"PATH": PATH}, check=False
+    )
+
+
+def _address_family(address: str) -> socket.AddressFamily:
+    return socket.AF_INET6 if ":" in address else socket.AF_INET

@@ -1,0 +1,163 @@
+"""Stores the content of images by digest: unpacked layers, manifests and configurations. Image stores can share it.
+
+    ROOT/layers/HEX/        an unpacked layer, by its chain ID: the digest of it and all layers below it
+    ROOT/documents/HEX      a manifest, index or configuration
+    ROOT/stores/HASH        links to the image stores that use this content
+    ROOT/work/              unfinished or deleted content; can be removed after a crash
+    ROOT/making/HEX         locked by the process that fetches this layer or document, so that only one does
+    ROOT/lock               locked (shared) by processes that add content, so that none collects garbage
+
+Everything is created elsewhere and renamed when it is complete. Layers are not fsynced, as with containerd.
+"""
+
+import asyncio
+import contextlib
+import fcntl
+import hashlib
+import os
+import tempfile
+from collections.abc import AsyncIterator, Collection, Iterator
+from pathlib import Path
+
+from minik8s.kit.linux import kernel
+
+POLL_S = 0.02  # file locks have no notification
+
+_DIRECTORIES = ("layers", "documents", "stores", "work", "making")
+
+
+class ContentStore:
+    """A directory with the unpacked layers, manifests and configurations of images, by digest.
+
+    All methods are short, and block only while another process collects garbage.
+    """
+
+    def __init__(self, root: Path) -> None:
+        self.root = root
+
+    def layer_path(self, chain_id: str) -> Path:
+        """Returns the path of a layer, whether or not it exists."""
+        return self.root / "layers" / digest_hex(chain_id)
+
+    def read_document(self, digest: str) -> bytes | None:
+        """Returns a document; None if it does not exist, or was damaged by a loss of power."""
+        try:
+            data = (self.root / "documents" / digest_hex(digest)).read_bytes()
+        except FileNotFoundError:
+            return None
+        return data if hashlib.sha256(data).hexdigest() == digest_hex(digest) else None
+
+    def save_document(self, document: bytes) -> None:
+        """Stores a document. Call it within `prevent_collection`."""
+        write_atomically(self.root / "documents" / hashlib.sha256(document).hexdigest(), document)
+
+    @contextlib.contextmanager
+    def prevent_collection(self, store: Path) -> Iterator[None]:
+        """Prevents garbage collection within the context, so that content without an image is kept."""
+        self.root.mkdir(parents=True, exist_ok=True, mode=0o700)
+        if os.geteuid() == 0 and not kernel.is_in_user_namespace():
+            # The owner of the data directory must be able to add content, too.
+            owner = self.root.parent.stat()
+            os.chown(self.root, owner.st_uid, owner.st_gid)
+        for name in _DIRECTORIES:
+            (self.root / name).mkdir(exist_ok=True, mode=0o700)
+        with (self.root / "lock").open("ab") as lock:
+            fcntl.flock(lock, fcntl.LOCK_SH)
+            if store != self.root:
+                link = self.root / "stores" / hashlib.sha256(bytes(store)).hexdigest()
+                with contextlib.suppress(FileExistsError):
+                    link.symlink_to(
+                        relative_link_target(store, link.parent)
+                    )  # relative, so that both can be moved together
+            yield
+
+    @contextlib.asynccontextmanager
+    async def lock_digest(self, digest: str) -> AsyncIterator[None]:
+        """Waits for the exclusive lock to create this layer or document, among all processes."""
+        with (self.root / "making" / digest_hex(digest)).open("ab") as lock:
+            while True:
+                try:
+                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                    break
+                except BlockingIOError:
+                    await asyncio.sleep(POLL_S)
+            yield
+
+    def make_scratch_directory(self) -> Path:
+        """Returns a new directory for unfinished work, within `prevent_collection` or `try_collection_lock`."""
+        return Path(tempfile.mkdtemp(dir=self.root / "work"))
+
+    @contextlib.contextmanager
+    def try_collection_lock(self) -> Iterator[bool]:
+        """Yields whether garbage can be collected.
+
+        If another process is adding content, that process collects it afterwards.
+        """
+        if not (self.root / "lock").exists():
+            yield False
+            return
+        with (self.root / "lock").open("ab") as lock:
+            try:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                yield False
+            else:
+                yield True
+
+    def linked_stores(self) -> list[Path]:
+        """Returns the image stores that use this content. Removes the links to deleted stores."""
+        stores = [self.root]
+        for link in (self.root / "stores").glob("*"):
+            if link.exists():
+                stores.append(link.resolve())
+            else:
+                link.unlink(missing_ok=True)
+        return stores
+
+    def move_unneeded_away(self, needed: Collection[str]) -> list[Path]:
+        """Moves all content except `needed` (file names) away, within `try_collection_lock`.
+
+        The caller deletes the returned paths.
+        """
+        for kind in ("layers", "documents"):
+            for path in (self.root / kind).glob("*"):
+                if path.name not in needed:
+                    path.rename(self.make_scratch_directory() / path.name)
+        for path in (self.root / "making").glob("*"):
+            path.unlink()
+        return list((self.root / "work").iterdir())
+
+
+def own_subdirectory(pool: Path) -> Path:
+    """Returns the current user's part of a shared directory: only stores with the same file owners share content."""
+    return pool / subdirectory_name(os.geteuid(), Path("/proc/self/uid_map").read_text())
+
+
+def subdirectory_name(user: int, uid_map: str) -> str:
+    """Returns the subdirectory by the owners of files: as in the image, IDs of a user namespace, or a single owner."""
+    spans = [tuple(map(int, line.split())) for line in uid_map.splitlines()]
+    if user != 0 or sum(count for *_, count in spans) == 1:
+        return "one-owner"
+    return "" if spans[0][1] == 0 else "rootless"
+
+
+def digest_hex(digest: str) -> str:
+    """Returns a digest as a file name."""
+    return digest.removeprefix("sha256:")
+
+
+def relative_link_target(path: Path, directory: Path) -> str:
+    """Returns the target of a relative link in `directory` to `path`."""
+    return os.path.relpath(path.resolve(), directory.resolve())
+
+
+def write_atomically(path: Path, data: bytes) -> None:
+    """Writes a file atomically."""
+    fd, scratch = tempfile.mkstemp(dir=path.parent, prefix=".")
+    try:
+        with os.fdopen(fd, "wb") as file:
+            file.write(data)
+        Path(scratch).replace(path)
+    except BaseException:
+        Path(scratch).unlink()
+        raise

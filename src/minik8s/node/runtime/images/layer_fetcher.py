@@ -1,0 +1,111 @@
+"""Downloads and unpacks the layers of images. Each layer is fetched only once, even by concurrent pulls.
+
+Layers are downloaded in parallel and unpacked from the lowest up, as an upper layer depends on the ones below it. The
+process that creates a layer holds its lock. To prevent deadlocks, a process may hold the lock of an upper layer while
+it waits for a lower one, but not the reverse.
+"""
+
+import asyncio
+import tempfile
+import threading
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+from typing import BinaryIO, Protocol
+
+from minik8s.kit.time.shielded_wait import await_shielded
+from minik8s.node.runtime.images.content_store import ContentStore
+from minik8s.node.runtime.images.layer_unpacking import unpack
+from minik8s.node.runtime.images.limits import ImageLimits
+from minik8s.node.runtime.images.manifest import Descriptor, chain_ids
+from minik8s.node.runtime.images.progress import PullProgress
+
+UNPACKERS_MAX = 2  # threads, each of which can use a whole core
+
+
+class LayerSource(Protocol):
+    """The interface of image sources: a repository in a registry, or an archive."""
+
+    async def fetch_manifest(self, digest: str) -> bytes:
+        """Returns the manifest, index or configuration with this digest."""
+
+    async def open_blob(self, descriptor: Descriptor) -> BinaryIO:
+        """Returns a file with the blob, at its start. The caller closes it."""
+
+
+class LayerFetcher:
+    """Adds missing layers of images to the image content (content.py)."""
+
+    def __init__(self, content: ContentStore, limits: ImageLimits) -> None:
+        self._content = content
+        self._limits = limits
+        self._downloads = asyncio.Semaphore(limits.downloads)
+        self._unpackers = ThreadPoolExecutor(UNPACKERS_MAX, "unpack")
+
+    async def fetch_layers(
+        self,
+        source: LayerSource,
+        blobs: Sequence[Descriptor],
+        diff_ids: Sequence[str],
+        scratch: Path,
+        progress: PullProgress,
+    ) -> list[str]:
+        """Adds all layers of an image. Returns their chain IDs, lowest first. Raises CriCallError and OSError."""
+        chain = chain_ids(diff_ids)
+        missing = [
+            blob for blob, layer in zip(blobs, chain, strict=True) if not self._content.layer_path(layer).exists()
+        ]
+        if any(blob.size > self._limits.layer_bytes for blob in missing):
+            raise self._limits.too_large_error()
+        progress.total_bytes = progress.got_bytes + sum(blob.size for blob in missing)
+        below: asyncio.Task[None] | None = None
+        try:
+            async with asyncio.TaskGroup() as group:
+                for height, (blob, diff_id) in enumerate(zip(blobs, diff_ids, strict=True), 1):
+                    work = self._fetch_layer(source, blob, chain[:height], diff_id, below, scratch, progress)
+                    below = group.create_task(work)
+        except BaseExceptionGroup as errors:
+            raise errors.exceptions[0] from None
+        return chain
+
+    async def _fetch_layer(
+        self,
+        source: LayerSource,
+        blob: Descriptor,
+        chain: Sequence[str],
+        diff_id: str,
+        below: asyncio.Task[None] | None,
+        scratch: Path,
+        progress: PullProgress,
+    ) -> None:
+        path = self._content.layer_path(chain[-1])
+        if path.exists():
+            return
+        async with self._content.lock_digest(chain[-1]):
+            if path.exists():
+                progress.got_bytes += blob.size  # another pull has fetched it
+                return
+            async with self._downloads:
+                packed = await source.open_blob(blob)
+            with packed:
+                if below:
+                    await below
+                tree = Path(tempfile.mkdtemp(dir=scratch))
+                await self._unpack_layer(
+                    packed, tree, [self._content.layer_path(each) for each in reversed(chain[:-1])], diff_id
+                )
+            tree.rename(path)
+
+    async def _unpack_layer(self, packed: BinaryIO, tree: Path, below: Sequence[Path], diff_id: str) -> None:
+        """Unpacks a layer in a thread. If the call is cancelled, it returns after the thread has stopped writing."""
+        cancelled = threading.Event()
+        call = partial(unpack, packed, tree, below, diff_id, cancelled, limits=self._limits)
+        work = asyncio.get_running_loop().run_in_executor(self._unpackers, call)
+        try:
+            await await_shielded(work)
+        except asyncio.CancelledError:
+            cancelled.set()
+            await asyncio.wait([work])
+            work.exception()  # read, so that asyncio does not log the exception
+            raise

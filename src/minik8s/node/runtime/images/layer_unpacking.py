@@ -1,0 +1,299 @@
+"""Unpacks an image layer into a directory that overlayfs can mount on top of the layers below it.
+
+The tar file is untrusted: nothing is written outside the directory, whatever its names and links contain. Links in the
+layer are followed within it, as with containerd; they may point anywhere, as the container resolves them from its own
+root. Deleted files (`.wh.NAME`) become whiteouts of overlayfs: character devices 0/0, which need no privileges since
+Linux 5.8. Directories that hide the lower layers get an extended attribute.
+"""
+
+import contextlib
+import errno
+import os
+import shutil
+import stat
+import tarfile
+import threading
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import BinaryIO
+
+from minik8s.node.runtime.errors import operation_failed
+from minik8s.node.runtime.images.layer_stream import CHUNK_BYTES, LayerStream
+from minik8s.node.runtime.images.limits import LIMITS, ImageLimits
+
+DEPTH_MAX = 200  # nested directories
+_ID_MAX = 2**32 - 1
+_TIME_S_MAX = 2**63 // 10**9  # as containerd: other times become 1970
+
+_WHITEOUT, _OPAQUE = ".wh.", ".wh..wh..opq"
+_XATTR = "SCHILY.xattr."
+# errors that are ignored, without root or on this file system
+_NOT_OURS_TO_SET = (errno.EPERM, errno.EACCES, errno.ENOTSUP, errno.EINVAL)
+
+Owners = Callable[[int, int], tuple[int, int] | None]
+"""Maps the (uid, gid) of a file in the image to its owner on disk. None: the current user remains the owner."""
+
+
+def owner_from_image(uid: int, gid: int) -> tuple[int, int] | None:
+    """Returns the owner that the image specifies.
+
+    Without root, all files belong to the current user, who is root in the user namespace of containers.
+    """
+    return (uid, gid) if os.geteuid() == 0 else None
+
+
+def unpack(
+    packed: BinaryIO,
+    root: Path,
+    below: Sequence[Path],
+    diff_id: str,
+    cancelled: threading.Event,
+    owners: Owners = owner_from_image,
+    limits: ImageLimits = LIMITS,
+) -> None:
+    """Unpacks a layer into the empty directory `root`. `below` are the layers below it, highest first.
+
+    Raises CriCallError if the layer is damaged, malicious or does not match `diff_id`, OSError if the disk is full, and
+    Cancelled.
+    """
+    stream = LayerStream(packed, cancelled, limits)
+    layer = _LayerWriter(root, below, owners)
+    try:
+        for entry, tar in stream.entries():
+            layer.add_entry(entry, tar)
+        layer.finish()
+    except (tarfile.TarError, EOFError, ValueError, OverflowError) as error:
+        raise operation_failed(f"a layer is damaged: {error}") from error
+    if stream.digest() != diff_id:
+        raise operation_failed(
+            f"a layer does not match the image's configuration: {stream.digest()}, expected {diff_id}"
+        )
+
+
+class _LayerWriter:
+    """Writes the entries of a layer's tar file to a directory."""
+
+    def __init__(self, root: Path, below: Sequence[Path], owners: Owners) -> None:
+        self._root = root
+        self._owners = owners
+        self._below = below
+        _chmod(root, 0o755)
+        # The modes and times of directories are set at the end, after their files are written.
+        self._directories: dict[Path, tarfile.TarInfo] = {}
+
+    def add_entry(self, entry: tarfile.TarInfo, tar: tarfile.TarFile) -> None:
+        parts = _path_parts(entry.name)
+        if not parts:
+            return  # As with containerd, the root directory always has the mode 0755 and belongs to root.
+        parent = self._parent_directory(parts[:-1])
+        name = parts[-1]
+        if name == _OPAQUE:
+            _mark_opaque(parent)
+        elif name.startswith(_WHITEOUT + _WHITEOUT):
+            return  # metadata of aufs
+        elif name.startswith(_WHITEOUT):
+            self._apply_whiteout(parent, name.removeprefix(_WHITEOUT))
+        else:
+            self._write_entry(entry, parent / name, tar)
+
+    def finish(self) -> None:
+        for path, entry in reversed(self._directories.items()):
+            # A later entry may have replaced the directory or one of its parents by a link.
+            if path.is_dir() and self._resolve_path(path.relative_to(self._root).parts) == path:
+                self._set_attributes(path, entry)
+
+    def _apply_whiteout(self, parent: Path, name: str) -> None:
+        """Hides a file of the lower layers. A file of this layer stays, wherever it is in the tar file."""
+        if name in ("", ".", ".."):
+            raise operation_failed("a layer deletes a file without a name")
+        path = parent / name
+        if path.is_dir() and not path.is_symlink():
+            _mark_opaque(path)
+        elif not os.path.lexists(path):
+            os.mknod(path, stat.S_IFCHR, os.makedev(0, 0))
+
+    def _write_entry(self, entry: tarfile.TarInfo, path: Path, tar: tarfile.TarFile) -> None:
+        replaced = self._remove_existing(path, entry)
+        if entry.isdir():
+            if not path.is_dir():
+                path.mkdir()
+            if replaced:
+                _mark_opaque(path)
+            self._directories[path] = entry
+            return
+        if entry.islnk():
+            os.link(self._hard_link_target(entry), path, follow_symlinks=False)
+            return
+        if entry.issym():
+            path.symlink_to(entry.linkname)
+        elif entry.isfifo():
+            os.mkfifo(path)
+        elif entry.isdev():
+            if not _make_device(entry, path):
+                return
+        else:
+            content = tar.extractfile(entry)
+            with path.open("xb") as file:
+                if content:
+                    shutil.copyfileobj(content, file, CHUNK_BYTES)
+        self._set_attributes(path, entry)
+
+    def _set_attributes(self, path: Path, entry: tarfile.TarInfo) -> None:
+        """Sets the owner first, as changing it removes the setuid bit."""
+        if owner := self._owners(entry.uid & _ID_MAX, entry.gid & _ID_MAX):
+            _chown(path, *owner)
+        _set_xattrs(path, entry)
+        if not entry.issym():
+            _chmod(path, entry.mode)
+        time_s = entry.mtime if 0 <= entry.mtime <= _TIME_S_MAX else 0
+        os.utime(path, (time_s, time_s), follow_symlinks=False)
+
+    def _remove_existing(self, path: Path, entry: tarfile.TarInfo) -> bool:
+        """Removes an existing file for `entry`. Returns whether it was a whiteout."""
+        try:
+            old = path.lstat()
+        except FileNotFoundError:
+            return False
+        if stat.S_ISDIR(old.st_mode):
+            if not entry.isdir():
+                shutil.rmtree(path)
+            return False
+        path.unlink()
+        return _is_whiteout(old)
+
+    def _hard_link_target(self, entry: tarfile.TarInfo) -> Path:
+        above, _, name = entry.linkname.rstrip("/").rpartition("/")
+        target = self._resolve_path(above.split("/")) / name
+        if name in ("", ".", "..") or not os.path.lexists(target) or (target.is_dir() and not target.is_symlink()):
+            raise operation_failed(
+                f'a layer has a hard link to "{entry.linkname[:200]}", which is not a file of the layer'
+            )
+        return target
+
+    def _parent_directory(self, parts: Sequence[str]) -> Path:
+        """Returns the parent directory of an entry.
+
+        Creates missing directories, with the attributes of those in lower layers.
+        """
+        path = self._resolve_path(parts)
+        missing = []
+        while not path.is_dir():
+            if os.path.lexists(path):
+                if not _is_whiteout(path.lstat()):
+                    raise operation_failed(
+                        f'a layer has files below "{"/".join(parts)[:200]}", which is not a directory'
+                    )
+                path.unlink()
+                path.mkdir()
+                _mark_opaque(path)
+                break
+            missing.append(path)
+            path = path.parent
+        for directory in reversed(missing):
+            directory.mkdir()
+            self._copy_lower_attributes(directory)
+        return missing[0] if missing else path
+
+    def _copy_lower_attributes(self, directory: Path) -> None:
+        _chmod(directory, 0o755)
+        place = directory.relative_to(self._root)
+        for layer in self._below:
+            with contextlib.suppress(OSError):
+                looks = (layer / place).lstat()
+                if stat.S_ISDIR(looks.st_mode) and _is_within(layer / place, layer):
+                    if os.geteuid() == 0:
+                        _chown(directory, looks.st_uid, looks.st_gid)
+                    _chmod(directory, looks.st_mode)
+                return
+
+    def _resolve_path(self, parts: Sequence[str]) -> Path:
+        """Resolves a path within the layer. Links cannot leave the layer's root. The last part may be missing."""
+        path = self._root
+        waiting = list(reversed(parts))
+        links = 0
+        while waiting:
+            part = waiting.pop()
+            if part in ("", "."):
+                continue
+            if part == "..":
+                path = path if path == self._root else path.parent
+                continue
+            path = path / part
+            if path.is_symlink():
+                links += 1
+                if links > 40:  # the limit of the kernel
+                    raise operation_failed(f'a layer has a loop of links at "{"/".join(parts)[:200]}"')
+                target = str(path.readlink())
+                path = self._root if target.startswith("/") else path.parent
+                waiting.extend(reversed(target.split("/")))
+            if len(path.parts) - len(self._root.parts) > DEPTH_MAX:
+                raise operation_failed(f"a layer has more than {DEPTH_MAX} nested directories")
+        return path
+
+
+def _path_parts(name: str) -> list[str]:
+    """Returns the parts of an entry's path. `..` cannot go above the layer's root."""
+    parts: list[str] = []
+    for part in name.split("/"):
+        if part == "..":
+            del parts[-1:]
+        elif part not in ("", "."):
+            parts.append(part)
+    return parts
+
+
+def _is_within(path: Path, layer: Path) -> bool:
+    return path.resolve().is_relative_to(layer.resolve())
+
+
+def _is_whiteout(looks: os.stat_result) -> bool:
+    return stat.S_ISCHR(looks.st_mode) and looks.st_rdev == 0
+
+
+def _mark_opaque(directory: Path) -> None:
+    """Marks a directory as opaque, with overlayfs's default attribute, or without root, the one for `userxattr`."""
+    try:
+        os.setxattr(directory, "trusted.overlay.opaque", b"y")
+    except PermissionError:
+        os.setxattr(directory, "user.overlay.opaque", b"y")
+
+
+def _make_device(entry: tarfile.TarInfo, path: Path) -> bool:
+    """Returns whether the device was created. This needs root; the engine creates the devices of containers."""
+    kind = stat.S_IFCHR if entry.ischr() else stat.S_IFBLK
+    try:
+        os.mknod(path, kind | 0o600, os.makedev(entry.devmajor, entry.devminor))
+    except PermissionError:
+        return False
+    return True
+
+
+def _set_xattrs(path: Path, entry: tarfile.TarInfo) -> None:
+    """Sets the extended attributes of a file."""
+    for key, value in entry.pax_headers.items():
+        name = key.removeprefix(_XATTR)
+        # overlayfs attributes are set by this module only
+        if name != key and not name.startswith(("trusted.overlay.", "user.overlay.")):
+            try:
+                os.setxattr(path, name, value.encode("utf-8", "surrogateescape"), follow_symlinks=False)
+            except OSError as error:
+                if error.errno not in _NOT_OURS_TO_SET:
+                    raise
+
+
+def _chmod(path: Path, mode: int) -> None:
+    """Sets the mode.
+
+    Without root, directories remain accessible to their owner, who could not delete them otherwise.
+    """
+    is_own = os.geteuid() != 0 and path.is_dir()
+    path.chmod(stat.S_IMODE(mode) | (0o700 if is_own else 0))
+
+
+def _chown(path: Path, uid: int, gid: int) -> None:
+    try:
+        # For the kernel, the largest ID means "no change", which is -1 in Python.
+        os.chown(path, *(-1 if each == _ID_MAX else each for each in (uid, gid)), follow_symlinks=False)
+    except OSError as error:
+        if error.errno not in _NOT_OURS_TO_SET:
+            raise

@@ -1,0 +1,132 @@
+"""Creates the data of a new store's members from a backup, or from the data of stopped members of a lost cluster.
+
+Clients may know revisions of the lost cluster, even later ones than those that are left. So the new cluster continues
+with far higher revisions, and all earlier ones count as compacted. `without` are ranges (key, range end) of keys that
+are deleted. The functions block.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import BinaryIO, NamedTuple
+
+from minik8s.kit.process.run import StartError
+from minik8s.store.backups import backup
+from minik8s.store.raft.journal import Journal
+from minik8s.store.raft.messages import decode_batch
+from minik8s.store.raft.snapshots import SnapshotDirectory, SnapshotFrameEncoder, SnapshotHeader
+from minik8s.store.raft.wal import LogSegments
+from minik8s.store.state import commands
+from minik8s.store.state.state_machine import StoreStateMachine
+from minik8s.wire.etcd import rpc_pb2
+
+LEAP = 1_000_000_000
+"""Added to the revision. As recommended by Kubernetes' documentation for etcd: more than a cluster writes between
+backups."""
+
+Selectors = Iterable[tuple[bytes, bytes]]
+
+
+def check_backup(source: BinaryIO) -> tuple[int, int]:
+    """Read a whole backup. Returns its revision and its number of keys. Raises BackupUnreadable, OSError."""
+    mvcc = backup.read(source).space.mvcc
+    return mvcc.revision, mvcc.key_count
+
+
+def create_from_backup(source: BinaryIO, directories: Sequence[Path], without: Selectors) -> None:
+    """Create the data of all members from a backup. Raises BackupUnreadable, FileExistsError, OSError."""
+    _write_member_data(backup.read(source), directories, without)
+
+
+def create_from_members(
+    data: Mapping[str, Path], directories: Sequence[Path], without: Selectors
+) -> tuple[str, dict[str, str]]:
+    """Create the data of all members from the stopped member with the most complete log.
+
+    Returns its name, and the hosts of all members that it knew, by name. Skips damaged members. Raises StartError if
+    all are damaged; FileExistsError, OSError.
+    """
+    states: dict[str, StoppedMemberState] = {}
+    errors = []
+    for name, directory in data.items():
+        try:
+            states[name] = read_stopped_member(directory, name)
+        except (StartError, OSError) as error:  # Another member's disk may be readable.
+            errors.append(str(error))
+    if not states:
+        raise StartError("; ".join(errors))
+    best = max(states, key=lambda name: states[name].position)
+    _write_member_data(states[best].machine, directories, without)
+    return best, states[best].members
+
+
+def _write_member_data(machine: StoreStateMachine, directories: Sequence[Path], without: Selectors) -> None:
+    # Alarms refer to members that are gone. The new members check their free space themselves.
+    machine.alarms.raised.clear()
+    for key, end in without:
+        request = rpc_pb2.DeleteRangeRequest(key=key, range_end=end)
+        machine.apply(commands.DELETE_RANGE + request.SerializeToString())
+    backup.for_new_cluster(machine, skipped_revisions=LEAP)
+    for directory in directories:
+        write_member_data(machine, directory)
+
+
+class StoppedMemberState(NamedTuple):
+    """The state of a stopped member, and how complete its log is."""
+
+    position: tuple[int, int]  # term and index of the last entry: the highest is the most complete
+    machine: StoreStateMachine
+    members: dict[str, str]  # name → host of all members; empty if they never changed
+
+
+def read_stopped_member(data_dir: Path, name: str) -> StoppedMemberState:
+    """Read the state of the member `name`, and change nothing. Raises StartError, OSError.
+
+    All entries of its log count, even if they are not known to be committed: each may have been acknowledged. Data that
+    only other members had is lost.
+    """
+    if not data_dir.exists():
+        raise StartError(f"{data_dir} has no data")
+    segments = LogSegments(data_dir / "wal", member=name, segment_bytes=0)
+    machine = StoreStateMachine()
+    try:
+        state, snapshots = segments.open(), SnapshotDirectory(data_dir / "snap")
+        state.snapshot = snapshots.open()
+        if not state.snapshot and not state.entries:
+            raise StartError(f"{data_dir} has no data")
+        if state.snapshot:
+            machine.restore(snapshots.read_chunks())
+        first = state.snapshot.index + 1 if state.snapshot else 1
+        journal = Journal(state)
+        for command, _, _ in journal.read_entries(first, journal.last_index):
+            if batch := decode_batch(command):
+                for operation in batch.commands:
+                    machine.apply(operation)
+    except ValueError as error:
+        raise StartError(f"{data_dir}: {error}") from error
+    finally:
+        segments.close()
+    members = {member: place.host for member, place in journal.configuration.members.items()}
+    return StoppedMemberState((journal.term_at(journal.last_index), journal.last_index), machine, members)
+
+
+# The restored state has the index of a log of this length. A member that starts without the state then has a shorter
+# log, and gets the state from the leader. With index 1, it would continue without it.
+_INDEX = 1000
+_TERM = 1
+
+
+def write_member_data(machine: StoreStateMachine, data_dir: Path) -> None:
+    """Write the snapshot that a member starts from. Raises OSError; FileExistsError if the directory contains data."""
+    if data_dir.exists() and any(data_dir.iterdir()):
+        raise FileExistsError(data_dir)
+    data_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
+    snapshots = SnapshotDirectory(data_dir / "snap")
+    snapshots.open()
+    draft, framer = snapshots.new_draft("restored"), SnapshotFrameEncoder()
+    # The snapshot has no configuration: members get it from their flags at the start.
+    header = SnapshotHeader(_INDEX, _TERM, None)
+    draft.write(framer.encode_header(header))
+    for chunk in machine.snapshot():
+        draft.write(framer.encode_chunk(chunk))
+    draft.write(framer.encode_end())
+    draft.make_current(header)

@@ -1,0 +1,60 @@
+"""Encodes the parts of protobuf messages that the store needs often, without creating message objects.
+
+KeyValues are stored encoded. A response with 500 keys takes 8 µs when their bytes are joined, and 480 µs with messages.
+Field numbers must be below 16, so that their tags have one byte.
+"""
+
+from typing import TypeVar
+
+from google.protobuf.message import DecodeError, Message
+
+from minik8s.store.errors import MALFORMED, EtcdError
+
+_M = TypeVar("_M", bound=Message)
+_SMALL = tuple(bytes((number,)) for number in range(128))
+_SMALL_CONTINUED = tuple(bytes((number | 128,)) for number in range(128))
+
+
+def encode_varint(number: int) -> bytes:
+    """Encode `number` as a base-128 varint; a negative one as 64-bit two's complement, as in int64 fields."""
+    if 0 <= number < 128:
+        return _SMALL[number]
+    if number < 0:
+        number += 1 << 64
+    elif number < 1 << 14:
+        return _SMALL_CONTINUED[number & 127] + _SMALL[number >> 7]
+    out = bytearray()
+    while number > 127:
+        out.append(number & 127 | 128)
+        number >>= 7
+    out.append(number)
+    return bytes(out)
+
+
+def integer_field(field: int, number: int) -> bytes:
+    """Encode an integer, bool or enum field. Zero is omitted, as in proto3."""
+    return _SMALL[field << 3] + encode_varint(number) if number else b""
+
+
+def message_field(field: int, data: bytes) -> bytes:
+    """Encode a bytes, string or message field. An empty one is included, which is significant for messages."""
+    size = len(data)
+    return _SMALL[field << 3 | 2] + (_SMALL[size] if size < 128 else encode_varint(size)) + data
+
+
+def repeated_field(field: int, items: list[bytes]) -> bytes:
+    """Encode a repeated bytes, string or message field."""
+    return b"".join([message_field(field, data) for data in items])
+
+
+def renumber_field(field: int, framed: bytes) -> bytes:
+    """Change the field number of a field that `message_field` has encoded."""
+    return _SMALL[field << 3 | 2] + framed[1:]
+
+
+def decode(kind: type[_M], data: bytes) -> _M:
+    """Decode a message of a client. Raises EtcdError."""
+    try:
+        return kind.FromString(data)
+    except DecodeError as error:
+        raise EtcdError(MALFORMED) from error

@@ -1,0 +1,166 @@
+"""The first part of a sweep: it runs the scenario undisturbed, to learn how it usually ends, and whether it works."""
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from concurrent.futures import Future, wait
+from dataclasses import dataclass, field
+from functools import partial
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from minik8s.sweep.observation.comparable_objects import values_in_most_runs
+from minik8s.sweep.observation.differences import Difference, Exemptions
+from minik8s.sweep.observation.end_state_problems import UNFINISHED
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
+from minik8s.sweep.runs.cluster_pool import ClusterPool
+from minik8s.sweep.runs.settling import RunTimeouts
+from minik8s.sweep.runs.sweep_cluster import SweepCluster
+from minik8s.sweep.runs.wait_goals import BaselineObjectsGoal, NoProblemsGoal
+from minik8s.sweep.verdict.baseline_verdict import usual_problems
+from minik8s.sweep.verdict.findings import Finding, describe_effect
+from minik8s.sweep.verdict.results import describe_error
+
+UNDISTURBED_RUNS = 5
+REPORT_EVERY_S = 10.0
+_UNFINISHED_S = 35.0
+"""How long a sweep waits for objects that are not ready before it goes on without them."""
+
+
+class SweepError(Exception):
+    """The scenario cannot be swept. The message contains the reason."""
+
+
+class LearnedBehavior(NamedTuple):
+    """The undisturbed runs of a scenario, what they have in common, and what is wrong in most of them."""
+
+    baseline: Baseline
+    runs: list[RunOutcome]
+    problems: list[Finding]
+    complete: Baseline
+    """Expects all objects that any of the runs has created."""
+    unusual: Sequence[list[Difference]] = ()
+    """The differences of each run that has not reached this complete result."""
+
+    @property
+    def is_deterministic(self) -> bool:
+        """Whether all runs have ended in the same way, so that a later sweep may recall them."""
+        return not (self.unusual or self.baseline.endless_changes)
+
+    @property
+    def usual_run(self) -> RunOutcome:
+        """A run that ends as most do."""
+        return next((run for run in self.runs if not self.baseline.differences(run)), self.runs[0])
+
+
+@dataclass
+class BaselineLearner:
+    """Makes and judges the undisturbed runs of one sweep."""
+
+    pool: ClusterPool
+    timeouts: RunTimeouts
+    recover_s: float
+    exemptions: Exemptions
+    report: Callable[[str], None]
+    has_programs: bool = True
+    _goal: NoProblemsGoal | None = field(default=None, init=False)
+
+    def learn(self) -> LearnedBehavior:
+        """Run the scenario until its usual end is known. Raises SweepError if its steps fail."""
+        self.timeouts = replace(self.timeouts, script_s=self.recover_s)
+        learned = self._evaluate_runs(self._run_undisturbed(UNDISTURBED_RUNS))
+        if self._has_recovered(learned):
+            self.report("the program needs more time, so the undisturbed runs are repeated")
+            learned = self._evaluate_runs(self._run_undisturbed(UNDISTURBED_RUNS))
+        if learned.unusual and not learned.problems:  # More runs tell how often this happens.
+            learned = self._evaluate_runs(learned.runs + self._run_undisturbed(UNDISTURBED_RUNS))
+        self.report(
+            f"{len(learned.runs)} undisturbed runs, each with {describe_usual_writes(learned.runs)} of the program"
+        )
+        for effects, count in Counter([] if learned.problems else map(describe_effect, learned.unusual)).items():
+            self.report(f"{count} of them ended differently: {effects}")
+        return learned
+
+    def reuse_kept_runs(self, kept: Sequence[RunOutcome]) -> LearnedBehavior | None:
+        """Return what the runs of an earlier sweep show, if one new run ends as they do."""
+        baseline = Baseline(kept, self.exemptions)
+        check = baseline.without_hidden_fields()
+        task = self.pool.submit(
+            partial(SweepCluster.run, timeouts=self.timeouts, baseline=check, goal=BaselineObjectsGoal(check))
+        )
+        (run,) = _successful_outcomes([task])
+        problems = usual_problems(baseline, [run])
+        is_unaccepted = not all(self.exemptions.acceptance_reason(each.id) for each in problems)
+        if is_unaccepted or len(run.phases) != len(baseline.phases) or check.differences(run):
+            self.report("an undisturbed run does not end as those of the last sweep")
+            return None
+        self.report(f"an undisturbed run ends as the {len(kept)} of the last sweep")
+        baseline.update_expected_values(run)
+        return LearnedBehavior(baseline, [run] * len(kept), problems, baseline)
+
+    def _has_recovered(self, learned: LearnedBehavior) -> bool:
+        """Whether a problem goes away in a run that waits for that. Later runs then wait, too."""
+        problems = [each for each in learned.problems if not self.exemptions.acceptance_reason(each.id)]
+        kinds = {each.differences[0].kind for each in problems}
+        if not kinds or kinds & {"endless", "crashing"}:
+            return False
+        wait_s = min(self.recover_s, _UNFINISHED_S) if kinds <= {*UNFINISHED} else self.recover_s
+        self.report(f"Suspicious: without any disturbance, {describe_effect(problems[0].differences)}")
+        self.report(f"one more run waits up to {wait_s:.0f} s for this to pass")
+        self._goal, self.timeouts = NoProblemsGoal(learned.baseline), replace(self.timeouts, recover_s=wait_s)
+        left = {each.id for each in usual_problems(learned.baseline, self._run_undisturbed(1))}
+        if all(each.id in left for each in problems):
+            self._goal = None
+        return self._goal is not None
+
+    def _evaluate_runs(self, runs: list[RunOutcome]) -> LearnedBehavior:
+        _check_scenario_works(runs, has_programs=self.has_programs)
+        baseline = Baseline(runs, self.exemptions)
+        complete = Baseline(runs, self.exemptions, is_complete=True)
+        unusual = [*filter(self.exemptions.is_failure, map(complete.differences, runs))]
+        return LearnedBehavior(baseline, runs, usual_problems(baseline, runs), complete, unusual)
+
+    def _run_undisturbed(self, count: int) -> list[RunOutcome]:
+        run = partial(SweepCluster.run, timeouts=self.timeouts, goal=self._goal)
+        tasks = [self.pool.submit(run) for _ in range(count)]
+        while left := wait(tasks, REPORT_EVERY_S).not_done:
+            self.report(f"{count - len(left)} of {count} undisturbed runs have ended" if count > 1 else "still waiting")
+        return _successful_outcomes(tasks)
+
+
+def _successful_outcomes(tasks: Sequence[Future[RunOutcome]]) -> list[RunOutcome]:
+    """Return the results of undisturbed runs. Raises SweepError if most of them have failed."""
+    errors = [error for task in tasks if (error := task.exception())]
+    for error in errors:
+        if not isinstance(error, Exception):  # The test was skipped.
+            raise error
+    if len(errors) * 2 > len(tasks):
+        raise SweepError(
+            f"the test clusters fail repeatedly without a disturbance: {describe_error(errors[0])}"
+        ) from errors[0]
+    return [task.result() for task in tasks if not task.exception()]
+
+
+def describe_usual_writes(runs: Sequence[RunOutcome]) -> str:
+    """Return how many writes the programs make in a typical run, including those before the first step."""
+    counts = sorted(sum(each.is_write for each in (*run.start_requests, *run.requests)) for run in runs)
+    count = counts[len(counts) // 2]
+    return "1 write" if count == 1 else f"about {count} writes"
+
+
+def _check_scenario_works(runs: Sequence[RunOutcome], *, has_programs: bool) -> None:
+    """Raise SweepError if most undisturbed runs show that the scenario does not work."""
+    in_use = [[line for line in run.log if "address already in use" in line.lower()] for run in runs if run.exit_codes]
+    if sum(map(bool, in_use)) > 1:
+        raise SweepError(
+            "the program ends because its port is in use, probably by the program of another cluster. Give it `{port}` "
+            f"for a free one, or use --install or --clusters 1. It printed:\n{max(in_use)[-1]}"
+        )
+    for run in runs:
+        if run.failure and values_in_most_runs([[bool(each.failure)] for each in runs]) == [True]:
+            errors = "\n".join(["", "The program printed:", *run.error_log[:5]]) if run.error_log else ""
+            raise SweepError(f"the scenario fails without a disturbance: {run.failure}{errors}")
+        if has_programs and not any(each.start_requests or each.requests for each in runs):
+            log = "\n".join(["", *run.log]) if run.log else ""
+            why = f"it ends with the exit code {run.exit_codes[-1]}" if run.exit_codes else "does it read $KUBECONFIG?"
+            raise SweepError(f"the program made no API requests: {why}{log}")

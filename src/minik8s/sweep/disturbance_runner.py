@@ -1,0 +1,227 @@
+"""The second part of a sweep: it tries each disturbance, repeats those that do harm, and accounts for all of them."""
+
+from collections.abc import Callable, Sequence
+from concurrent.futures import FIRST_COMPLETED, Future, wait
+from dataclasses import dataclass
+from functools import partial
+from math import inf
+from time import monotonic
+
+from msgspec.structs import replace
+
+from minik8s.sweep.baseline_learning import REPORT_EVERY_S, UNDISTURBED_RUNS, LearnedBehavior
+from minik8s.sweep.disturbances.catalog import describe_cause
+from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.disturbances.faults_during_recovery import RecoveryFaultPlanner
+from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.observation.cpu_times import CpuIdleMeter
+from minik8s.sweep.observation.differences import main_difference
+from minik8s.sweep.observation.failures import error_lines
+from minik8s.sweep.observation.outcomes import RunOutcome
+from minik8s.sweep.reports.text import format_count, progress_line
+from minik8s.sweep.runs.cluster_pool import ClusterPool
+from minik8s.sweep.runs.settling import RunTimeouts
+from minik8s.sweep.runs.sweep_cluster import SweepCluster
+from minik8s.sweep.runs.wait_goals import BaselineObjectsGoal
+from minik8s.sweep.verdict.findings import Finding, build_finding, describe_effect, requests_of
+from minik8s.sweep.verdict.permissions import Permissions
+from minik8s.sweep.verdict.races import find_races, invert_differences, main_effect, undisturbed_race
+from minik8s.sweep.verdict.reproduction import ReproductionTracker, effect_key
+from minik8s.sweep.verdict.results import SkippedSweepPart, SweepResult, describe_error
+from minik8s.sweep.verdict.schedule import PlannedRun, RunSchedule, with_samples_first
+
+_RACES = "undisturbed runs with more time"
+_GROW_EVERY_S = 2.0
+
+
+@dataclass
+class DisturbanceRunner:
+    """Makes the disturbed runs of one sweep, and writes what they show into its result."""
+
+    pool: ClusterPool
+    clusters: int
+    timeouts: RunTimeouts
+    recover_s: float
+    learned: LearnedBehavior
+    planned: Sequence[Disturbance]
+    """In the order in which they are tried. If several have the same effect, the first one is reported."""
+    result: SweepResult
+    report: Callable[[str], None]
+    deadline_s: float = inf
+    clusters_max: int = 0
+    """While the CPUs are idle or repetitions wait, more clusters start, up to this number."""
+    undisturbed: UndisturbedRuns | None = None
+    permissions: Permissions | None = None
+    second_faults: RecoveryFaultPlanner | None = None
+
+    def __post_init__(self) -> None:
+        self._trials = ReproductionTracker(self.learned.baseline, self.learned.runs, self.planned)
+        self._complete = self.learned.complete
+        self._patient_runs: list[RunOutcome] = []
+        self._race_error = ""
+        run_s = self.result.usual_run.lasted_s / 2  # Disturbed runs end as soon as their objects are as expected.
+        self._schedule = RunSchedule(
+            self.clusters, run_s, self.recover_s, clusters_max=self.clusters_max, has_budget=self.deadline_s < inf
+        )
+
+    def try_all_disturbances(self) -> None:
+        """Make all runs, or as many as end before the deadline."""
+        schedule = self._schedule
+        has_budget = self.deadline_s < inf
+        schedule.queue_attempts(
+            map(PlannedRun, self.planned if has_budget else with_samples_first(self.planned, self.clusters))
+        )
+        runs = self.learned.runs if self.learned.unusual else []
+        effects = filter(None, (main_effect(self._complete, run) for run in runs))
+        if any(self._complete.exemptions.is_failure(differences) for _, differences in effects):
+            schedule.queue_attempts(PlannedRun(None) for _ in range(UNDISTURBED_RUNS))
+        tasks: dict[Future[RunOutcome], PlannedRun] = {}
+        cpus, report_s, grow_s = CpuIdleMeter(), monotonic(), monotonic() + _GROW_EVERY_S
+        while schedule.unfinished_attempts and (now_s := monotonic()) < self.deadline_s:
+            if now_s >= grow_s:
+                grow_s = now_s + _GROW_EVERY_S
+                schedule.add_clusters_if_idle(cpus.idle_share())
+            tasks |= {self.pool.submit(self._task_for_attempt(each)): each for each in schedule.start_attempts(now_s)}
+            for _ in range(len(tasks) - len(self.pool.threads) if self.clusters_max else 0):
+                self.pool.add_worker()
+            if now_s >= report_s:
+                report_s = now_s + REPORT_EVERY_S
+                self._report_progress(now_s)
+            for task in wait(tasks, min(report_s, grow_s, self.deadline_s) - now_s, FIRST_COMPLETED).done:
+                attempt = tasks.pop(task)
+                schedule.finish_attempt(attempt, monotonic())
+                self._record_attempt(attempt, task)
+            for trial, count in self._trials.next_repetitions():
+                schedule.queue_attempts(PlannedRun(trial.disturbance, trial) for _ in range(count))
+
+    def record_findings(self) -> None:
+        """Write the findings into the result, also if `try_all_disturbances` has ended early."""
+        result, trials, usual_run = self.result, self._trials, self.result.usual_run
+        exemptions = self.learned.baseline.exemptions
+        findings = []
+        for trial, alike, by_chance in trials.confirmed_causes:
+            found = build_finding(trial.disturbance, trial.differences, trial.outcome, 1 + trial.seen, 1 + trial.runs)
+            found.alike, found.undisturbed_seen, found.undisturbed_runs = alike, by_chance, len(self.learned.runs)
+            found.errors = error_lines(trial.outcome.error_log, usual_run.error_log)
+            findings.append(undisturbed_race(found, usual_run, result.disturbances) or found)
+        for found in [*findings, *self._unexplained_races(findings), *trials.tolerated_findings]:
+            if why := exemptions.acceptance_reason(found.id):
+                result.accepted.append((found, why))
+            else:
+                (result.findings if exemptions.is_failure(found.differences) else result.harmless).append(found)
+        result.not_tried += [SkippedSweepPart(each.disturbance.id, each.error) for each in trials.failed_trials]
+        result.judged -= {*(each.disturbance for each in trials.failed_trials), *trials.pending_disturbances}
+        result.unconfirmed = trials.unconfirmed_disturbances + (
+            trials.pending_disturbances if result.has_ended_early else []
+        )
+        if not result.has_ended_early:
+            self._account_for_the_rest()
+
+    def _account_for_the_rest(self) -> None:
+        result, left = self.result, self._schedule.unfinished_attempts
+        result.over_budget = [each.disturbance for each in left if each.disturbance and not each.trial]
+        reported = {each.id for each in result.findings}  # A race also shows in disturbed runs.
+        for first, *others in self._trials.pending_effects:
+            if main_difference(first.differences).id in reported:
+                continue
+            alike = f", also after {format_count(len(others), 'other disturbance')}" if others else ""
+            text = f"the budget did not suffice to confirm that {describe_effect(first.differences)}{alike}"
+            result.not_tried.append(SkippedSweepPart(first.disturbance.id, text))
+        if any(not each.disturbance for each in left):
+            result.not_tried.append(SkippedSweepPart(_RACES, "the budget did not suffice"))
+        elif self._race_error and not self._patient_runs:
+            result.not_tried.append(SkippedSweepPart(_RACES, self._race_error))
+        if self.planned and not (result.disturbances or result.not_tried):
+            why = "none of them took effect" if result.tried else "the budget ended before the first one"
+            result.not_tried.append(SkippedSweepPart("all disturbances", why))
+
+    def _unexplained_races(self, findings: Sequence[Finding]) -> list[Finding]:
+        """Return the races of the programs, without those that a disturbance explains."""
+        explained = {
+            effect_key(main_difference(differences))
+            for each in findings
+            for differences in (each.differences, invert_differences(each.differences))
+            if differences
+        }
+        runs = self.learned.runs
+        # Accepted races are not repeated, so the first runs must do.
+        accepted = [
+            each
+            for each in find_races(self._complete, runs, runs)
+            if self._complete.exemptions.acceptance_reason(each.id)
+        ]
+        repeated = find_races(self._complete, runs, self._patient_runs)
+        found = {each.id: each for each in (*accepted, *repeated)}.values()
+        return [each for each in found if effect_key(main_difference(each.differences)) not in explained]
+
+    def _task_for_attempt(self, attempt: PlannedRun) -> Callable[[SweepCluster], RunOutcome]:
+        timeouts = replace(self.timeouts, is_brief=not (attempt.trial or attempt.is_second))
+        if attempt.waits_for_recovery:
+            timeouts = replace(timeouts, recover_s=self.recover_s)
+        if attempt.is_second:  # As in the undisturbed runs: with new programs, and time for their late requests.
+            timeouts = replace(timeouts, match_s=timeouts.settle_s)
+        baseline = self.learned.baseline if attempt.disturbance else self._complete
+        goal = BaselineObjectsGoal(baseline)
+        run = partial(SweepCluster.run, baseline=baseline, goal=goal, undisturbed=self.undisturbed)
+        return partial(run, timeouts=timeouts, disturbance=attempt.disturbance)
+
+    def _record_attempt(self, attempt: PlannedRun, task: Future[RunOutcome]) -> None:
+        error = task.exception()
+        failure = f"the test clusters failed repeatedly: {describe_error(error)}" if error else ""
+        disturbance, trial, trials = attempt.disturbance, attempt.trial, self._trials
+        if self.permissions and disturbance and not error:
+            task.result().forbidden = self.permissions.record_and_find_forbidden(
+                [*task.result().start_requests, *task.result().requests]
+            )
+        if not disturbance:
+            self._race_error = failure or self._race_error
+            self._patient_runs += [] if error else [task.result()]
+        elif trial:
+            if trials.add_failure(trial, failure) if error else trials.add_repetition(trial, task.result()):
+                self.report(f"Confirmed: if {describe_cause(disturbance)}, {describe_effect(trial.differences)}")
+        elif error:
+            trials.skip_disturbance(disturbance)
+            self.result.not_tried.append(SkippedSweepPart(disturbance.id, failure))
+            self.report(f"Not tried: {disturbance.id}: {failure}")
+        elif task.result().hits or attempt.is_second or task.result().obstacle:
+            self._add_first_run(disturbance, task.result())
+        else:
+            self._schedule.queue_attempts([PlannedRun(disturbance, is_second=True)])
+
+    def _add_first_run(self, disturbance: Disturbance, outcome: RunOutcome) -> None:
+        result, moment = self.result, (disturbance.then or disturbance).moment
+        result.tried += 1
+        if differences := self._trials.add_first_run(disturbance, outcome):
+            self.report(f"Suspicious: if {describe_cause(disturbance)}, {describe_effect(differences)}")
+        if outcome.hits:
+            result.disturbances += 1
+            result.judged.add(disturbance)
+            self._add_second_faults(disturbance, outcome)
+        elif outcome.obstacle or not moment.verb:
+            why = outcome.obstacle or "two runs did not reach its moment"
+            (result.not_tried if outcome.failure else result.without_effect).append(
+                SkippedSweepPart(disturbance.id, why)
+            )
+        elif sum(map(moment.request_filter.matches, requests_of(outcome, disturbance))) >= moment.number:
+            result.not_tried.append(
+                SkippedSweepPart(disturbance.id, "the program made the request, but the fault missed it")
+            )
+        else:
+            result.without_effect.append(
+                SkippedSweepPart(disturbance.id, "the program did not make this request in two runs")
+            )
+            result.judged.add(disturbance)
+
+    def _add_second_faults(self, first: Disturbance, outcome: RunOutcome) -> None:
+        if self.second_faults and not self.learned.baseline.differences(outcome):
+            more = self.second_faults.plan_after(first, outcome)
+            self.planned = [*self.planned, *more]
+            self.result.planned = len(self.planned)
+            self._trials.add_planned(more)
+            self._schedule.queue_attempts(map(PlannedRun, more))
+
+    def _report_progress(self, now_s: float) -> None:
+        left = self._schedule.unfinished_attempts
+        repetitions = sum(each.is_repetition for each in left)
+        left_s = min(self._schedule.estimate_remaining_s(now_s), self.deadline_s - now_s)
+        self.report(progress_line(len(self.planned) - len(left) + repetitions, len(self.planned), repetitions, left_s))

@@ -1,0 +1,117 @@
+"""Admission changes what the programs create, as the webhooks of service meshes and policy engines do."""
+
+from collections.abc import Iterator, Sequence
+from time import monotonic, sleep
+from typing import ClassVar
+
+from minik8s.install.apply_objects import REQUEST_S
+from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.disturbances.field_values import MARK
+from minik8s.sweep.disturbances.injection import ExternalChangeInjection
+from minik8s.sweep.disturbances.object_client import NotAllowed, ObjectClient
+from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.observation.comparable_objects import Document
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.outcomes import StepEnd
+
+_VERSION = "admissionregistration.k8s.io/v1"
+_PROBE = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": MARK, "namespace": "default"}}
+_PROBE_EVERY_S = 0.05
+_WORKLOADS = ("deployments", "statefulsets", "daemonsets", "jobs")
+
+
+def add_key_patch(field: str, key: str, value: str) -> str:
+    """Return the CEL expression of a JSON patch that adds a label or an annotation."""
+    return (
+        f'has(object.metadata.{field}) ? [JSONPatch{{op: "add", path: "/metadata/{field}/{key.replace("/", "~1")}", '
+        f'value: "{value}"}}] : [JSONPatch{{op: "add", path: "/metadata/{field}", value: {{"{key}": "{value}"}}}}]'
+    )
+
+
+def _add_toleration_patch(spec: str) -> str:
+    item, path = f'{{"key": "{MARK}", "operator": "Exists"}}', f"/{spec.replace('.', '/')}/tolerations"
+    return (
+        f'!has(object.{spec}.tolerations) ? [JSONPatch{{op: "add", path: "{path}", value: [{item}]}}] : '
+        f'object.{spec}.tolerations.exists(each, has(each.key) && each.key == "{MARK}") ? [] : '
+        f'[JSONPatch{{op: "add", path: "{path}/-", value: {item}}}]'
+    )
+
+
+def mutating_policy(
+    name: str, resources: Sequence[str], patches: Sequence[str], *, has_updates: bool = False
+) -> list[Document]:
+    """Return a MutatingAdmissionPolicy with its binding. `patches` are CEL expressions."""
+    operations = ["CREATE", "UPDATE"] if has_updates else ["CREATE"]
+    rule = {"apiGroups": ["*"], "apiVersions": ["*"], "operations": operations, "resources": [*resources]}
+    spec = {
+        "reinvocationPolicy": "Never",
+        "failurePolicy": "Fail",
+        "matchConstraints": {"resourceRules": [rule]},
+        "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": each}} for each in patches],
+    }
+    common = {"apiVersion": _VERSION, "metadata": {"name": f"{MARK}-{name}"}}
+    return [
+        common | {"kind": "MutatingAdmissionPolicy", "spec": spec},
+        common | {"kind": "MutatingAdmissionPolicyBinding", "spec": {"policyName": f"{MARK}-{name}"}},
+    ]
+
+
+def enforce_policies(client: ObjectClient, policies: Sequence[Document]) -> None:
+    """Create policies, and wait until admission applies them. Raises NotAllowed, TimeoutError."""
+    probe = mutating_policy("probe", ["configmaps"], [add_key_patch("annotations", MARK, "probe")])
+    probe[0]["spec"]["matchConstraints"]["resourceRules"][0]["resourceNames"] = [MARK]
+    for each in (*policies, *probe):  # Admission learns of them in this order.
+        client.create(each)
+    deadline_s = monotonic() + REQUEST_S
+    while MARK not in client.create(_PROBE, is_dry_run=True)["metadata"].get("annotations", ()):
+        if monotonic() > deadline_s:
+            raise TimeoutError("admission does not apply a new policy")
+        sleep(_PROBE_EVERY_S)
+
+
+class MutatedObjects(ExternalChangeInjection):
+    """A sidecar, a label or a default that admission adds during the whole run."""
+
+    kinds: ClassVar = {
+        "sidecar": "admission adds a sidecar container to each pod",
+        "labeled": "admission adds a label to each object of the program",
+        "defaulted": "admission adds a toleration to each pod and pod template",
+    }
+    group = "others"
+
+    @classmethod
+    def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
+        if undisturbed.primary_objects and undisturbed.long_running_pods:
+            if undisturbed.has_simulated_pods:  # The sidecar has no real image.
+                yield Disturbance("sidecar")
+            yield Disturbance("defaulted")
+        if undisturbed.primary_objects and undisturbed.created_objects:
+            yield Disturbance("labeled")
+
+    def policies(self) -> list[Document]:
+        """Return the policies with their bindings."""
+        if self.disturbance.kind == "sidecar":
+            container = f'{{"name": "{MARK}", "image": "{MARK}"}}'
+            return mutating_policy(
+                "sidecar", ["pods"], [f'[JSONPatch{{op: "add", path: "/spec/containers/-", value: {container}}}]']
+            )
+        if self.disturbance.kind == "defaulted":
+            templates = mutating_policy(
+                "templates", _WORKLOADS, [_add_toleration_patch("spec.template.spec")], has_updates=True
+            )
+            templates[0]["spec"]["matchConstraints"]["resourceRules"][0]["apiGroups"] = ["apps", "batch"]
+            return [*mutating_policy("pods", ["pods"], [_add_toleration_patch("spec")]), *templates]
+        undisturbed = self.run.undisturbed
+        resources = sorted({undisturbed.resource_of(each.kind) for each in undisturbed.created_objects})
+        return mutating_policy("label", resources, [add_key_patch("labels", MARK, "added")], has_updates=True)
+
+    def before_steps(self) -> None:
+        try:
+            enforce_policies(self.run.client, self.policies())
+        except NotAllowed as error:
+            self.give_up(f"the cluster does not allow the policy: {error}")
+        self.mark_disturbed()
+
+    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+        others = (each for each in differences if not each.object.kind.startswith("MutatingAdmissionPolicy"))
+        return super().relevant_differences(end, [each for each in others if MARK not in each.path])

@@ -1,0 +1,75 @@
+"""The cluster refuses a request for a while: the creation of an object, as a quota or a policy does, or a read."""
+
+from collections.abc import Iterator
+from typing import ClassVar
+
+from msgspec.structs import replace
+
+from minik8s.api.fault_injection.faults import Fault
+from minik8s.sweep.disturbances.api_faults import FaultyRequest
+from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget, is_routine_resource
+from minik8s.sweep.disturbances.harm_classification import reported_refusal
+from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.observation.comparable_objects import values_in_most_runs
+from minik8s.sweep.observation.differences import Difference, is_harmful
+from minik8s.sweep.observation.outcomes import StepEnd
+
+_TIMES = 3
+
+
+class DeniedCreation(FaultyRequest):
+    """A creation that is forbidden at first. A program may give up if it says so."""
+
+    kinds: ClassVar = {"denied": f"a quota or policy refuses {{request}} {_TIMES} times (403)"}
+    group, is_refusal = "others", True
+
+    @classmethod
+    def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
+        created = {(undisturbed.resource_of(each.kind), each.name) for each in undisturbed.created_objects}
+        for each in undisturbed.first_writes if undisturbed.primary_objects else ():
+            if each.number == 1 and (each.verb == "create" or (each.resource, each.name) in created):
+                yield Disturbance("denied", each)
+
+    def planned_fault(self) -> Fault:
+        moment = self.disturbance.moment
+        return Fault("forbidden", moment.request_filter, times=_TIMES, skip=moment.number - 1)
+
+    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference] | None:
+        is_harmed = end.steps_left and any(map(is_harmful, differences))
+        return (reported_refusal(end, self.run.undisturbed, self.run.events()) or None) if is_harmed else None
+
+
+class RefusedRead(FaultyRequest):
+    """A get or list during the scenario, or the start of a watch, that fails at first."""
+
+    kinds: ClassVar = {"unreadable": f"{{request}} fails {_TIMES} times with the status 500"}
+    group, is_refusal = "cluster", True
+
+    @classmethod
+    def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
+        if not undisturbed.primary_objects:
+            return
+        names, changed = undisturbed.names, frozenset[str]().union(*(run.changed for run in undisturbed.runs))
+        reads = []
+        for run in undisturbed.runs:
+            watches = [each.resource for each in run.start_requests if each.verb == "watch"]
+            found = [
+                DisturbanceTarget("watch", each, "", "", 1, is_at_start=True) for each in watches if each in changed
+            ]
+            made = [
+                DisturbanceTarget(each.verb, each.resource, each.namespace, names.name_pattern(each.name), 1)
+                for each in run.requests
+                # Informers list once for each process, and disturbed runs share processes.
+                if each.verb in ("get", "list") and not each.may_be_stale
+            ]
+            # A later read of an object finds it. An error then differs most from «not found».
+            found += [*made, *(replace(each, number=2) for each in made if made.count(each) > 1)]
+            reads.append([each for each in found if not is_routine_resource(each.resource)])
+        yield from (Disturbance("unreadable", each) for each in values_in_most_runs(reads))
+
+    def planned_fault(self) -> Fault:
+        moment = self.disturbance.moment
+        meant = (
+            replace(moment.request_filter, verbs=("list", "watch")) if moment.verb == "watch" else moment.request_filter
+        )
+        return Fault("error", meant, times=_TIMES, skip=moment.number - 1)

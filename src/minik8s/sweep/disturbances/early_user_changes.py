@@ -1,0 +1,201 @@
+"""The user is faster than the programs: changes or deletes a resource while they wait for the response to a write."""
+
+from collections.abc import Callable, Iterator, Mapping
+from time import monotonic
+from typing import ClassVar
+
+from minik8s.api.fault_injection.faults import Fault
+from minik8s.cluster.faults.api_faults import ApiFault
+from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.disturbances.harm_classification import is_unnoticed_deletion
+from minik8s.sweep.disturbances.injection import DisturbedRun, ExternalChangeInjection
+from minik8s.sweep.disturbances.object_client import NotAllowed
+from minik8s.sweep.disturbances.schema_changes import apply_change, likely_change, object_schema, patch_between
+from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.observation.comparable_objects import ObjectId, State, comparable_state, object_id
+from minik8s.sweep.observation.differences import Difference, is_harmful
+from minik8s.sweep.observation.outcomes import StepEnd
+
+_HELD_S = 3.0
+_COLLECTED_S = 1.0
+"""How long a user waits for the garbage collector before a resource is created again."""
+
+
+class UserActionDuringWrite(ExternalChangeInjection):
+    """An action of the user after the store has a write of a program, and before the program gets the response."""
+
+    group = "user"
+    parts: ClassVar[tuple[str, ...]] = ("request",)
+
+    def __init__(self, disturbance: Disturbance, run: DisturbedRun) -> None:
+        super().__init__(disturbance, run)
+        self._fault: ApiFault | None = None
+        self._held_until_s = 0.0
+
+    @classmethod
+    def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
+        for kind in cls.kinds if undisturbed.primary_objects else ():
+            yield from (Disturbance(kind, each) for each in undisturbed.first_writes)
+
+    def before_steps(self) -> None:
+        moment = self.disturbance.moment
+        fault = Fault("slow-answer", moment.request_filter, times=1, skip=moment.number - 1, delay_s=_HELD_S)
+        self._fault = self.run.inject_fault(fault, self.stack)
+
+    def poll(self, now_s: float) -> bool:
+        if not self._held_until_s and not self.run.outcome.phases and self._fault and self._fault.hits:
+            self._held_until_s = now_s + _HELD_S
+            self.run.wait_for_change(self.disturbance.moment.resource.partition("/")[0])
+            self.mark_disturbed()
+            try:
+                self.act_as_user()
+            except NotAllowed as error:
+                self.give_up(f"the cluster does not allow it: {error}")
+        return now_s < self._held_until_s
+
+    def act_as_user(self) -> None:
+        """Do what the user does. Raises NotAllowed."""
+        raise NotImplementedError
+
+
+class EarlyDeletion(UserActionDuringWrite):
+    """The deletion of the resources before the programs have completed their work. Nothing may be left."""
+
+    kinds: ClassVar = {"early-deletion": "the resource is deleted right after {request}"}
+
+    def act_as_user(self) -> None:
+        for each in self.run.undisturbed.primary_objects:
+            self.run.client.delete(each)
+
+    def run_step(self, phase: int, step: Callable[[], None]) -> None:
+        if not self.hit_count or phase == len(self.run.outcome.steps):
+            step()
+
+    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+        if not self.hit_count:
+            return super().relevant_differences(end, differences)
+        return [] if end.steps_left else [each for each in self.without_derived(differences) if each.kind == "left"]
+
+
+class RecreatedResource(UserActionDuringWrite):
+    """The deletion of the resources, and their creation as soon as they are gone."""
+
+    kinds: ClassVar = {"recreated": "the resource is deleted and created again right after {request}"}
+    _deleted: frozenset[str] = frozenset()  # their UIDs, until they are created again
+    _deleted_s = 0.0
+    _requests_before = 0
+
+    def act_as_user(self) -> None:
+        client = self.run.client
+        existing = [*filter(None, map(client.get, self.run.undisturbed.primary_objects))]
+        self._deleted, self._deleted_s = frozenset(each["metadata"]["uid"] for each in existing), monotonic()
+        for each in existing:
+            client.delete(each)
+
+    def poll(self, now_s: float) -> bool:
+        is_held = super().poll(now_s)
+        if self._deleted and self._is_gone(with_dependents=now_s < self._deleted_s + _COLLECTED_S):
+            self._deleted, self._requests_before = frozenset(), len(self.run.requests)
+            try:
+                for each in self.run.undisturbed.primary_objects:
+                    self.run.client.create(each)
+            except NotAllowed as error:
+                self.give_up(f"the cluster does not allow it: {error}")
+            return True
+        return is_held
+
+    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+        if not self._deleted or self.is_over:
+            return super().relevant_differences(end, differences)
+        names = self.run.undisturbed.names
+        stuck = (each for each in end.documents if each["metadata"].get("uid") in self._deleted)
+        return [
+            Difference(
+                "stuck", end.phase, object_id(each, names), actual=", ".join(each["metadata"].get("finalizers", ()))
+            )
+            for each in stuck
+        ]
+
+    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+        harmful, undisturbed = [*filter(is_harmful, differences)], self.run.undisturbed
+        has_written = any(each.has_changed for each in self.run.requests[self._requests_before + 1 :])
+        if harmful and has_written and all(is_unnoticed_deletion(each, undisturbed) for each in harmful):
+            how = "after the garbage collector has deleted it, as the program does not watch its kind"
+            return [Difference("abandoned", end.phase, each.object, actual=how) for each in harmful]
+        return super().judge_step(end, differences)
+
+    def _is_gone(self, *, with_dependents: bool) -> bool:
+        for each in self.run.changed_objects():
+            owners = each["metadata"].get("ownerReferences", ()) if with_dependents else ()
+            if not self._deleted.isdisjoint(one.get("uid") for one in (each["metadata"], *owners)):
+                return False
+        return True
+
+
+class EarlyChange(UserActionDuringWrite):
+    """A change of the spec. It must have the effects that it has when the programs are idle."""
+
+    kinds: ClassVar = {"early-change": "`{change}` is set in the resource right after {request}"}
+    parts: ClassVar[tuple[str, ...]] = ("request", "change")
+
+    @classmethod
+    def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
+        for resource in undisturbed.primary_objects[:1]:
+            if change := likely_change(resource, object_schema(resource, undisturbed.definitions)):
+                writes = (each for each in undisturbed.first_writes if each.number == 1)
+                yield from (Disturbance("early-change", each, change) for each in writes)
+
+    def act_as_user(self) -> None:
+        self._set_field(is_changed=True)
+
+    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+        return [] if self.hit_count or self.is_over else differences
+
+    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+        if not self.hit_count:
+            return differences
+        self.is_over = True
+        self.run.wait_until_settled(is_patient=True)
+        early = self._current_state()
+        try:
+            self._set_field(is_changed=False)
+            self.run.wait_until_settled()
+            # A program that has stopped working would have equal results, as it reacts to no change.
+            if self._missing() and not self.run.wait_for_recovery(lambda: not self._missing()):
+                return self.reported_refusal(end) or self._missing()
+            unchanged = self._current_state()
+            self._set_field(is_changed=True)
+            self.run.wait_until_settled()
+        except NotAllowed as error:
+            self.give_up(f"the cluster does not allow to undo the change: {error}")
+            return []
+        return self.without_derived(missed_effects(early, unchanged, self._current_state()))
+
+    def _set_field(self, *, is_changed: bool) -> None:
+        original = self.run.undisturbed.primary_objects[0]
+        versions = original, apply_change(original, self.disturbance.change)
+        self.run.client.patch(original, patch_between(*(versions if is_changed else reversed(versions))))
+
+    def _missing(self) -> list[Difference]:
+        return [each for each in self.without_derived(self.run.differences()) if each.kind == "missing"]
+
+    def _current_state(self) -> State:
+        return comparable_state(self.run.changed_objects(), self.run.undisturbed.names)
+
+
+def missed_effects(early: State, unchanged: State, idle: State) -> Iterator[Difference]:
+    """Yield the effects of a change while the programs are idle that the early change has not had. Pure."""
+    for each in sorted({*early, *idle}):
+        seen, old, new = (one.get(each, ()) for one in (early, unchanged, idle))
+        if len(seen) == len(old) != len(new):
+            kind = "missing" if len(seen) < len(new) else "extra"
+            yield Difference(kind, 0, each, expected=str(len(new)), actual=str(len(seen)))
+        elif len(seen) == len(old) == len(new) == 1:
+            yield from _missed_fields(each, seen[0], old[0], new[0])
+
+
+def _missed_fields(each: ObjectId, *versions: Mapping[str, str]) -> Iterator[Difference]:
+    for path in sorted({path for version in versions for path in version}):
+        seen, old, new = (version.get(path, "") for version in versions)
+        if seen == old != new:
+            yield Difference("changed", 0, each, path, new, seen)

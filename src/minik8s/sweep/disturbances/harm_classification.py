@@ -1,0 +1,72 @@
+"""Tells harm from what follows from a disturbance itself, and from what a program refuses on purpose. Pure."""
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+
+from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.observation.comparable_objects import Document, object_id
+from minik8s.sweep.observation.differences import Difference, is_health_field
+from minik8s.sweep.observation.outcomes import StepEnd
+
+_FAILURE = re.compile(
+    r"fail|error|invalid|degraded|stalled|refus|reject|forbid|denied|not allowed|unsupported|not supported|immutable|"
+    r"duplicate|exceed|too long|already|cannot",
+    re.IGNORECASE,
+)
+_STATE_FIELDS = ("phase", "state", "status", "reason", "message")
+_ROUTINE = "the object has been modified"
+
+
+def is_structural(difference: Difference) -> bool:
+    """Whether a difference is about which objects exist and whether they work, and not about their contents."""
+    return (
+        difference.kind != "changed" or difference.path == "metadata.deletionTimestamp" or is_health_field(difference)
+    )
+
+
+def is_derived_kind(kind: str, undisturbed: UndisturbedRuns) -> bool:
+    """Whether built-in controllers create the objects of a kind.
+
+    Their names depend on the history of their owner, whose status tells whether they work.
+    """
+    return kind in ("Pod", "ReplicaSet") and all(each.kind != kind for each in undisturbed.created_objects)
+
+
+def is_unnoticed_deletion(difference: Difference, undisturbed: UndisturbedRuns) -> bool:
+    """Whether an object is missing whose deletion the programs cannot notice. `external_changes` judges that cause."""
+    return difference.kind == "missing" and not undisturbed.is_watched(difference.object.kind)
+
+
+def reported_refusal(end: StepEnd, undisturbed: UndisturbedRuns, events: Sequence[Document]) -> list[Difference]:
+    """Return a remark if a resource has a failure in its status, or a warning, that it does not have otherwise."""
+    kinds = {each["kind"] for each in undisturbed.primary_objects}
+    usual = {
+        text for each in undisturbed.usual_objects.values() if each["kind"] in kinds for text in _status_failures(each)
+    }
+    events = [each for each in events if all(each.get("reason") not in run.warning_reasons for run in undisturbed.runs)]
+    for resource in (each for each in end.documents if each["kind"] in kinds):
+        for text in (*_status_failures(resource), *_warning_events(resource, events)):
+            if text not in usual:
+                return [Difference("reported", end.phase, object_id(resource, undisturbed.names), actual=text)]
+    return []
+
+
+def _status_failures(resource: Document) -> Iterator[str]:
+    status = resource["status"] if isinstance(resource.get("status"), dict) else {}
+    conditions = status["conditions"] if isinstance(status.get("conditions"), list) else []
+    for each in (each for each in conditions if isinstance(each, dict)):
+        name, why = str(each.get("type")), f"{each.get('reason', '')} {each.get('message', '')}".strip()
+        is_true = each.get("status") == "True"
+        if is_true if _FAILURE.search(name) else not is_true and _FAILURE.search(why):
+            yield f"{name}={each.get('status')} {why}".strip()
+    for name, value in status.items():
+        text = value if name in _STATE_FIELDS else name
+        if value and isinstance(value, str) and _FAILURE.search(text):
+            yield f"{name}: {value}"
+
+
+def _warning_events(resource: Document, events: Iterable[Document]) -> Iterator[str]:
+    for each in events:
+        is_about = each.get("involvedObject", {}).get("uid") == resource["metadata"].get("uid")
+        if is_about and each.get("type") == "Warning" and _ROUTINE not in each.get("message", ""):
+            yield f"{each.get('reason', '')} {each.get('message', '')}".strip()

@@ -1,0 +1,200 @@
+"""The manifest is applied in another namespace, which is then deleted or has namesakes, or with long names."""
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from typing import ClassVar
+
+from minik8s.sweep.disturbances.disturbance import Disturbance, is_routine_resource
+from minik8s.sweep.disturbances.field_values import MARK
+from minik8s.sweep.disturbances.injection import ExternalChangeInjection
+from minik8s.sweep.disturbances.object_client import NotAllowed
+from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.failures import is_refused
+from minik8s.sweep.observation.outcomes import StepEnd
+
+_NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": MARK}}
+_OF_EACH_NAMESPACE = ("default", "kube-root-ca.crt")
+_TAKEN = "is already allocated"
+"""In the API server's response if another Service has a node port or a cluster IP."""
+_NAME_MAX = 63
+"""Longer names are no valid values of labels, in which nearly all programs put them."""
+
+
+def renamed_copy(document: Document, **metadata: str) -> Document:
+    """Return an object with another name or namespace, without what belongs to the stored one."""
+    kept = {
+        key: value
+        for key, value in document["metadata"].items()
+        if key in ("name", "namespace", "labels", "annotations")
+    }
+    return document | {"metadata": kept | metadata}
+
+
+def reacts_in_all_namespaces(undisturbed: UndisturbedRuns) -> bool:
+    """Whether the resources belong to a namespace, and the programs watch their kind in all of them."""
+    return any(
+        resource["metadata"]["namespace"]
+        and (request.verb, request.resource, request.namespace)
+        == ("watch", undisturbed.resource_of(resource["kind"]), "")
+        for resource in undisturbed.primary_objects
+        for request in undisturbed.requests
+    )
+
+
+class SecondNamespace(ExternalChangeInjection):
+    """A disturbance that applies the manifest in a namespace of its own."""
+
+    group = "user"
+
+    @classmethod
+    def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
+        if reacts_in_all_namespaces(undisturbed):
+            yield from map(Disturbance, cls.kinds)
+
+    def create_copies(self) -> None:
+        """Create the namespace with the manifest and what it may refer to, and wait for the programs."""
+        client, applied = self.run.client, self.run.undisturbed.manifest_objects
+        home = next((each["metadata"]["namespace"] for each in self.run.undisturbed.primary_objects), "")
+        given = [
+            each for kind in ("Secret", "ConfigMap", "ServiceAccount") for each in client.list_objects("v1", kind, home)
+        ]
+        try:
+            client.create(_NAMESPACE)
+            for each in (each for each in given if each["metadata"]["name"] not in _OF_EACH_NAMESPACE):
+                with suppress(NotAllowed):
+                    client.create(renamed_copy(each, namespace=MARK))
+            for each in applied:
+                if each["metadata"]["namespace"] == home:
+                    client.create(renamed_copy(each, namespace=MARK))
+        except NotAllowed as error:
+            self.give_up(f"the cluster does not allow it in another namespace: {error}")
+        else:
+            self.run.wait_until_settled()
+
+
+class DeletedNamespace(SecondNamespace):
+    """The deletion of the namespace instead of the resources. It must end."""
+
+    kinds: ClassVar = {"namespace-deleted": "the namespace of the resource is deleted"}
+
+    def run_step(self, phase: int, step: Callable[[], None]) -> None:
+        self.is_over = True
+        self.create_copies()
+        if not self.run.outcome.obstacle:
+            self.mark_disturbed()
+            self.run.client.delete(_NAMESPACE)
+            self.run.wait_for_change("namespaces")
+
+    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+        return left_in_namespace(end.documents, self.run.undisturbed) if self.hit_count else []
+
+    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+        return differences
+
+
+def left_in_namespace(documents: Sequence[Document], undisturbed: UndisturbedRuns) -> list[Difference]:
+    """Return what keeps the second namespace from being deleted."""
+    own = [each for each in documents if MARK in (each["metadata"].get("namespace"), each["metadata"]["name"])]
+    return [
+        Difference(
+            "stuck", 0, object_id(each, undisturbed.names), actual=", ".join(each["metadata"].get("finalizers", ()))
+        )
+        for each in [each for each in own if each["metadata"].get("finalizers")] or own
+    ]
+
+
+class SameNameInOtherNamespace(SecondNamespace):
+    """An earlier resource with the same name in another namespace, which is deleted later.
+
+    The scenario's own resource must not notice either.
+    """
+
+    kinds: ClassVar = {"namesake": "another namespace has a resource of the same name for a while"}
+    _is_deleted = False
+
+    def run_step(self, phase: int, step: Callable[[], None]) -> None:
+        self.is_over = True
+        self.create_copies()
+        self.mark_disturbed()
+        step()
+
+    def after_first_step(self) -> bool:
+        for each in self.run.undisturbed.primary_objects if self.hit_count else ():
+            if each["metadata"]["namespace"]:
+                with suppress(NotAllowed):
+                    self.run.client.delete(renamed_copy(each, namespace=MARK))
+        self._is_deleted = True
+        self.run.wait_until_settled()
+        return True
+
+    def poll(self, now_s: float) -> bool:
+        outcome = self.run.outcome
+        if any(_TAKEN in text for text in (outcome.failure, *(each.message for each in self.run.requests))):
+            outcome.failure = ""
+            self.give_up("both resources need the same node port or cluster IP")
+        return False
+
+    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+        own = [each for each in differences if each.kind != "extra" and each.object[1] != MARK]
+        # Both may share an object outside of namespaces. It must be as usual again after the deletion.
+        shared = [each for each in own if not each.object[1]] if self._is_deleted and self.hit_count else []
+        return [*dict.fromkeys([*super().relevant_differences(end, own), *shared])]
+
+
+class LongName(ExternalChangeInjection):
+    """A resource with a long name. The programs must work, or report that they cannot."""
+
+    kinds: ClassVar = {
+        "long-name": f"the resource has the longest name that the cluster accepts, up to {_NAME_MAX} characters"
+    }
+    group = "user"
+
+    @classmethod
+    def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
+        if (
+            len(undisturbed.primary_objects) == 1 and undisturbed.created_objects
+        ):  # Several may refer to each other by name.
+            yield Disturbance("long-name")
+
+    def run_step(self, phase: int, step: Callable[[], None]) -> None:
+        self.is_over, undisturbed = True, self.run.undisturbed
+        for each in undisturbed.manifest_objects:
+            if each not in undisturbed.primary_objects:
+                with suppress(NotAllowed):  # It may exist in the base state.
+                    self.run.client.create(each)
+        self.mark_disturbed()
+        for resource in undisturbed.primary_objects[:1]:
+            name = resource["metadata"]["name"]
+            for length in range(_NAME_MAX, len(name), -1):
+                with suppress(NotAllowed):
+                    self.run.client.create(renamed_copy(resource, name=name.ljust(length, "x")))
+                    return
+        self.give_up("the cluster accepts no longer name")
+
+    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+        return missing_kinds(self.run.undisturbed.runs[0].phases[0], end.documents) if self.hit_count else []
+
+    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+        errors = [each.message for each in self.run.requests if is_refused(each)]
+        errors += [each.get("message", "") for each in self.run.events() if each.get("reason") == "FailedCreate"]
+        if differences and not (
+            self.run.exit_codes()
+            or any(each.is_write and not is_routine_resource(each.resource) for each in self.run.requests)
+        ):
+            self.give_up("the program ignores a resource with another name")
+        elif differences and errors:
+            differences = [Difference("invalid", end.phase, actual=errors[-1], error=errors[-1])]
+        return super().judge_step(end, differences)
+
+
+def missing_kinds(expected: Sequence[Document], actual: Sequence[Document]) -> list[Difference]:
+    """Return the kinds of which there are too few objects, owners first."""
+    wanted, seen = (Counter(each["kind"] for each in documents) for documents in (expected, actual))
+    return [
+        Difference("missing", 0, ObjectId((kind, "", "")), expected=str(count), actual=str(seen[kind]))
+        for kind, count in wanted.items()
+        if seen[kind] < count and kind != "ReplicaSet"  # Their number depends on the timing.
+    ]

@@ -1,0 +1,250 @@
+"""Reduces the objects of a cluster to what two runs of the same scenario should have in common. Pure.
+
+Names with generated parts, times, addresses and counters differ between any two runs. What else differs between
+undisturbed runs is learned from them (`outcomes`).
+"""
+
+import json
+import re
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, TypeVar
+
+Document = dict[str, Any]
+Fields = Mapping[str, str]
+"""The fields of an object by their path, each with its value as JSON."""
+
+PEERINGS = tuple(f"{group}/{scope}kopfpeerings/" for group in ("kopf.dev", "zalando.org") for scope in ("", "cluster"))
+"""The keys of the objects that the framework kopf uses in place of Leases."""
+_IGNORED = (
+    *PEERINGS,
+    "apiregistration.k8s.io/",
+    "compact",
+    "controllerrevisions/",
+    "csinodes/",
+    "endpointslices/",
+    "events/",
+    "ipaddresses/",
+    "leases/",
+    "masterleases/",
+    "minions/",
+    "ranges/",
+    "services/endpoints/",
+    "write_fence",
+)
+"""Objects that describe running components, or are derived from others."""
+_METADATA = ("labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp")
+_VOLATILE = frozenset(
+    (
+        "uid",
+        "resourceVersion",
+        "generation",
+        "observedGeneration",
+        "message",
+        "containerID",
+        "imageID",
+        "restartCount",
+        "nodeName",
+        "hostIP",
+        "hostIPs",
+        "podIP",
+        "podIPs",
+        "clusterIP",
+        "clusterIPs",
+        "nodePort",
+        "healthCheckNodePort",
+        "pod-template-hash",
+        "controller-uid",
+        "batch.kubernetes.io/controller-uid",
+        "deployment.kubernetes.io/revision",
+        "deprecated.daemonset.template.generation",
+        "kubectl.kubernetes.io/last-applied-configuration",
+        "collisionCount",
+        "currentRevision",
+        "updateRevision",
+        "controller-revision-hash",
+    )
+)
+_VOLATILE_STARTS = ("metadata.annotations.kopf.", "metadata.annotations.kopf.dev/", "status.kopf.")
+_TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d")
+_UID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+_LIST_KEYS = ("type", "name", "key", "containerPort", "port", "ip")
+_BY_NAME = re.compile(r"[-.:/]")
+_USUAL = 2 / 3
+"""The share of undisturbed runs from which a result is usual. Other results are rare, or different in each run."""
+Value = TypeVar("Value", bound=Hashable)
+
+
+def is_compared(key: str) -> bool:
+    """Whether changes of the object with this key count."""
+    return not key.startswith(_IGNORED)
+
+
+def _unchanged_key(path: str, key: str) -> str:
+    return key
+
+
+def comparable_fields(document: Document, comparable_key: Callable[[str, str], str] = _unchanged_key) -> dict[str, str]:
+    """Return the fields of an object that can be compared between runs.
+
+    `comparable_key` returns what takes the place of a key of a map, given the path of the map. Values with the same
+    path are combined, so that their order does not matter.
+    """
+    metadata = {name: value for name, value in document.get("metadata", {}).items() if name in _METADATA}
+    if "deletionTimestamp" in metadata:
+        metadata["deletionTimestamp"] = "set"
+    if finalizers := metadata.get("finalizers"):
+        metadata["finalizers"] = sorted(finalizers)
+    if owners := metadata.get("ownerReferences"):
+        metadata["ownerReferences"] = [{"kind": each["kind"]} for each in owners]
+    rest = {name: value for name, value in document.items() if name not in ("metadata", "kind", "apiVersion")}
+    found: dict[str, list[str]] = defaultdict(list)
+    for path, value in _flatten_fields(rest | {"metadata": metadata}, "", comparable_key):
+        if not path.startswith(_VOLATILE_STARTS):
+            found[path].append(value)
+    return {path: ", ".join(sorted(values)) for path, values in found.items()}
+
+
+def _flatten_fields(value: Any, path: str, comparable_key: Callable[[str, str], str]) -> Iterator[tuple[str, str]]:
+    if isinstance(value, dict) and value:
+        for name, part in value.items():
+            if name not in _VOLATILE:
+                key = "*" if _UID.fullmatch(name) else comparable_key(path, name)
+                yield from _flatten_fields(part, f"{path}.{key}" if path else key, comparable_key)
+    elif isinstance(value, list) and path.startswith("status.") and all(isinstance(each, str) for each in value):
+        for each in value:  # Programs often fill such a list from a set.
+            yield from _flatten_fields(each, f"{path}[*]", comparable_key)
+    elif isinstance(value, list) and value:
+        for name, part in named_items(value):
+            if path.lower().endswith("conditions") and isinstance(part, dict) and "status" in part:
+                # Programs often write a condition only when it is true for the first time.
+                part = {} if part["status"] == "False" else {key: part[key] for key in part if key != "type"}
+            yield from _flatten_fields(part, f"{path}[{comparable_key(path, name)}]", comparable_key)
+    elif not (isinstance(value, str) and _TIME.match(value)) and value not in ({}, [], None, ""):
+        yield path, json.dumps(value, ensure_ascii=False)
+
+
+def named_items(items: list[Any]) -> Iterator[tuple[str, Any]]:
+    """Yield the items of a list with their names, so that their order does not matter; or with their numbers."""
+    for key in _LIST_KEYS:
+        if all(isinstance(item, dict) and key in item for item in items):
+            names = [str(item[key]) for item in items]
+            if len(set(names)) == len(names):
+                yield from zip(names, items, strict=True)
+                return
+    yield from ((str(number), item) for number, item in enumerate(items))
+
+
+def values_in_most_runs(runs: Sequence[Collection[Value]]) -> list[Value]:
+    """Return what most of the runs contain, in the order of the first run that contains it."""
+    counts = Counter(each for run in runs for each in dict.fromkeys(run))
+    return [each for each, count in counts.items() if count >= _USUAL * len(runs)]
+
+
+def most_common(values: Sequence[Value]) -> Value | None:
+    """Return the value of most runs; None if they differ from run to run."""
+    value, count = Counter(values).most_common(1)[0]
+    return value if count >= _USUAL * len(values) else None
+
+
+def generated_keys(runs: Sequence[Iterable[Document]]) -> dict[tuple[str, str], frozenset[str]]:
+    """Return the maps and named lists in which most runs have a key of their own, each with its usual keys.
+
+    A map is identified by the kind of its object and its path.
+    """
+    keys: list[set[tuple[tuple[str, str], str]]] = []
+    for run in runs:
+        found: set[tuple[tuple[str, str], str]] = set()
+        keys.append(found)
+        for document in run:
+            kind = document.get("kind", "")
+
+            def add(path: str, key: str, kind: str = kind, found: set[tuple[tuple[str, str], str]] = found) -> str:
+                found.add(((kind, path), key))
+                return key
+
+            comparable_fields(document, add)
+    counts = Counter(each for run in keys for each in run)
+    maps = (
+        values_in_most_runs([{place for place, key in run if counts[place, key] == 1} for run in keys])
+        if len(runs) > 1
+        else []
+    )
+    common = values_in_most_runs(keys)
+    return {each: frozenset(key for place, key in common if place == each) for each in maps}
+
+
+class NamePatterns:
+    """Knows which names, and which parts of names, most undisturbed runs have in common. The others are generated."""
+
+    def __init__(self, runs: Sequence[Iterable[str]], documents: Sequence[Iterable[Document]] = ()) -> None:
+        """`runs`: the names in each run. `documents`: its objects, whose maps may have generated keys."""
+        self._keys = generated_keys(documents)
+        names = [set(run) for run in runs]
+        self._names = {*values_in_most_runs(names)}
+        self._parts = {*values_in_most_runs([{part for name in run for part in _BY_NAME.split(name)} for run in names])}
+
+    def name_pattern(self, name: str) -> str:
+        """Return the name with `*` for its generated parts."""
+        if not name or name in self._names:
+            return name
+        signs = ["", *_BY_NAME.findall(name)]
+        parts = [part if part in self._parts else "*" for part in _BY_NAME.split(name)]
+        return re.sub(r"\*([-.:/]\*)+", "*", "".join(map("".join, zip(signs, parts, strict=True))))
+
+    def masked_fields(self, document: Document) -> Fields:
+        """Return the comparable fields of an object, with `*` for generated keys."""
+
+        def comparable_key(path: str, key: str) -> str:
+            common = self._keys.get((document.get("kind", ""), path))
+            return key if common is None or key in common else "*"
+
+        return comparable_fields(document, comparable_key)
+
+
+class ObjectId(tuple[str, str, str]):
+    """Identifies an object in all runs: its kind, its namespace, and the pattern of its name."""
+
+    __slots__ = ()
+
+    @property
+    def kind(self) -> str:
+        return self[0]
+
+    @property
+    def name(self) -> str:
+        return self[2]
+
+    def __str__(self) -> str:
+        return f"{self[0]} {qualified_name(self[1], self[2])}".strip()
+
+
+def qualified_name(namespace: str, name: str) -> str:
+    """Return a name with its namespace, unless that is `default`."""
+    if namespace in ("", "default"):
+        return name
+    return f"{namespace}/{name}" if name else f"in {namespace}"
+
+
+def object_id(document: Document, names: NamePatterns) -> ObjectId:
+    """Return the identification of an object."""
+    metadata = document["metadata"]
+    return ObjectId((document.get("kind", ""), metadata.get("namespace", ""), names.name_pattern(metadata["name"])))
+
+
+State = Mapping[ObjectId, Sequence[Fields]]
+"""The objects of a cluster. Several objects can have the same pattern of their names."""
+
+
+def comparable_state(documents: Iterable[Document], names: NamePatterns) -> State:
+    """Return the comparable state of objects."""
+    found: dict[ObjectId, list[Fields]] = defaultdict(list)
+    for document in documents:
+        if not _is_scaled_down(document):
+            found[object_id(document, names)].append(names.masked_fields(document))
+    return {each: sorted(alike, key=lambda one: sorted(one.items())) for each, alike in found.items()}
+
+
+def _is_scaled_down(document: Document) -> bool:
+    """Whether this is a ReplicaSet of an earlier rollout: their number depends on the timing of writes."""
+    return document.get("kind") == "ReplicaSet" and document["spec"].get("replicas") == 0

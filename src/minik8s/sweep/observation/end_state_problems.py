@@ -1,0 +1,152 @@
+"""Finds what is wrong at the end of a step without any comparison with other runs. Pure.
+
+Steps before the last one are not judged: a program may wait for what a later step applies.
+"""
+
+import re
+from collections.abc import Iterator, Sequence
+
+from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, object_id
+from minik8s.sweep.observation.differences import Difference, Exemptions
+from minik8s.sweep.observation.outcomes import RunOutcome, StepEnd
+
+UNFINISHED = ("waiting", "unready", "read-only")
+"""The kinds of problems that may be due to the test itself. They limit a sweep, and are no findings."""
+_READY_CONDITIONS = ("Ready", "Available")
+_UNREADY_CONDITIONS = ("Progressing", "Reconciling", "Degraded", "Stalled", "Failed")
+_READY_PHASE = re.compile(r"ready|running|available|active|healthy|succe\w+|completed?|bound", re.IGNORECASE)
+_UNREADY_PHASE = re.compile(
+    r"(pend|wait|creat|start|initiali[sz]|provision|progress|reconcil)ing|failed|error", re.IGNORECASE
+)
+_NO_ANSWER = re.compile(
+    r"dial tcp|connection (refused|reset)|no such host|no route to host|unreachable|timed? ?out|deadline exceeded|"
+    r"name or service not known|name resolution|unable to upgrade connection",
+    re.IGNORECASE,
+)
+
+
+def run_problems(run: RunOutcome, names: NamePatterns, exemptions: Exemptions) -> list[Difference]:
+    """Return the problems of a whole run."""
+    ends = map(run.step_end, range(len(run.phases)))
+    found = [each for end in ends for each in step_problems(end, names, exemptions)]
+    if any(_waits_for_pods(each) and not exemptions.is_exempt(each) for each in found):
+        # Many programs handle the deletion only when the work before it has ended.
+        found = [each for each in found if each.kind != "stuck"]
+    # A script that succeeds at last may have waited for something.
+    if not run.exit_codes or (run.ended and run.failed <= run.ended):
+        return found
+    is_once = len(run.exit_codes) == 1
+    crash = run.crash_difference("crashing", "once" if is_once else "again and again")
+    return [crash, *found] if is_once else [crash]
+
+
+def step_problems(end: StepEnd, names: NamePatterns, exemptions: Exemptions) -> list[Difference]:
+    """Return the problems at the end of a step, without those that only follow from others.
+
+    A problem that the user has accepted or ignores explains no other one.
+    """
+    if end.steps_left > 1:
+        return []
+    found = [*{each.id: each for each in (*_stuck_deletions(end, names), *_refused_requests(end, names))}.values()]
+    if not all(map(exemptions.is_exempt, found)):
+        return found
+    return [*found, *_unfinished_work(end, names, exemptions)]
+
+
+def _unfinished_work(end: StepEnd, names: NamePatterns, exemptions: Exemptions) -> list[Difference]:
+    if not end.steps_left:  # No resource is left by which to tell whether an error matters.
+        return []
+    resources = custom_resources(end.documents)
+    is_working = bool(resources) and all(is_ready(each) for each in resources)
+    if end.errors and not is_working:
+        kinds = {line: "waiting" if _is_about_pods(line, end.documents) else "errors" for line in end.errors}
+        logged = (Difference(kind, end.phase, actual=line, error=line) for line, kind in kinds.items())
+        errors = [*{each.id: each for each in logged}.values()]
+        unanswered = [each for each in errors if each.kind == "waiting"]
+        return errors if all(map(exemptions.is_exempt, unanswered)) else unanswered
+    pods = [
+        each for each in end.documents if each["kind"] == "Pod" and each.get("status", {}).get("phase") == "Pending"
+    ]
+    unready = [each for each in (*pods, *resources) if is_ready(each) is False]
+    return [Difference("unready", end.phase, object_id(each, names), actual=status_text(each)) for each in unready[:1]]
+
+
+def _waits_for_pods(problem: Difference) -> bool:
+    return problem.kind == "waiting" or (problem.kind, problem.object.kind) == ("unready", "Pod")
+
+
+def _stuck_deletions(end: StepEnd, names: NamePatterns) -> Iterator[Difference]:
+    stuck = [each for each in end.documents if "deletionTimestamp" in each["metadata"]]
+    for each in [each for each in stuck if each["kind"] != "Namespace"] or stuck:
+        finalizers = ", ".join(each["metadata"].get("finalizers", ()))
+        yield Difference("stuck", end.phase, object_id(each, names), actual=finalizers)
+
+
+def _refused_requests(end: StepEnd, names: NamePatterns) -> Iterator[Difference]:
+    for request in end.refused:
+        target = ObjectId((request.resource, request.namespace, names.name_pattern(request.name)))
+        yield Difference("refused", end.phase, target, request.verb, actual=f"{request.code} {request.message}".strip())
+
+
+def _is_about_pods(line: str, documents: Sequence[Document]) -> bool:
+    """Whether an error says that a pod or Service of the run does not answer."""
+    if not (_NO_ANSWER.search(line) and has_pods(documents)):
+        return False
+    for each in documents:
+        if each["kind"] in ("Pod", "Service"):
+            addresses = each.get("status", {}).get("podIP"), each.get("spec", {}).get("clusterIP")
+            if any(address and address in line for address in (each["metadata"]["name"], *addresses)):
+                return True
+    return False
+
+
+def has_pods(documents: Sequence[Document]) -> bool:
+    """Whether any of these objects is a pod."""
+    return any(each["kind"] == "Pod" for each in documents)
+
+
+def custom_resources(documents: Sequence[Document]) -> list[Document]:
+    """Return the custom resources that belong to no other object."""
+    return [
+        each
+        for each in documents
+        if "." in (group := each.get("apiVersion", "").rpartition("/")[0])
+        and not (group.endswith(".k8s.io") or each["metadata"].get("ownerReferences") or each.get("isDeleted"))
+    ]
+
+
+def is_ready(document: Document) -> bool | None:
+    """Whether the status of an object says that it works. None if it says nothing about that in a usual way."""
+    if states := [each.get("status") for each in _conditions_of(document) if each["type"] in _READY_CONDITIONS]:
+        return all(state == "True" for state in states)
+    if any(each["type"] in _UNREADY_CONDITIONS and each.get("status") == "True" for each in _conditions_of(document)):
+        return False
+    phase = _phase_of(document)
+    return True if _READY_PHASE.fullmatch(phase) else False if _UNREADY_PHASE.fullmatch(phase) else None
+
+
+def status_text(document: Document) -> str:
+    """Return the phase and the conditions of an object, with the message of the first condition that is not met."""
+    conditions = _conditions_of(document)
+    parts = [_phase_of(document), *(f"{each['type']}={each.get('status')}" for each in conditions)]
+    text = ", ".join(filter(None, parts)) or ("no phase or conditions" if document.get("status") else "no status")
+    messages = [each["message"] for each in conditions if each.get("status") != "True" and each.get("message")]
+    return f"{text} ({messages[0]})" if messages and not is_ready(document) else text
+
+
+def _status_of(document: Document) -> Document:
+    return status if isinstance(status := document.get("status"), dict) else {}
+
+
+def _phase_of(document: Document) -> str:
+    phase = _status_of(document).get("phase") or _status_of(document).get("state")
+    return phase if isinstance(phase, str) else ""
+
+
+def _conditions_of(document: Document) -> list[Document]:
+    conditions = _status_of(document).get("conditions")
+    return (
+        [each for each in conditions if isinstance(each, dict) and "type" in each]
+        if isinstance(conditions, list)
+        else []
+    )

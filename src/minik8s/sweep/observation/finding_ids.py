@@ -1,0 +1,31 @@
+"""The parts of IDs that stand for a message, or for the value of a Secret. Pure."""
+
+import re
+from hashlib import blake2b
+
+WILDCARD = "%"
+"""Stands for any text in the ID of a finding or a disturbance. `*` is taken: it marks the generated part of a name."""
+_HIDDEN = re.compile(r"\[?hidden: \d+ bytes, [0-9a-f]{8}\]?")
+_VARIABLE = re.compile(
+    r"""["'](stacktrace|errorVerbose|exc_info)["'].*|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|"""
+    r"(?<![\w/])/[\w.@+/-]+|\b(Mon|Tue|Wed|Thu|Fri|Sat|Sun|Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)\b"
+)
+"""Stack traces, UIDs, paths and dates, which differ between runs or machines."""
+_WORD = re.compile(r"\b[a-z]*[aeiouy][a-z]*\b")
+"""Words with digits are times, addresses or hashes. The suffixes that Kubernetes generates have no vowels."""
+
+
+def error_signature(message: str) -> str:
+    """Return a digest of the words of an error, which is equal whenever and wherever the error occurs."""
+    words = _WORD.findall(_VARIABLE.sub(" ", _HIDDEN.sub(" ", message)).lower().replace("_", " "))
+    return blake2b(" ".join(sorted({*words})).encode(), digest_size=4).hexdigest()
+
+
+def with_wildcards(redacted_id: str) -> str:
+    """Return an ID in which values of Secrets are hidden, in a form that the sweep accepts as input."""
+    return _HIDDEN.sub(WILDCARD, redacted_id)
+
+
+def id_matches(pattern: str, full_id: str) -> bool:
+    """Whether an ID, which may have wildcards, names another one."""
+    return re.fullmatch(".*".join(map(re.escape, pattern.split(WILDCARD))), full_id) is not None

@@ -1,0 +1,55 @@
+"""What a run waits for after each step, if it knows the undisturbed runs. Pure."""
+
+from collections.abc import Callable
+from typing import NamedTuple, Protocol
+
+from minik8s.sweep.observation.differences import Difference, is_harmful
+from minik8s.sweep.observation.end_state_problems import step_problems
+from minik8s.sweep.observation.outcomes import Baseline, StepEnd
+from minik8s.sweep.runs.settling import GoalMatch
+
+
+class WaitGoal(Protocol):
+    """The state in which the steps of a run should end."""
+
+    def compare(self, end: StepEnd) -> GoalMatch:
+        """Return how a state compares with the goal."""
+
+    def ends_run(self, end: StepEnd) -> bool:
+        """Whether the later steps are left out if a step has settled in this state."""
+
+
+class BaselineObjectsGoal(NamedTuple):
+    """The goal of a disturbed run: the objects of the undisturbed runs."""
+
+    baseline: Baseline
+    relevant: Callable[[StepEnd, list[Difference]], list[Difference]] = lambda end, differences: differences
+    """Returns which differences count after the run's disturbance."""
+
+    def differences(self, end: StepEnd) -> list[Difference]:
+        """Return how a state differs from the goal."""
+        found = self.relevant(end, self.baseline.phase_differences(end.phase, end.documents))
+        return [each for each in found if not self.baseline.exemptions.is_ignored(each)]
+
+    def compare(self, end: StepEnd) -> GoalMatch:
+        differences = self.differences(end)
+        if not differences:
+            return GoalMatch.EXACT
+        return GoalMatch.WRONG if self.baseline.exemptions.is_failure(differences) else GoalMatch.TOLERABLE
+
+    def ends_run(self, end: StepEnd) -> bool:
+        return any(map(is_harmful, self.differences(end)))
+
+
+class NoProblemsGoal(NamedTuple):
+    """The goal of an undisturbed run that gives slow programs time to solve the problems of other runs."""
+
+    baseline: Baseline
+
+    def compare(self, end: StepEnd) -> GoalMatch:
+        exemptions = self.baseline.exemptions
+        found = step_problems(end, self.baseline.names, exemptions)
+        return GoalMatch.TOLERABLE if all(map(exemptions.is_exempt, found)) else GoalMatch.WRONG
+
+    def ends_run(self, end: StepEnd) -> bool:
+        return False

@@ -1,0 +1,230 @@
+"""Decides which disturbed runs to repeat, and which disturbances are the cause of a result. Pure.
+
+A result counts as caused by a disturbance if it would hardly occur as often without it.
+"""
+
+from collections import Counter
+from collections.abc import Hashable, Sequence
+from dataclasses import dataclass, field
+from math import comb
+
+from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.observation.differences import Difference, explanation_rank, main_difference
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
+from minik8s.sweep.verdict.findings import Finding, build_finding
+
+_CHANCE_MAX = 0.01
+"""A cause is accepted if its repetitions would show the result by chance with less than this probability."""
+_REPETITIONS_MAX = 10
+
+Effect = Hashable
+
+
+def effect_key(difference: Difference) -> Effect:
+    """Return what is equal if two runs show the same problem."""
+    target = difference.object.kind, difference.object.name  # Programs treat their copies in all namespaces alike.
+    if difference.kind in ("extra", "created"):  # It depends on the time whether an additional object is still there.
+        return "additional", target
+    if difference.kind in ("endless", "outdated"):  # One cause affects many fields.
+        return difference.kind, target
+    actual = difference.actual if difference.kind == "changed" else ""
+    return difference.kind, difference.phase, target, difference.path, actual
+
+
+def probability_at_least(seen: int, runs: int, chance: float) -> float:
+    """Return how probable it is that at least `seen` of some runs show a result that each shows with this chance."""
+    return sum(comb(runs, n) * chance**n * (1 - chance) ** (runs - n) for n in range(seen, runs + 1))
+
+
+@dataclass(eq=False)
+class ReproductionTrial:
+    """A disturbed run that ended differently from undisturbed ones, and its repetitions with the same disturbance."""
+
+    disturbance: Disturbance
+    effect: Effect
+    differences: list[Difference]
+    outcome: RunOutcome
+    runs: int = 0
+    seen: int = 0
+    """How many of the repetitions have ended in the same way."""
+    waiting: int = 0
+    """How many repetitions have no result yet."""
+    error: str = ""
+    """Why a repetition could not be made."""
+
+
+@dataclass
+class _EffectGroup:
+    """All disturbances that had the same effect in their first run."""
+
+    by_chance: int
+    """How many undisturbed runs have shown the effect."""
+    trials: list[ReproductionTrial] = field(default_factory=list)
+    current: ReproductionTrial | None = None
+    cause: ReproductionTrial | None = None
+    unconfirmed: list[ReproductionTrial] = field(default_factory=list)
+    failed: list[ReproductionTrial] = field(default_factory=list)
+    """Those whose repetitions could not be made."""
+
+
+class ReproductionTracker:
+    """The disturbances that had an effect, with the results of their repetitions."""
+
+    def __init__(self, baseline: Baseline, undisturbed: Sequence[RunOutcome], order: Sequence[Disturbance]) -> None:
+        """`order`: the disturbances that explain a result best come first."""
+        self._baseline, self._undisturbed = baseline, len(undisturbed)
+        self._order = {each: number for number, each in enumerate(order)}
+        self._missing = {*order}  # disturbances without a first run
+        self._groups: dict[Effect, _EffectGroup] = {}
+        self._tolerated: dict[str, list[Finding]] = {}  # by their IDs
+        self._known: set[tuple[Disturbance, Effect]] = set()
+        self._by_chance = Counter(
+            effect for run in undisturbed for effect in {effect_key(each) for each in baseline.differences(run)}
+        )
+
+    def add_first_run(self, disturbance: Disturbance, outcome: RunOutcome) -> list[Difference]:
+        """Add the first run with a disturbance. Returns its differences if they are to be confirmed."""
+        self._missing.discard(disturbance)
+        differences = self._baseline.differences(outcome) if outcome.hits else []
+        if self._baseline.exemptions.is_failure(differences):
+            self._add_suspect(disturbance, differences, outcome)
+            return differences
+        if differences:
+            found = build_finding(disturbance, differences, outcome, seen=1, runs=1)
+            self._tolerated.setdefault(found.id, []).append(found)
+        return []
+
+    def add_planned(self, disturbances: Sequence[Disturbance]) -> None:
+        """Expect first runs with further disturbances."""
+        self._order |= {each: number for number, each in enumerate(disturbances, len(self._order))}
+        self._missing.update(disturbances)
+
+    def skip_disturbance(self, disturbance: Disturbance) -> None:
+        """Do not wait for the first run with a disturbance: it could not be made."""
+        self._missing.discard(disturbance)
+
+    def add_failure(self, trial: ReproductionTrial, error: str) -> bool:
+        """Add a repetition that could not be made. Returns whether the others have confirmed the disturbance."""
+        trial.waiting -= 1
+        trial.error = error
+        return self._judge_trial(trial)
+
+    def add_repetition(self, trial: ReproductionTrial, outcome: RunOutcome) -> bool:
+        """Add a repetition. Returns whether it has confirmed the disturbance as a cause."""
+        trial.waiting -= 1
+        trial.runs += 1
+        differences = self._baseline.differences(outcome) if outcome.hits else []
+        if trial.effect in map(effect_key, differences):
+            trial.seen += 1
+            best = main_difference(differences)
+            if effect_key(best) == trial.effect and explanation_rank(best) <= explanation_rank(
+                main_difference(trial.differences)
+            ):
+                trial.differences, trial.outcome = differences, outcome
+        elif self._baseline.exemptions.is_failure(differences):
+            # The first run has ended at a difference from which the programs recover. This one has come further.
+            self._add_suspect(trial.disturbance, differences, outcome)
+        return self._judge_trial(trial)
+
+    def _add_suspect(self, disturbance: Disturbance, differences: list[Difference], outcome: RunOutcome) -> None:
+        effect = effect_key(main_difference(differences))
+        if (disturbance, effect) not in self._known:
+            self._known.add((disturbance, effect))
+            group = self._groups.setdefault(effect, _EffectGroup(self._by_chance[effect]))
+            group.trials.append(ReproductionTrial(disturbance, effect, differences, outcome))
+
+    def _judge_trial(self, trial: ReproductionTrial) -> bool:
+        """Decide about a disturbance when all its repetitions have ended. Returns whether it is a cause."""
+        group = self._groups[trial.effect]
+        if trial in group.trials and not (trial.seen or trial.error):
+            group.trials.remove(trial)
+            group.unconfirmed.append(trial)
+        if trial.waiting or group.current is not trial:
+            return False
+        failed = trial.runs - trial.seen
+        if self._is_cause(group, trial.seen, trial.runs):
+            group.cause, group.current = trial, None
+        elif trial.error:
+            group.failed.append(trial)
+            group.current = None
+        elif failed * 3 > trial.runs or trial.runs >= _REPETITIONS_MAX:
+            group.unconfirmed.append(trial)
+            group.current = None
+        return group.cause is trial
+
+    def next_repetitions(self) -> list[tuple[ReproductionTrial, int]]:
+        """Return which runs to repeat now, and how often."""
+        found = []
+        earliest = min(map(self._order.__getitem__, self._missing), default=len(self._order))
+        for group in (group for group in self._groups.values() if not group.cause):
+            first = min(group.trials, key=lambda trial: self._order[trial.disturbance], default=None)
+            # Until the earlier disturbances are tried, one that explains the effect better may follow.
+            if group.current is None and first and self._order[first.disturbance] <= earliest:
+                group.current = first
+                group.trials.remove(first)
+            if group.current and not group.current.waiting:
+                found.append((group.current, self._repetitions_needed(group, group.current)))
+            if group.unconfirmed and not group.by_chance:
+                # The programs recover from this effect after a pause. The other disturbances need not wait in turn.
+                found += [(each, 1) for each in group.trials if not (each.runs or each.waiting or each.error)]
+        for trial, count in found:
+            trial.waiting = count
+        return found
+
+    def _repetitions_needed(self, group: _EffectGroup, trial: ReproductionTrial) -> int:
+        """Return how many repetitions would confirm a cause. The first one is made alone, as it takes long."""
+        count = 1
+        while 0 < trial.runs < _REPETITIONS_MAX - count and not self._is_cause(
+            group, trial.seen + count, trial.runs + count
+        ):
+            count += 1
+        return count
+
+    @property
+    def confirmed_causes(self) -> list[tuple[ReproductionTrial, list[Disturbance], int]]:
+        """The confirmed causes, each with other disturbances of the same effect, and its number of undisturbed runs."""
+        confirmed = [(group.cause, group) for group in self._groups.values() if group.cause]
+        return [
+            (cause, [each.disturbance for each in (*group.failed, *group.trials)], group.by_chance)
+            for cause, group in sorted(confirmed, key=lambda each: self._order[each[0].disturbance])
+        ]
+
+    @property
+    def tolerated_findings(self) -> list[Finding]:
+        """The effects that are harmless or accepted, and therefore not repeated."""
+        findings = []
+        for alike in self._tolerated.values():
+            first, *others = sorted(alike, key=lambda each: self._order[each.disturbance] if each.disturbance else 0)
+            first.alike = [each.disturbance for each in others if each.disturbance]
+            findings.append(first)
+        return findings
+
+    @property
+    def unconfirmed_disturbances(self) -> list[Disturbance]:
+        """The disturbances whose effect did not occur again."""
+        return [trial.disturbance for group in self._groups.values() if not group.cause for trial in group.unconfirmed]
+
+    @property
+    def pending_disturbances(self) -> list[Disturbance]:
+        """The disturbances whose effect has yet to be repeated."""
+        return [trial.disturbance for alike in self.pending_effects for trial in alike]
+
+    @property
+    def pending_effects(self) -> list[list[ReproductionTrial]]:
+        """For each effect that has yet to be repeated, the trials that have shown it."""
+        groups = (group for group in self._groups.values() if not group.cause)
+        return [alike for group in groups if (alike := [*filter(None, (group.current, *group.trials))])]
+
+    @property
+    def failed_trials(self) -> list[ReproductionTrial]:
+        """The trials that could not be repeated, so that it is not known whether the disturbance is a cause."""
+        return [trial for group in self._groups.values() if not group.cause for trial in group.failed]
+
+    def _chance_without_cause(self, group: _EffectGroup) -> float:
+        """Estimate how often the result occurs without its cause."""
+        seen = group.by_chance + sum(1 + trial.seen for trial in group.unconfirmed)
+        runs = self._undisturbed + sum(1 + trial.runs for trial in group.unconfirmed)
+        return (seen + 0.5) / (runs + 1)
+
+    def _is_cause(self, group: _EffectGroup, seen: int, runs: int) -> bool:
+        return probability_at_least(seen, runs, self._chance_without_cause(group)) < _CHANCE_MAX

@@ -1,0 +1,110 @@
+"""Follows the versions of objects in the store, and describes each change by its difference to the one before. Pure.
+
+Heartbeats are left out: versions of a Lease that only renew it.
+"""
+
+from collections.abc import Callable
+from typing import Any
+
+import msgspec
+
+from minik8s.cluster.clients.revisions import ObjectVersion
+from minik8s.timeline.document import ObjectIdentity, TimelineObjectChange
+from minik8s.timeline.merge_patch import NullNotPatchable, create_patch
+
+Document = dict[str, Any]
+
+_PLURALS = {"minions": "nodes", "specs": "services", "controllers": "replicationcontrollers", "ingress": "ingresses"}
+"""The resources whose keys have other names, by the end of their prefix."""
+
+
+class ObjectHistory:
+    """The objects of a cluster, as they are after the versions that were added."""
+
+    def __init__(self, hide: Callable[[Document], Document]) -> None:
+        """`hide` returns the part of a Secret that the history may contain."""
+        self.identities: list[ObjectIdentity] = []
+        self._hide = hide
+        self._alive: dict[str, tuple[int, Document]] = {}
+
+    def add_version(
+        self, version: ObjectVersion, document: Document | None, at_ms: float
+    ) -> TimelineObjectChange | None:
+        """Add the next version, with its decoded JSON. Returns the change unless it does not matter."""
+        known = self._alive.get(version.key)
+        if document is None:
+            if known is None:
+                return None
+            del self._alive[version.key]
+            return TimelineObjectChange(at_ms=at_ms, revision=version.revision, object=known[0], type="delete")
+        document = displayed_fields(document, self._hide)
+        uid = document["metadata"].get("uid", "")
+        if known is None or self.identities[known[0]].uid != uid:
+            number = self._object_id(version.key, document)
+            self._alive[version.key] = number, document
+            kind = "create" if version.is_new else "update"
+            return TimelineObjectChange(
+                at_ms=at_ms, revision=version.revision, object=number, type=kind, value=document
+            )
+        number, before = known
+        self._alive[version.key] = number, document
+        if is_heartbeat(before, document):
+            return None
+        change = TimelineObjectChange(at_ms=at_ms, revision=version.revision, object=number, type="update")
+        try:
+            return msgspec.structs.replace(change, patch=create_patch(before, document))
+        except NullNotPatchable:
+            return msgspec.structs.replace(change, value=document)
+
+    def _object_id(self, key: str, document: Document) -> int:
+        metadata = document["metadata"]
+        identity = ObjectIdentity(
+            id=len(self.identities),
+            kind=document["kind"],
+            api_version=document["apiVersion"],
+            resource=resource_of(key, metadata.get("namespace", ""), metadata["name"]),
+            namespace=metadata.get("namespace", ""),
+            name=metadata["name"],
+            uid=metadata.get("uid", ""),
+        )
+        self.identities.append(identity)
+        return identity.id
+
+
+def displayed_fields(document: Document, hide: Callable[[Document], Document]) -> Document:
+    """Return the part of an object that a timeline contains. `hide` does so for a Secret."""
+    omitted = ("managedFields", "resourceVersion")  # The revision of the change is its resourceVersion.
+    metadata = {name: value for name, value in document["metadata"].items() if name not in omitted}
+    document = document | {"metadata": metadata}
+    return hide(document) if document["kind"] == "Secret" else document
+
+
+def decode_version(version: ObjectVersion) -> Document | None:
+    """Return the JSON of a version, or None for a deletion. Raises ValueError if it is no readable object: the store
+    also has keys of other kinds, and encrypted objects."""
+    if not version.value:
+        return None
+    document = msgspec.json.decode(version.value)
+    if not isinstance(document, dict) or not isinstance(document.get("metadata"), dict) or "kind" not in document:
+        raise ValueError(f"{version.key} is no object")
+    if "name" not in document["metadata"] or "apiVersion" not in document:
+        raise ValueError(f"{version.key} has no name")
+    return document
+
+
+def resource_of(key: str, namespace: str, name: str) -> str:
+    """Return the plural name of a kind from the key of an object: `pods` for `pods/default/web-1`."""
+    prefix = key.removesuffix(f"/{name}").removesuffix(f"/{namespace}" if namespace else "")
+    last = prefix.rpartition("/")[2]
+    return _PLURALS.get(last, last)
+
+
+def is_heartbeat(before: Document, after: Document) -> bool:
+    """Whether a version of a Lease only renews it."""
+    if after["kind"] != "Lease":
+        return False
+    return _without_renewal(before) == _without_renewal(after)
+
+
+def _without_renewal(lease: Document) -> Document:
+    return {name: value for name, value in (lease.get("spec") or {}).items() if name != "renewTime"}

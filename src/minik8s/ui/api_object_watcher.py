@@ -1,0 +1,156 @@
+"""Follows all objects that a user may read: lists and watches each resource as this user."""
+
+import asyncio
+from collections.abc import Callable, Iterable
+from typing import Any
+
+import aiohttp
+
+from minik8s.timeline.change_attribution import ChangeAuthorTracker
+from minik8s.ui.live_objects import LiveObjects, ObjectKey
+from minik8s.ui.live_timeline import LiveTimeline
+from minik8s.ui.permission_filter import ReadableScope
+from minik8s.ui.user_api import ApiResource, RequestRefused, UserApiClient
+
+_UNREADABLE = (403, 404, 405)  # forbidden, gone, or not a list
+_EXPIRED = 410
+_TOO_MANY_REQUESTS = 429
+_RETRY_S = 0.25
+_DISCOVER_EVERY_S = 30.0
+_EXTENSIONS = {"customresourcedefinitions.apiextensions.k8s.io", "apiservices.apiregistration.k8s.io"}
+"""Resources whose objects add further resources."""
+
+Unreachable = OSError, aiohttp.ClientError, TimeoutError
+
+
+async def readable_resources(
+    api: UserApiClient, resources: Iterable[ApiResource], namespace: str
+) -> dict[ReadableScope, ApiResource]:
+    """Return what the user may list: resources everywhere, or else in this namespace.
+
+    Raises RequestRefused if the API server is too busy to say so.
+    """
+    found: dict[ReadableScope, ApiResource] = {}
+    for resource in resources:
+        # One after the other, as an API server limits how many requests of a user it handles at once.
+        for where in ("", namespace) if resource.is_namespaced else ("",):
+            if await _is_readable(api, resource.list_path(where)):
+                found[ReadableScope(resource.qualified_name, where)] = resource
+                break
+    return found
+
+
+async def _is_readable(api: UserApiClient, path: str) -> bool:
+    try:
+        await api.get_bytes(path, limit="1")
+    except RequestRefused as error:
+        if error.code not in _UNREADABLE:
+            raise
+        return False
+    return True
+
+
+class ApiObjectWatcher:
+    """Adds the changes of objects to a live timeline."""
+
+    def __init__(
+        self,
+        api: UserApiClient,
+        scopes: dict[ReadableScope, ApiResource],
+        namespace: str,
+        objects: LiveObjects,
+        timeline: LiveTimeline,
+        now_ms: Callable[[], float],
+    ) -> None:
+        """Follows what is in `scopes`, and resources that appear later. `namespace` is that of the user's context."""
+        self._api, self._scopes, self._namespace = api, scopes, namespace
+        self._objects, self._timeline, self._now_ms = objects, timeline, now_ms
+        self._authors = ChangeAuthorTracker()
+        self._has_new_resources = asyncio.Event()
+
+    async def run(self, revision: int = 0) -> None:
+        """Follow the changes after a revision of the store, or from now on, until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            for scope, resource in self._scopes.items():
+                group.create_task(self._list_and_watch(scope, resource, revision))
+            while True:
+                try:
+                    async with asyncio.timeout(_DISCOVER_EVERY_S):
+                        await self._has_new_resources.wait()
+                except TimeoutError:
+                    pass
+                self._has_new_resources.clear()
+                await asyncio.sleep(_RETRY_S)  # until the resources of a new definition are served
+                known = {scope.resource for scope in self._scopes}
+                try:
+                    resources = [
+                        each for each in await self._api.discover_resources() if each.qualified_name not in known
+                    ]
+                    added = await readable_resources(self._api, resources, self._namespace)
+                except (*Unreachable, RequestRefused):
+                    continue
+                self._scopes.update(added)
+                for scope, resource in added.items():
+                    group.create_task(self._list_and_watch(scope, resource))
+
+    async def _list_and_watch(self, scope: ReadableScope, resource: ApiResource, first_revision: int = 0) -> None:
+        revision = ""
+        while True:
+            try:
+                revision = revision or await self._list(scope, resource, first_revision)
+                first_revision = 0
+                revision = await self._watch(scope, resource, revision)
+            except RequestRefused as error:
+                if error.code in _UNREADABLE:
+                    self._scopes.pop(scope, None)
+                    return
+                revision = "" if error.code == _EXPIRED else revision
+                if error.code != _TOO_MANY_REQUESTS:  # The revision is compacted, or the API has another store.
+                    first_revision = 0
+                await asyncio.sleep(_RETRY_S)
+            except Unreachable:
+                await asyncio.sleep(_RETRY_S)
+
+    async def _list(self, scope: ReadableScope, resource: ApiResource, at_revision: int) -> str:
+        """Bring all objects of a resource to a revision, or with 0 up to date. Returns the revision of the list."""
+        query = {"resourceVersion": str(at_revision), "resourceVersionMatch": "Exact"} if at_revision else {}
+        listed = await self._api.get(resource.list_path(scope.namespace), **query)
+        items = listed.get("items") or []
+        revision = str(listed["metadata"]["resourceVersion"])
+        for key in self._objects.missing_from_list(resource.qualified_name, scope.namespace, items):
+            self._delete_object(key, int(revision))
+        for item in items:
+            self._put_object(resource, item, is_new=False)
+        return revision
+
+    async def _watch(self, scope: ReadableScope, resource: ApiResource, revision: str) -> str:
+        """Follow changes until the watch ends. Returns the revision at which the next one continues."""
+        async for event in self._api.watch(resource.list_path(scope.namespace), revision):
+            item = event["object"]
+            if event["type"] == "ERROR":
+                raise RequestRefused(int(item.get("code", 0)), str(item.get("message", "")))
+            metadata = item["metadata"]
+            revision = str(metadata["resourceVersion"])
+            if event["type"] == "DELETED":
+                key = ObjectKey(resource.qualified_name, metadata.get("namespace", ""), metadata["name"])
+                self._delete_object(key, int(revision))
+            elif event["type"] != "BOOKMARK":
+                self._put_object(resource, item, is_new=event["type"] == "ADDED")
+            if resource.qualified_name in _EXTENSIONS:
+                self._has_new_resources.set()
+        return revision
+
+    def _put_object(self, resource: ApiResource, item: dict[str, Any], *, is_new: bool) -> None:
+        # The items of a list have neither kind nor version.
+        item = {"apiVersion": resource.group_version, "kind": resource.kind} | item
+        author = self._authors.next_author(item["metadata"].get("uid", ""), item)
+        identity, change = self._objects.put(resource.name, item, self._now_ms(), is_new=is_new)
+        if identity:
+            self._timeline.add_object(identity)
+        if change:
+            existed = identity is not None and not is_new
+            self._timeline.add_change(change, None if existed else author)
+
+    def _delete_object(self, key: ObjectKey, revision: int) -> None:
+        if change := self._objects.delete(key, revision, self._now_ms()):
+            self._timeline.add_change(change, None)

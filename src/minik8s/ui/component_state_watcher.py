@@ -1,0 +1,128 @@
+"""Follows the components and store members of a cluster on this machine: restarts, pauses, partitions and elections."""
+
+import asyncio
+from collections.abc import Callable, Iterable
+from contextlib import ExitStack
+from pathlib import Path
+
+import msgspec
+
+from minik8s.cluster.clients.store_members import MemberConnection
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.faults import fault_log
+from minik8s.cluster.processes.component_locks import is_locked, partition_lock_path
+from minik8s.cluster.processes.process_identity import is_paused
+from minik8s.cluster.processes.supervisor_state import SupervisorState, TaskState, read_state
+from minik8s.kit.time.clock import MachineClock
+from minik8s.timeline.document import ComponentState, MemberState, TimelineMarker
+from minik8s.timeline.faults import cluster_time_ms, fault_marks
+from minik8s.timeline.store_member_states import member_state
+from minik8s.ui.live_timeline import LiveTimeline
+from minik8s.ui.log_tailer import LogTailer
+
+_LOOK_EVERY_S = 0.15
+_MEMBER_TIMEOUT_S = 0.4
+_RUNNING_MEMBER_TIMEOUT_S = 3.0  # On a busy machine, a healthy member may respond late.
+
+
+def component_state(task: TaskState, *, is_cut: bool, at_ms: float) -> ComponentState:
+    """Return the present state of a component, as the supervisor and the kernel describe it."""
+    process = task.process if task.process and task.process.is_alive() else None
+    if process is None:
+        state = "stopped"
+    elif is_paused(process):
+        state = "paused"
+    else:
+        state = "partitioned" if is_cut else "running"
+    return ComponentState(at_ms=at_ms, name=task.name, state=state, restarts=task.restarts)
+
+
+def marks_between(old: ComponentState, new: ComponentState, last_exit: str) -> list[TimelineMarker]:
+    """Return what has happened to a component between two of its states."""
+    name = new.name
+    if new.restarts > old.restarts:
+        reason = f" ({last_exit})" if last_exit else ""
+        return [
+            TimelineMarker(at_ms=new.at_ms, type="restart", component=name, text=f"{name} was started again{reason}")
+        ]
+    if new.state == "stopped" and old.state != "stopped":
+        return [TimelineMarker(at_ms=new.at_ms, type="exit", component=name, text=f"{name} ended")]
+    return []
+
+
+class ComponentStateWatcher:
+    """Adds the states of components and store members to a live timeline, whenever they change."""
+
+    def __init__(self, cluster: Cluster, directory: Path, timeline: LiveTimeline, now_ms: Callable[[], float]) -> None:
+        self._cluster, self._directory, self._timeline, self._now_ms = cluster, directory, timeline, now_ms
+        self._identity = ClusterCertificates(cluster, directory / "pki").store_client_identity()
+        self._started_ms = MachineClock().now_s() * 1000
+        self._components: dict[str, ComponentState] = {}
+        self._members: dict[str, MemberState] = {}
+        self._leader_term = 0
+
+    async def run(self, past: Iterable[MemberState]) -> None:
+        """Follow until cancelled. `past` are the states of members that the timeline has."""
+        self._leader_term = max((member.term for member in past if member.role == "leader"), default=0)
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._follow_components())
+            group.create_task(self._follow_faults())
+            for name, url in zip(self._cluster.store_names, self._cluster.store_urls, strict=False):
+                group.create_task(self._follow_member(name, url))
+
+    async def _follow_components(self) -> None:
+        while True:
+            self._update_components(read_state(self._directory))
+            await asyncio.sleep(_LOOK_EVERY_S)
+
+    def _update_components(self, state: SupervisorState | None) -> None:
+        tasks = state.tasks if state else []
+        for task in tasks:
+            is_cut = self._cluster.links and is_locked(partition_lock_path(self._directory, task.name))
+            new = component_state(task, is_cut=is_cut, at_ms=self._now_ms())
+            old = self._components.get(task.name)
+            if old and msgspec.structs.replace(new, at_ms=old.at_ms) == old:
+                continue
+            self._components[task.name] = new
+            self._timeline.add_component(new)
+            for mark in marks_between(old, new, task.last_exit) if old else ():
+                self._timeline.add_mark(mark)
+
+    async def _follow_faults(self) -> None:
+        """Add faults when they begin, and again when more is known of them."""
+        log, known = LogTailer(fault_log.fault_log_path(self._directory)), set[TimelineMarker]()
+        while True:
+            if log.new_lines():
+                faults = fault_log.read_faults(self._directory)
+                for mark in fault_marks(faults):
+                    if mark not in known and mark.at_ms >= self._started_ms:
+                        known.add(mark)
+                        moved_ms = cluster_time_ms(mark.at_ms, faults) - mark.at_ms
+                        until_ms = mark.until_ms and mark.until_ms + moved_ms
+                        mark = msgspec.structs.replace(mark, at_ms=mark.at_ms + moved_ms, until_ms=until_ms)
+                        self._timeline.add_mark(mark)
+            await asyncio.sleep(_LOOK_EVERY_S)
+
+    async def _follow_member(self, name: str, url: str) -> None:
+        with ExitStack() as stack:
+            connection = stack.enter_context(MemberConnection(url, self._identity, name))
+            while True:
+                is_running = name not in self._components or self._components[name].state == "running"
+                timeout_s = _RUNNING_MEMBER_TIMEOUT_S if is_running else _MEMBER_TIMEOUT_S
+                member = await asyncio.to_thread(connection.status, timeout_s)
+                self._add_member_state(member_state(member, self._now_ms()))
+                await asyncio.sleep(_LOOK_EVERY_S)
+
+    def _add_member_state(self, new: MemberState) -> None:
+        old = self._members.get(new.name)
+        if new.role == "down" and old:
+            new = msgspec.structs.replace(old, at_ms=new.at_ms, role="down")
+        if old and msgspec.structs.replace(new, at_ms=old.at_ms) == old:
+            return
+        self._members[new.name] = new
+        self._timeline.add_member(new)
+        if new.role == "leader" and new.term > self._leader_term:
+            self._leader_term = new.term
+            text = f"{new.name} became the leader of the store (term {new.term})"
+            self._timeline.add_mark(TimelineMarker(at_ms=new.at_ms, type="election", component=new.name, text=text))

@@ -1,0 +1,28 @@
+"""Reads what is added to a log."""
+
+from pathlib import Path
+
+
+class LogTailer:
+    """A log that grows, and that is renamed and begun again when it is full."""
+
+    def __init__(self, path: Path) -> None:
+        """Starts at the present end of the file."""
+        self._path = path
+        status = path.stat() if path.exists() else None
+        self._inode, self._offset = (status.st_ino, status.st_size) if status else (0, 0)
+
+    def new_lines(self) -> list[bytes]:
+        """Return the complete lines that were added since the last call."""
+        try:
+            with self._path.open("rb") as file:
+                inode = self._path.stat().st_ino
+                if inode != self._inode:
+                    self._inode, self._offset = inode, 0
+                file.seek(self._offset)
+                content = file.read()
+        except FileNotFoundError:
+            return []
+        complete = content[: content.rfind(b"\n") + 1]
+        self._offset += len(complete)
+        return complete.splitlines()

@@ -1,0 +1,77 @@
+"""Selects the function that finds the problem of an object, by its resource, such as pods or services. Pure."""
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from minik8s.why.autoscalers import diagnose_autoscaler
+from minik8s.why.cluster_objects import ClusterObjects, ListForbidden, display_name
+from minik8s.why.conditions import GOOD, condition_table, conditions_of, first_failure_text, is_outdated
+from minik8s.why.deletion import diagnose_deletion
+from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, unknown_diagnosis
+from minik8s.why.disruption_budgets import diagnose_budget
+from minik8s.why.event_log import last_events_table
+from minik8s.why.gateways import GATEWAYS, ROUTES, diagnose_gateway, diagnose_route
+from minik8s.why.ingresses import diagnose_ingress
+from minik8s.why.nodes import diagnose_node
+from minik8s.why.pods import diagnose_pod
+from minik8s.why.services import diagnose_service
+from minik8s.why.volume_claims import diagnose_claim
+from minik8s.why.volumes import diagnose_volume
+from minik8s.why.workloads import diagnose_cronjob, diagnose_workload
+
+Document = dict[str, Any]
+Question = Callable[[Document, ClusterObjects], Diagnosis]
+
+QUESTIONS: Mapping[str, Question] = {
+    "pods": diagnose_pod,
+    "services": diagnose_service,
+    "nodes": diagnose_node,
+    "persistentvolumeclaims": diagnose_claim,
+    "persistentvolumes": diagnose_volume,
+    "replicationcontrollers": diagnose_workload,
+    "deployments.apps": diagnose_workload,
+    "replicasets.apps": diagnose_workload,
+    "statefulsets.apps": diagnose_workload,
+    "daemonsets.apps": diagnose_workload,
+    "jobs.batch": diagnose_workload,
+    "cronjobs.batch": diagnose_cronjob,
+    "horizontalpodautoscalers.autoscaling": diagnose_autoscaler,
+    "ingresses.networking.k8s.io": diagnose_ingress,
+    "poddisruptionbudgets.policy": diagnose_budget,
+    GATEWAYS: diagnose_gateway,
+    **dict.fromkeys(ROUTES, diagnose_route),
+}
+"""Resource → the question about its objects."""
+
+
+def diagnose(resource: str, document: Document, objects: ClusterObjects) -> Diagnosis:
+    """Returns what is wrong with an object, its conditions and its events.
+
+    An object that is being deleted answers why it still exists.
+    """
+    try:
+        if document["metadata"].get("deletionTimestamp"):
+            diagnosis = diagnose_deletion(document, objects, resource)
+        else:
+            diagnosis = QUESTIONS.get(resource, diagnose_conditions)(document, objects)
+    except ListForbidden as error:
+        diagnosis = unknown_diagnosis(f"{display_name(document)} was not checked: the list of {error} cannot be read")
+    return diagnosis.with_details(condition_table(document), last_events_table(document, objects))
+
+
+def diagnose_conditions(document: Document, objects: ClusterObjects) -> Diagnosis:
+    """Returns what the conditions of any other object say, as custom resources have them."""
+    subject, status = display_name(document), document.get("status")
+    if failed := first_failure_text(status):
+        return Diagnosis(f"{subject}: {failed}", advice="Check the controller of this object.")
+    if is_outdated(status, document):
+        return unknown_diagnosis(
+            f"{subject} has the status of an earlier spec", "Check whether its controller is running."
+        )
+    good = [each for each in conditions_of(status) if each.get("type") in GOOD]
+    if good and all(str(each.get("status")) == "True" for each in good):
+        types = " and ".join(each["type"] for each in good)
+        return healthy_diagnosis(f"{subject} is {types}", f"what its controller reports as {types}")
+    return unknown_diagnosis(
+        f"{subject} has no condition that says whether it works, and there is no check for this kind"
+    )

@@ -1,0 +1,158 @@
+"""Runs the diagnosis of `minik8s why`, and reads the objects that it needs from the API server.
+
+If a diagnosis needs further objects, they are read, and the diagnosis is repeated with them.
+"""
+
+import base64
+import re
+import secrets
+from collections.abc import Callable
+from typing import Any
+
+import msgspec
+
+from minik8s.api.redaction import Redactor
+from minik8s.kubectl.connection.discovery import DiscoveredResource
+from minik8s.kubectl.connection.errors import CommandError, ServerStatusError, ServerUnreachable
+from minik8s.kubectl.connection.session import CommandContext
+from minik8s.kubectl.resource_arguments import list_pages
+from minik8s.why.cluster_objects import LOGS, ClusterObjects, Key, ObjectsNotFetchedYet
+from minik8s.why.diagnosis import DetailsTable, Diagnosis
+from minik8s.why.diagnosis_dispatch import diagnose
+from minik8s.why.permissions import UserAction, diagnose_permission
+
+Document = dict[str, Any]
+Known = dict[Key, list[Document] | None]
+"""The objects that have been read."""
+
+_LOG_LINES = 5
+_SALT_BYTES = 16
+_REVIEWS = "/apis/authorization.k8s.io/v1"
+
+
+def diagnose_object(kubectl: CommandContext, kind: str, name: str, known: Known | None = None) -> Diagnosis:
+    """Returns what is wrong with an object. Raises CommandError."""
+    known = {} if known is None else known
+    resource = kubectl.discovery.find_resource(kind)
+    namespace = kubectl.namespace if resource.is_namespaced else ""
+    document = _with_kind(resource, kubectl.rest.get(resource.url_path(namespace, name)))
+    known[resource.full_name, namespace, name] = [document]
+    diagnosis = read_and_diagnose(kubectl, lambda objects: diagnose(resource.full_name, document, objects), known)
+    return _redact_diagnosis(diagnosis, _build_redactor(kubectl, name, known))
+
+
+def _build_redactor(kubectl: CommandContext, name: str, known: Known) -> Redactor:
+    """Returns a redactor for the Secrets in the namespaces from which objects were read.
+
+    It leaves out values that are words of `name`, which the user has typed: the name of a database, for example.
+    """
+    words = {base64.b64encode(word.encode()).decode() for word in (name, *re.split(r"[-.]", name))}
+    redactor = Redactor(secrets.token_bytes(_SALT_BYTES))
+    for namespace in {namespace for _, namespace, _ in known if namespace}:
+        key = ("secrets", namespace, "")
+        known[key] = known[key] if key in known else _read_objects(kubectl, key)
+    for (resource, _, _), documents in known.items():
+        for secret in documents or () if resource == "secrets" else ():
+            data = {field: value for field, value in (secret.get("data") or {}).items() if value not in words}
+            redactor.remember_secret_values([secret | {"data": data}])
+    return redactor
+
+
+def _redact_diagnosis(diagnosis: Diagnosis, redactor: Redactor) -> Diagnosis:
+    """Returns an answer without the values of Secrets, and without a command that contains one."""
+    fix, advice = diagnosis.fix, diagnosis.advice
+    if fix and any(redactor.redact_text(word) != word for words in (*fix.runs, [fix.stdin]) for word in words):
+        fix, advice = None, "The command that helps is not shown: it contains a value of a Secret."
+    details = tuple(
+        DetailsTable(
+            redactor.redact_text(each.title),
+            each.header,
+            tuple(tuple(map(redactor.redact_text, row)) for row in each.rows),
+        )
+        for each in diagnosis.details
+    )
+    return msgspec.structs.replace(
+        diagnosis,
+        cause=redactor.redact_text(diagnosis.cause),
+        fix=fix,
+        advice=redactor.redact_text(advice),
+        assumption=redactor.redact_text(diagnosis.assumption),
+        checked=tuple(map(redactor.redact_text, diagnosis.checked)),
+        details=details,
+    )
+
+
+def diagnose_denied_action(
+    kubectl: CommandContext, action: UserAction, known: Known | None = None, *, is_own: bool = False
+) -> Diagnosis:
+    """Returns why a user may not do something. Raises CommandError.
+
+    `is_own`: it is the user who asks, and who needs no permission for that.
+    """
+    attributes = {
+        "verb": action.verb,
+        "group": action.group,
+        "resource": action.resource,
+        "subresource": action.subresource,
+        "name": action.name,
+        "namespace": action.namespace,
+    }
+    user: Document = {} if is_own else {"user": action.user, "groups": list(action.groups)}
+    kind = "SelfSubjectAccessReview" if is_own else "SubjectAccessReview"
+    spec = {"resourceAttributes": attributes} | user
+    review = {"apiVersion": "authorization.k8s.io/v1", "kind": kind, "spec": spec}
+    status = kubectl.rest.request_document("POST", f"{_REVIEWS}/{kind.lower()}s", review)["status"]
+    return read_and_diagnose(kubectl, lambda objects: diagnose_permission(action, status, objects), known)
+
+
+def read_and_diagnose(
+    kubectl: CommandContext, question: Callable[[ClusterObjects], Diagnosis], known: Known | None = None
+) -> Diagnosis:
+    """Repeats a question until all objects that it needs have been read, and adds them to `known`.
+
+    Raises CommandError.
+    """
+    known = {} if known is None else known
+    while True:
+        try:
+            return question(ClusterObjects(known))
+        except ObjectsNotFetchedYet as error:
+            known[error.key] = _read_objects(kubectl, error.key)
+
+
+def _read_objects(kubectl: CommandContext, key: Key) -> list[Document] | None:
+    """Returns the objects for a Key: none if they do not exist, and None if the user may not read them."""
+    name, namespace, object_name = key
+    if name == LOGS:
+        return _read_log(kubectl, namespace, object_name)
+    try:
+        resource = kubectl.discovery.find_resource(name)
+    except (ServerStatusError, ServerUnreachable):
+        raise
+    except CommandError:
+        return []  # The cluster does not have this resource.
+    try:
+        if object_name:
+            return [_with_kind(resource, kubectl.rest.get(resource.url_path(namespace, object_name)))]
+        lists = list_pages(kubectl, resource.url_path(namespace))
+        return [_with_kind(resource, item) for page in lists for item in page.get("items") or ()]
+    except ServerStatusError as failure:
+        return [] if failure.reason == "NotFound" else None
+
+
+def _read_log(kubectl: CommandContext, namespace: str, name: str) -> list[Document] | None:
+    """Returns the last lines of a container's previous run, or of its only one."""
+    pod, _, container = name.partition("/")
+    path = f"/api/v1/namespaces/{namespace}/pods/{pod}/log"
+    for previous in ("true", ""):
+        try:
+            text = kubectl.rest.request_bytes("GET", path, container=container, tailLines=_LOG_LINES, previous=previous)
+        except ServerStatusError:
+            continue
+        return [{"metadata": {"name": name}, "lines": text.decode(errors="replace").splitlines()}]
+    return None
+
+
+def _with_kind(resource: DiscoveredResource, document: Document) -> Document:
+    """Returns an object with the fields that objects in lists lack."""
+    return {"apiVersion": resource.api_version, "kind": resource.kind} | document

@@ -1,0 +1,357 @@
+"""Finds out why a pod has no node, and which changes make a node accept it.
+
+It runs the scheduler's plugins for each node, and tries changes until a node accepts the pod.
+"""
+
+import copy
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from functools import cache
+from typing import Any, TypeVar, cast
+
+import msgspec
+
+from minik8s.api.core_v1 import Namespace, Node, PersistentVolume, PersistentVolumeClaim, Pod, Service
+from minik8s.api.patches.json_patch import apply_json_patch
+from minik8s.api.resource_v1 import DeviceClass, ResourceClaim, ResourceSlice
+from minik8s.api.storage_v1 import CSIDriver, CSINode, CSIStorageCapacity, StorageClass, VolumeAttachment
+from minik8s.client.client import Client
+from minik8s.control.scheduler.config.parsing import DEFAULT_NAME, with_defaults
+from minik8s.control.scheduler.config.schema import Configuration
+from minik8s.control.scheduler.node_fit_explanations import NodeFitResult, node_results
+from minik8s.control.scheduler.plugins import dynamicresources, nodeaffinity
+from minik8s.control.scheduler.plugins.nodevolumelimits import AttachedVolumes
+from minik8s.control.scheduler.plugins.volumebinding import StorageObjects
+from minik8s.control.scheduler.pod_info import PodInfo, pod_info
+from minik8s.control.scheduler.profile import Profile, build_profiles
+from minik8s.control.scheduler.scheduling_cycle import Filter
+from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot, build_snapshot
+from minik8s.why.cluster_objects import ClusterObjects, display_name, find_condition, is_pod_active, owned_by, to_model
+from minik8s.why.diagnosis import DetailsTable, Diagnosis, ShellCommand, kubectl_command, unknown_diagnosis
+from minik8s.why.node_remedies import NodeRejection, SchedulingRemedy, find_remedy
+from minik8s.why.nodes import diagnose_node
+from minik8s.why.pod_template import PodTemplate, template_of
+from minik8s.why.previous_revision import replicasets_of
+from minik8s.why.spec_edits import FieldEdit, patch_operations
+from minik8s.why.volume_claims import diagnose_claims_of
+
+Document = dict[str, Any]
+T = TypeVar("T")
+
+_CHANGES_MAX = 4
+_TRIED_MAX = 10
+_SEE_NODES = "See the reason for each node below."
+_DEVICES = ("resourceclaims.resource.k8s.io", "resourceslices.resource.k8s.io", "deviceclasses.resource.k8s.io")
+_STORAGE = {
+    "persistentvolumeclaims": PersistentVolumeClaim,
+    "persistentvolumes": PersistentVolume,
+    "storageclasses.storage.k8s.io": StorageClass,
+    "csidrivers.storage.k8s.io": CSIDriver,
+    "csistoragecapacities.storage.k8s.io": CSIStorageCapacity,
+}
+
+
+class SchedulerSimulation(msgspec.Struct, frozen=True):
+    """The nodes, pods and volumes of a cluster, on which the scheduler's plugins are run to explain their results."""
+
+    snapshot: Snapshot
+    storage: StorageObjects
+    attached: AttachedVolumes
+    devices: Mapping[str, Filter]  # for the pod's ResourceClaims
+    nodes: Mapping[str, Document]
+    with_classes: Callable[[PodInfo], PodInfo] = lambda info: info
+
+    def evaluate_nodes(self, pod: Document, node: Document | None = None) -> list[NodeFitResult]:
+        """Returns the scheduler's results for all nodes, or for one node as it would be after a change."""
+        asked = to_model(pod, Pod)
+        if node is None:
+            return self._run_plugins(asked)
+        name = node["metadata"]["name"]
+        self.snapshot.set_node(to_model(node, Node))
+        try:
+            return self._run_plugins(asked, [self.snapshot.node(name)])
+        finally:
+            self.snapshot.set_node(to_model(self.nodes[name], Node))
+
+    def fits_without(self, pod: Document, other: Document) -> bool:
+        """Whether a node accepts the pod once another pod has left."""
+        self.snapshot.delete_pod(other["metadata"]["uid"])
+        try:
+            return any(not result.plugin for result in self.evaluate_nodes(pod))
+        finally:
+            self.snapshot.set_pod(to_model(other, Pod))
+
+    def _run_plugins(self, pod: Pod, nodes: Sequence[NodeInfo] | None = None) -> list[NodeFitResult]:
+        return node_results(
+            pod,
+            self.snapshot,
+            _default_profile(),
+            storage=self.storage,
+            attached=self.attached,
+            devices=self.devices,
+            nodes=nodes,
+            with_classes=self.with_classes,
+        )
+
+
+class _RemedyPlan(msgspec.Struct, frozen=True):
+    """The changes after which a node accepts the pod."""
+
+    first: SchedulingRemedy
+    remedies: tuple[SchedulingRemedy, ...]
+
+
+def diagnose_unscheduled(pod: Document, objects: ClusterObjects) -> Diagnosis:
+    """Returns why a pod has no node."""
+    spec, subject = pod["spec"], display_name(pod)
+    scheduled = find_condition(pod, "PodScheduled")
+    if gates := spec.get("schedulingGates"):
+        names = ", ".join(gate["name"] for gate in gates)
+        patch = '[{"op":"remove","path":"/spec/schedulingGates"}]'
+        metadata = pod["metadata"]
+        words = ("patch", "pod", metadata["name"], "--type=json", "-p", patch)
+        fix = kubectl_command(*words, namespace=metadata["namespace"])
+        why = f"{subject} is pending: its scheduling gate {names} has not been removed"
+        return Diagnosis(why, fix, assumption="the pod need not wait for the controller of the gate")
+    template = template_of(pod, objects)
+    if (scheduler := spec.get("schedulerName", DEFAULT_NAME)) != DEFAULT_NAME:
+        if scheduled:
+            why = f"{subject} is pending: {scheduled.get('message')}"
+            return Diagnosis(why, advice=f"The scheduler {scheduler} reports this. Its rules are not known here.")
+        why = f"{subject} is pending: the scheduler {scheduler} has not tried it"
+        edit = FieldEdit(("schedulerName",), DEFAULT_NAME)
+        return Diagnosis(why, template.change_command([edit], pod), assumption="the cluster has no such scheduler")
+    needed = {"nodes and pods": ("nodes", "pods")} | ({"devices": _DEVICES} if spec.get("resourceClaims") else {})
+    for name, resources in needed.items():
+        if not all(map(objects.is_readable, resources)):
+            return Diagnosis(
+                f"{subject} is pending: {scheduled.get('message') or 'the scheduler has not tried it yet'}",
+                advice=f"You may not list all {name}, so there is no reason for each node.",
+            )
+    if not objects.list_objects("nodes"):
+        return Diagnosis(f"{subject} is pending: the cluster has no nodes", advice="Add a node to the cluster.")
+    scheduling = _build_simulation(pod, objects)
+    results = scheduling.evaluate_nodes(pod)
+    diagnosis = _diagnose_no_fitting_node(pod, template, scheduling, results, objects)
+    return diagnosis.with_details(_node_table(results))
+
+
+def _diagnose_no_fitting_node(
+    pod: Document,
+    template: PodTemplate,
+    scheduling: SchedulerSimulation,
+    results: Sequence[NodeFitResult],
+    objects: ClusterObjects,
+) -> Diagnosis:
+    subject = display_name(pod)
+    scheduled = find_condition(pod, "PodScheduled")
+    if any(not result.plugin for result in results):
+        if scheduled.get("reason") == "SchedulerError":
+            return Diagnosis(
+                f"{subject} is pending: {scheduled.get('message')}", advice="The scheduler tries it again."
+            )
+        if not scheduled:
+            state = f"{subject} is pending: the scheduler has not tried it, though it fits on {results[0].node}"
+            return unknown_diagnosis(state, "Check whether the scheduler is running.")
+        return unknown_diagnosis(f"{subject} is pending, though the default plugins accept it on {results[0].node}")
+    if nominated := (pod.get("status") or {}).get("nominatedNodeName"):
+        return unknown_diagnosis(f"{subject} waits until the pods that it replaces have left the node {nominated}")
+    if volume := diagnose_claims_of(pod, objects):
+        return volume.with_subject(f"{subject} is pending")
+    if template_name := _missing_claim_template(pod, objects):
+        why = f"{subject} is pending: the ResourceClaimTemplate {template_name} does not exist"
+        return Diagnosis(why, advice="Create it. The pod then gets its ResourceClaim.")
+    if rollout := _diagnose_rollout(pod, template, scheduling, results, objects):
+        return rollout.with_subject(f"{subject} is pending")
+    # A pod of a DaemonSet is meant for one node.
+    results = [result for result in results if result.reasons != nodeaffinity.NOT_NAMED] or results
+    plans = {}
+    for result in _sample_nodes(results):
+        if plan := _plan_remedies(pod, scheduling, result):
+            plans[result.node] = plan
+    if not plans:
+        return _diagnose_without_remedy(subject, scheduling, results, objects)
+    name = min(plans, key=lambda node: (plans[node].first.is_fewer_pods, len(plans[node].remedies)))
+    plan = plans[name]
+    (result,) = (other for other in results if other.node == name)
+    alike = sum(tuple(other.reasons) == tuple(result.reasons) for other in results)
+    scope = f"node {name}" if len(results) == 1 else f"node {name} ({alike} of {len(results)} nodes are alike)"
+    reasons = " and ".join(dict.fromkeys(each.reason for each in plan.remedies))
+    if others := _format_reason_counts([other for other in results if tuple(other.reasons) != tuple(result.reasons)]):
+        reasons += f"; of the others, {others}"
+    fix = _fix_command(pod, template, plan, objects)
+    assumptions = ("fewer pods are enough" if each.is_fewer_pods else each.assumption for each in plan.remedies)
+    assumption = ", and ".join(dict.fromkeys(filter(None, assumptions)))
+    return Diagnosis(f"{subject} is pending: {scope} {reasons}", fix, "" if fix else _SEE_NODES, assumption=assumption)
+
+
+def _diagnose_rollout(
+    pod: Document,
+    template: PodTemplate,
+    scheduling: SchedulerSimulation,
+    results: Sequence[NodeFitResult],
+    objects: ClusterObjects,
+) -> Diagnosis | None:
+    """Returns the answer if a new pod of a Deployment needs the place of an old one, which waits for the new one."""
+    deployment = template.owner
+    if template.kind != "Deployment" or not _keeps_all_pods(deployment):
+        return None
+    newest, *earlier = replicasets_of(deployment, objects) or [deployment]
+    old = [
+        other for owner in earlier for other in owned_by(owner, objects.list_objects("pods")) if is_pod_active(other)
+    ]
+    old = [other for other in old if other["spec"].get("nodeName")]
+    if not owned_by(newest, [pod]) or not any(scheduling.fits_without(pod, other) for other in old[:_TRIED_MAX]):
+        return None
+    why = (
+        f"it only fits when an old pod has left ({_format_reason_counts(results)}), "
+        "but its strategy removes no old pod before a new one is ready"
+    )
+    patch = '{"spec":{"strategy":{"rollingUpdate":{"maxUnavailable":1}}}}'
+    fix = kubectl_command(
+        "patch", "deployment", deployment["metadata"]["name"], "-p", patch, namespace=pod["metadata"]["namespace"]
+    )
+    return Diagnosis(why, fix, "One pod is then missing during each rollout.")
+
+
+def _keeps_all_pods(deployment: Document) -> bool:
+    """Whether the maxUnavailable of a rolling update is 0. As upstream, a percentage is rounded down."""
+    given = ((deployment["spec"].get("strategy") or {}).get("rollingUpdate") or {}).get("maxUnavailable")
+    if isinstance(given, str):
+        return bool(int(given.removesuffix("%")) * deployment["spec"]["replicas"] < 100)
+    return bool(given == 0)
+
+
+def _format_reason_counts(results: Sequence[NodeFitResult]) -> str:
+    """Formats the reasons against nodes as the scheduler does: `2 Insufficient cpu, 1 Too many pods`."""
+    counts = Counter(reason for result in results for reason in result.reasons)
+    return ", ".join(f"{count} {reason}" for reason, count in counts.most_common())
+
+
+def _sample_nodes(results: Sequence[NodeFitResult]) -> list[NodeFitResult]:
+    """Returns nodes with different reasons first, because nodes with the same reasons are mostly alike."""
+    firsts = {tuple(result.reasons): result for result in reversed(results)}.values()
+    return [*firsts, *(result for result in results if result not in firsts)][:_TRIED_MAX]
+
+
+def _plan_remedies(pod: Document, scheduling: SchedulerSimulation, result: NodeFitResult) -> _RemedyPlan | None:
+    """Returns the changes that make a node accept the pod; None if some reason has no remedy."""
+    node, remedies = scheduling.nodes[result.node], list[SchedulingRemedy]()
+    while result.plugin and len(remedies) < _CHANGES_MAX:
+        scheduling.snapshot.set_node(to_model(node, Node))
+        info, node_info = pod_info(to_model(pod, Pod)), scheduling.snapshot.node(result.node)
+        obstacle = NodeRejection(pod, info, node, node_info, list(scheduling.nodes.values()), result.reasons)
+        step = find_remedy(result.plugin, obstacle)
+        scheduling.snapshot.set_node(to_model(scheduling.nodes[result.node], Node))
+        if step is None:
+            return None
+        remedies.append(step)
+        if step.is_fewer_pods:
+            return _RemedyPlan(remedies[0], tuple(remedies))
+        if step.edits:
+            patch = patch_operations(pod, [edit.with_prefix(("spec",)) for edit in step.edits])
+            if not patch:
+                return None
+            pod = apply_json_patch(copy.deepcopy(pod), patch)
+        node = step.node or node
+        (result,) = scheduling.evaluate_nodes(pod, node)
+    return None if result.plugin else _RemedyPlan(remedies[0], tuple(remedies))
+
+
+def _fix_command(
+    pod: Document, template: PodTemplate, plan: _RemedyPlan, objects: ClusterObjects
+) -> ShellCommand | None:
+    if any(step.is_fewer_pods for step in plan.remedies):
+        count = _scheduled_pod_count(template, objects)
+        return template.scale_command(count) if 0 < count < template.owner["spec"].get("replicas", 0) else None
+    whole = None
+    if edits := [edit for step in plan.remedies for edit in step.edits]:
+        if template.kind == "DaemonSet" and any("resources" in edit.path for edit in edits):
+            return None  # What this node has left can be too much for the others.
+        whole = template.change_command(edits, pod)
+        if whole is None:
+            return None
+    for command in (step.command for step in plan.remedies if step.command):
+        whole = whole.followed_by(command) if whole else command
+    return whole
+
+
+def _scheduled_pod_count(template: PodTemplate, objects: ClusterObjects) -> int:
+    """Returns how many pods of a workload have a node."""
+    namespace = template.owner["metadata"].get("namespace", "")
+    owners = [template.owner, *owned_by(template.owner, objects.list_objects("replicasets.apps", namespace))]
+    pods = objects.list_objects("pods", namespace)
+    return sum(is_pod_active(pod) and "nodeName" in pod["spec"] for owner in owners for pod in owned_by(owner, pods))
+
+
+def _missing_claim_template(pod: Document, objects: ClusterObjects) -> str:
+    """Returns the name of a template for the pod's ResourceClaims that does not exist, or ""."""
+    for claim in pod["spec"].get("resourceClaims") or ():
+        name = claim.get("resourceClaimTemplateName", "")
+        if name and objects.is_missing("resourceclaimtemplates.resource.k8s.io", name, pod["metadata"]["namespace"]):
+            return str(name)
+    return ""
+
+
+def _diagnose_without_remedy(
+    subject: str, scheduling: SchedulerSimulation, results: Sequence[NodeFitResult], objects: ClusterObjects
+) -> Diagnosis:
+    """Returns the answer if no change of the pod is known to help."""
+    nodes = (diagnose_node(scheduling.nodes[result.node], objects) for result in results)
+    first = next(nodes)
+    if first.is_problem and not first.fix and all(other.is_problem for other in nodes):
+        return first.with_subject(f"{subject} is pending")
+    shown, advice = _format_reason_counts(results), _SEE_NODES
+    if any(result.plugin == dynamicresources.NAME for result in results):
+        advice = "See the pod's ResourceClaims, and the devices in ResourceSlices."
+    return Diagnosis(f"{subject} is pending: 0/{len(results)} nodes are available: {shown}", advice=advice)
+
+
+def _node_table(results: Sequence[NodeFitResult]) -> DetailsTable:
+    rows = tuple(
+        (result.node, "-" if result.plugin else str(result.score), "; ".join(result.reasons) or "-")
+        for result in results
+    )
+    return DetailsTable("Nodes", ("NODE", "SCORE", "REASON"), rows)
+
+
+def _build_simulation(pod: Document, objects: ClusterObjects) -> SchedulerSimulation:
+    nodes = {node["metadata"]["name"]: node for node in objects.list_objects("nodes")}
+    snapshot = build_snapshot(
+        [to_model(node, Node) for node in nodes.values()],
+        [to_model(pod, Pod) for pod in objects.list_objects("pods")],
+        [to_model(namespace, Namespace) for namespace in objects.list_objects("namespaces")],
+        [to_model(service, Service) for service in objects.list_objects("services")],
+    )
+    storage: Any = [_models_by_key(objects, resource, model) for resource, model in _STORAGE.items()]
+    attached = AttachedVolumes(
+        _models_by_key(objects, "csinodes.storage.k8s.io", CSINode),
+        _models_by_key(objects, "volumeattachments.storage.k8s.io", VolumeAttachment),
+    )
+    if not dynamicresources.may_need_devices(to_model(pod, Pod)):
+        return SchedulerSimulation(snapshot, StorageObjects(*storage), attached, {}, nodes)
+    from minik8s.why.devices import device_checks  # Imported late: few pods need devices.
+
+    filters, with_classes = device_checks(
+        to_model(pod, Pod),
+        _models_by_key(objects, _DEVICES[0], ResourceClaim),
+        _models_by_key(objects, _DEVICES[1], ResourceSlice),
+        _models_by_key(objects, _DEVICES[2], DeviceClass),
+    )
+    return SchedulerSimulation(snapshot, StorageObjects(*storage), attached, filters, nodes, with_classes)
+
+
+def _models_by_key(objects: ClusterObjects, resource: str, model: type[T]) -> dict[str, T]:
+    by_key = {}
+    for document in objects.list_objects(resource):
+        namespace = document["metadata"].get("namespace")
+        name = document["metadata"]["name"]
+        by_key[f"{namespace}/{name}" if namespace else name] = to_model(document, model)
+    return by_key
+
+
+@cache
+def _default_profile() -> Profile:
+    """Returns the scheduler's default profile. It has no plugins of users, which would need a client."""
+    profiles = build_profiles(with_defaults(Configuration()), cast(Client, None), find=lambda name: None)
+    return profiles[DEFAULT_NAME]

@@ -1,0 +1,258 @@
+"""Finds out why a PersistentVolumeClaim is not bound. Pure."""
+
+import copy
+import json
+from typing import Any
+
+from minik8s.api.core_v1 import PersistentVolume, PersistentVolumeClaim
+from minik8s.api.syntax import quantity
+from minik8s.api.syntax.selectors import label_selector_matches
+from minik8s.api.volumes import volume_matching
+from minik8s.api.volumes.volume_matching import NO_PROVISIONER
+from minik8s.why.cluster_objects import (
+    ClusterObjects,
+    display_name,
+    is_pod_active,
+    object_names,
+    similar_name,
+    to_model,
+)
+from minik8s.why.conditions import conditions_of
+from minik8s.why.diagnosis import (
+    DetailsTable,
+    Diagnosis,
+    ShellCommand,
+    apply_command,
+    healthy_diagnosis,
+    kubectl_command,
+    unknown_diagnosis,
+)
+from minik8s.why.event_log import event_messages, last_events_table
+from minik8s.why.pod_template import replace_command, template_of
+from minik8s.why.spec_edits import REMOVE, FieldEdit
+from minik8s.why.volumes import diagnose_released, is_retained
+
+Document = dict[str, Any]
+CLAIMS, CLASSES = "persistentvolumeclaims", "storageclasses.storage.k8s.io"
+_IS_DEFAULT = "storageclass.kubernetes.io/is-default-class"
+_HOSTNAME = "kubernetes.io/hostname"
+_SET_BY_CONTROLLERS = ("volume.", "volume.beta.", "pv.")
+
+
+def diagnose_claim(claim: Document, objects: ClusterObjects) -> Diagnosis:
+    """Returns why a claim is not bound, or not resized."""
+    subject, phase = display_name(claim), (claim.get("status") or {}).get("phase")
+    if phase == "Bound":
+        return _diagnose_resize(claim)
+    if phase == "Lost":
+        why = f"{subject} is lost: its volume {claim['spec'].get('volumeName')} no longer exists"
+        return Diagnosis(why, _recreate_command(claim, volumeName=None), assumption="an empty volume is enough")
+    return _diagnose_pending(claim, objects).with_details(last_events_table(claim, objects))
+
+
+def diagnose_claims_of(pod: Document, objects: ClusterObjects) -> Diagnosis | None:
+    """Returns why a claim of a pod is missing or not bound; None if no claim has such a problem."""
+    namespace = pod["metadata"]["namespace"]
+    for volume, name in _claims_of(pod).items():
+        claim = objects.get(CLAIMS, name, namespace)
+        if objects.is_missing(CLAIMS, name, namespace) and name != f"{pod['metadata']['name']}-{volume}":
+            return diagnose_missing_claim(pod, volume, name, objects)
+        is_bound = claim is None or (claim.get("status") or {}).get("phase") == "Bound"
+        if claim and not is_bound and (diagnosis := diagnose_claim(claim, objects)).is_problem:
+            return diagnosis
+    return None
+
+
+def pods_using(claim: Document, objects: ClusterObjects) -> list[Document]:
+    """Returns the pods that have a claim as a volume. Raises ListForbidden."""
+    pods = objects.list_or_raise("pods", claim["metadata"]["namespace"])
+    return [pod for pod in pods if claim["metadata"]["name"] in _claims_of(pod).values()]
+
+
+def _claims_of(pod: Document) -> dict[str, str]:
+    """Returns the names of a pod's claims, by the names of its volumes."""
+    return {
+        volume["name"]: source["claimName"] if source else f"{pod['metadata']['name']}-{volume['name']}"
+        for volume in pod["spec"].get("volumes") or ()
+        if (source := volume.get("persistentVolumeClaim")) or volume.get("ephemeral")
+    }
+
+
+def _diagnose_resize(claim: Document) -> Diagnosis:
+    subject, status = display_name(claim), claim["status"]
+    wanted, size = claim["spec"]["resources"]["requests"]["storage"], (status.get("capacity") or {}).get("storage")
+    if not size or quantity.parse(size) >= quantity.parse(wanted):
+        return healthy_diagnosis(
+            f"{subject} is bound to the volume {claim['spec'].get('volumeName')}", "its phase", "its size"
+        )
+    why = f"{subject} is not resized: it has {size}, but requests {wanted}"
+    if message := next((each["message"] for each in conditions_of(status) if each.get("message")), ""):
+        why += f": {message}"
+    return Diagnosis(why, advice="Its storage driver resizes it. See the conditions and events below.")
+
+
+def _diagnose_pending(claim: Document, objects: ClusterObjects) -> Diagnosis:
+    subject, name = (
+        f"{display_name(claim)} is not bound",
+        volume_matching.storage_class_name(to_model(claim, PersistentVolumeClaim)),
+    )
+    if not (objects.is_readable(CLASSES) and objects.is_readable("persistentvolumes")):
+        why = next(iter(event_messages(claim, objects, "ProvisioningFailed", "FailedBinding")), "no event says why")
+        return Diagnosis(f"{subject}: {why}", advice="You may not list StorageClasses and volumes.")
+    if claim["spec"].get("volumeName"):
+        return _diagnose_named_volume(claim, objects).with_subject(subject)
+    storageclass = (objects.get(CLASSES, name) if name else None) or {}
+    provisioner = storageclass.get("provisioner") or NO_PROVISIONER
+    if provisioner == NO_PROVISIONER and not _has_fitting_volume(claim, objects):
+        return (_diagnose_volumes(claim, name, objects) or _diagnose_storage_class(claim, name, objects)).with_subject(
+            subject
+        )
+    is_selected = volume_matching.SELECTED_NODE in (claim["metadata"].get("annotations") or {})
+    if storageclass.get("volumeBindingMode") == "WaitForFirstConsumer" and not is_selected:
+        return _diagnose_consumers(claim, objects)
+    if provisioner == NO_PROVISIONER:
+        return unknown_diagnosis(f"{subject} yet, although a volume fits")
+    if failures := event_messages(claim, objects, "ProvisioningFailed"):
+        why = f"{subject}: {provisioner} cannot create its volume: {failures[0]}"
+        return Diagnosis(why, advice="Change what the message names.")
+    why = f"{subject}: the provisioner {provisioner} of its StorageClass has not created a volume"
+    return Diagnosis(why, advice=f"Check whether {provisioner} is installed and running.")
+
+
+def _diagnose_named_volume(claim: Document, objects: ClusterObjects) -> Diagnosis:
+    name = claim["spec"]["volumeName"]
+    volume = objects.get("persistentvolumes", name)
+    if volume is None:
+        return Diagnosis(f"there is no volume {name}", advice="Create it, or create the claim without volumeName.")
+    if is_retained(volume):
+        return diagnose_released(volume, claim)
+    pair = to_model(volume, PersistentVolume), to_model(claim, PersistentVolumeClaim)
+    if (held := volume["spec"].get("claimRef")) and not volume_matching.is_reserved_for_claim(*pair):
+        why = f"the volume {name} belongs to the claim {held.get('namespace')}/{held.get('name')}"
+        return Diagnosis(why, advice="A volume has only one claim. Create another volume.")
+    return _diagnose_volume_mismatch(claim, volume) or unknown_diagnosis(f"the volume {name} fits")
+
+
+def _diagnose_consumers(claim: Document, objects: ClusterObjects) -> Diagnosis:
+    """The claim is bound when the scheduler selects a node for one of its pods."""
+    subject, pods = display_name(claim), list(filter(is_pod_active, pods_using(claim, objects)))
+    if not pods:
+        state = f"{subject} is bound when the first pod that uses it is scheduled, and no pod uses it"
+        return healthy_diagnosis(state, "its StorageClass", "the pods of its namespace")
+    if waiting := object_names(pod for pod in pods if not pod["spec"].get("nodeName")):
+        command = f"minik8s why -n {claim['metadata']['namespace']} pod/{waiting[0]}"
+        return unknown_diagnosis(
+            f"{subject} is bound when the pod {waiting[0]} is scheduled", f"Ask for the pod: {command}"
+        )
+    pod = pods[0]
+    why = (
+        f"{subject} is not bound: the pod {object_names(pods)[0]} sets nodeName, "
+        "so no scheduler selects a node for the claim"
+    )
+    node = objects.get("nodes", pod["spec"]["nodeName"])
+    hostname = (node["metadata"].get("labels") or {}).get(_HOSTNAME) if node else None
+    edits = [FieldEdit(("nodeName",), action=REMOVE), FieldEdit(("nodeSelector", _HOSTNAME), hostname)]
+    fix = template_of(pod, objects).change_command(edits, pod) if hostname else None
+    return Diagnosis(why, fix, "" if fix else "Select the node with a nodeSelector instead.")
+
+
+def _diagnose_storage_class(claim: Document, name: str, objects: ClusterObjects) -> Diagnosis:
+    """No provisioner creates a volume for the claim, and no volume of its class is available."""
+    classes = objects.list_objects(CLASSES)
+    dynamic = [each for each in classes if each["provisioner"] != NO_PROVISIONER]
+    chosen = object_names(filter(_is_default_class, dynamic)) or object_names(dynamic)
+    if not name and claim["spec"].get("storageClassName") is None:
+        if any(map(_is_default_class, classes)):
+            return unknown_diagnosis("it has not got the default StorageClass yet")
+        why = "it names no StorageClass, and the cluster has no default one"
+        if len(chosen) == 1:
+            fix = kubectl_command("annotate", "storageclass", chosen[0], f"{_IS_DEFAULT}=true", "--overwrite")
+            return Diagnosis(why, fix, assumption=f"{chosen[0]} should be the default for all claims")
+    elif name and name not in object_names(classes):
+        why = f"there is no StorageClass {name}, and no volume of this class is available"
+        if meant := similar_name(name, object_names(classes)):
+            return Diagnosis(
+                f"there is no StorageClass {name}, but {meant}", _recreate_command(claim, storageClassName=meant)
+            )
+    else:
+        why = f"its StorageClass {name or json.dumps(name)} creates no volumes, and no volume is available"
+    if len(chosen) != 1:
+        return Diagnosis(why, advice="Create a PersistentVolume, or name a StorageClass that creates volumes.")
+    fix = _recreate_command(claim, storageClassName=chosen[0])
+    return Diagnosis(why, fix, assumption=f"a new volume of the class {chosen[0]} is enough")
+
+
+def diagnose_missing_claim(pod: Document, volume: str, name: str, objects: ClusterObjects) -> Diagnosis:
+    """Returns the answer for a pod whose claim does not exist: another name, or a new claim."""
+    namespace = pod["metadata"]["namespace"]
+    why = f"there is no PersistentVolumeClaim {namespace}/{name}"
+    if meant := similar_name(name, object_names(objects.list_objects(CLAIMS, namespace))):
+        edit = FieldEdit(("volumes", volume, "persistentVolumeClaim", "claimName"), meant)
+        return Diagnosis(f"{why}, but {meant}", template_of(pod, objects).change_command([edit], pod))
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    metadata = {"name": name, "namespace": namespace}
+    claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
+    return Diagnosis(why, apply_command(claim), assumption="an empty volume of 1Gi is enough")
+
+
+def _diagnose_volumes(claim: Document, class_name: str, objects: ClusterObjects) -> Diagnosis | None:
+    """Returns why the unused volumes of a claim's class do not fit; None if there are none."""
+    rows, diagnoses = [], []
+    for volume in objects.list_objects("persistentvolumes"):
+        if volume_matching.storage_class_name(to_model(volume, PersistentVolume)) != class_name:
+            continue
+        phase, misfit = (volume.get("status") or {}).get("phase"), _diagnose_volume_mismatch(claim, volume)
+        rows.append((volume["metadata"]["name"], phase or "-", misfit.cause if misfit else "-"))
+        if is_retained(volume) and not misfit:
+            was_own = volume["spec"]["claimRef"].get("name") == claim["metadata"]["name"]
+            diagnoses.append((0 if was_own else 2, diagnose_released(volume, claim)))
+        elif phase == "Available" and misfit and not volume["spec"].get("claimRef"):
+            diagnoses.append((1, misfit))
+    if not diagnoses:
+        return None
+    _, diagnosis = min(diagnoses, key=lambda ranked: ranked[0])
+    return diagnosis.with_details(DetailsTable("Volumes", ("VOLUME", "PHASE", "REASON"), tuple(rows)))
+
+
+def _diagnose_volume_mismatch(claim: Document, volume: Document) -> Diagnosis | None:
+    """Returns why a volume does not fit a claim; None if it does."""
+    name, spec, typed_volume = volume["metadata"]["name"], volume["spec"], to_model(volume, PersistentVolume)
+    misfit = volume_matching.binding_mismatch_reason(to_model(claim, PersistentVolumeClaim), typed_volume)
+    selector = None if claim["spec"].get("volumeName") else claim["spec"].get("selector")
+    if selector and not label_selector_matches(selector, volume["metadata"].get("labels")):
+        return Diagnosis(f"the volume {name} does not match its selector", advice="Label the volume.")
+    if not misfit:
+        return None
+    reasons = {"requested PV is too small": "is too small", "incompatible accessMode": "has other access modes"}
+    changes = {
+        "requested PV is too small": {"resources": {"requests": {"storage": spec["capacity"]["storage"]}}},
+        "incompatible accessMode": {"accessModes": spec.get("accessModes")},
+        "incompatible volumeMode": {"volumeMode": spec.get("volumeMode")},
+        "storageClassName does not match": {"storageClassName": spec.get("storageClassName") or ""},
+    }.get(misfit, {})
+    changed = to_model(claim | {"spec": claim["spec"] | changes}, PersistentVolumeClaim)
+    why = f"the volume {name} {reasons.get(misfit, f'does not fit: {misfit}')}"
+    if volume_matching.binding_mismatch_reason(changed, typed_volume):
+        return Diagnosis(why, advice="Create a volume that fits, or create the claim again.")
+    return Diagnosis(why, _recreate_command(claim, **changes), assumption="this volume is right for the claim")
+
+
+def _has_fitting_volume(claim: Document, objects: ClusterObjects) -> bool:
+    """Whether an available volume fits the claim."""
+    volumes = [to_model(volume, PersistentVolume) for volume in objects.list_objects("persistentvolumes")]
+    return volume_matching.find_best_volume(to_model(claim, PersistentVolumeClaim), volumes) is not None
+
+
+def _recreate_command(claim: Document, **changes: Any) -> ShellCommand:
+    """Returns the command that creates the claim again with changes: its spec is immutable, and it has no data."""
+    changed = copy.deepcopy(claim)
+    changed["spec"] |= changes
+    metadata = changed["metadata"]
+    metadata.pop("finalizers", None)
+    notes = metadata.get("annotations") or {}
+    metadata["annotations"] = {key: note for key, note in notes.items() if not key.startswith(_SET_BY_CONTROLLERS)}
+    return replace_command(changed)
+
+
+def _is_default_class(storageclass: Document) -> bool:
+    return (storageclass["metadata"].get("annotations") or {}).get(_IS_DEFAULT) == "true"

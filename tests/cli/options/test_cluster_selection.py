@@ -1,0 +1,79 @@
+"""Commands without --name are about the cluster that their user can only mean."""
+
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import yaml
+from click.testing import CliRunner
+
+from minik8s.cli.main import main
+from minik8s.cli.options.cluster_selection import select_cluster_directory
+from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
+
+
+@pytest.fixture
+def data(tmp_path: Path) -> Iterator[Path]:
+    """A short path: unix sockets may live below it."""
+    with tempfile.TemporaryDirectory(prefix="m8s-") as made:
+        yield Path(made)
+
+
+@pytest.fixture
+def context(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """The user's kubeconfig."""
+    file = tmp_path / "config"
+    monkeypatch.setenv("KUBECONFIG", str(file))
+    return file
+
+
+@pytest.mark.parametrize(
+    ("there", "current", "chosen"),
+    [
+        (["default"], "", "default"),
+        (["a"], "", "a"),
+        (["a"], "somewhere-else", "a"),
+        (["a", "b"], "minik8s-b", "b"),
+        (["a", "b", "default"], "minik8s-b", "default"),
+    ],
+)
+def test_default_cluster_is_selected_without_a_name(
+    data: Path, context: Path, there: list[str], current: str, chosen: str
+) -> None:
+    context.write_text(yaml.safe_dump({"current-context": current}))
+    for name in there:
+        resolve_settings(data / name, RequestedSettings(name=name))
+    assert select_cluster_directory(None, data).name == chosen
+
+
+@pytest.mark.parametrize(
+    ("there", "name", "said"),
+    [
+        ([], None, r"cluster default does not exist in .* \(existing clusters: none\)$"),
+        (["a", "b"], None, r"\(existing clusters: a, b\): select one with --name$"),
+        (["a", "b"], "c", r"cluster c does not exist in .* \(existing clusters: a, b\)$"),
+    ],
+)
+def test_unknown_or_ambiguous_cluster_is_an_error(
+    data: Path, context: Path, there: list[str], name: str | None, said: str
+) -> None:
+    context.write_text("{broken")
+    for one in there:
+        resolve_settings(data / one, RequestedSettings(name=one))
+    with pytest.raises(ClusterError, match=said):
+        select_cluster_directory(name, data)
+
+
+def test_clusters_are_listed(data: Path, context: Path) -> None:
+    none = CliRunner().invoke(main, ["clusters", "--data-dir", str(data)])
+    assert "create one with minik8s up" in none.output
+    for name, engine in (("b", "fake"), ("a", "process")):
+        resolve_settings(data / name, RequestedSettings(name=name, engine=engine))
+    context.write_text(yaml.safe_dump({"current-context": "minik8s-b"}))
+    shown = CliRunner().invoke(main, ["clusters", "--data-dir", str(data)]).output.splitlines()
+    assert [line.split()[:4] for line in shown[1:]] == [
+        ["a", "stopped", "process", "2"],
+        ["*", "b", "stopped", "fake"],
+    ]

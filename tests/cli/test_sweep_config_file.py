@@ -1,0 +1,88 @@
+"""The file that holds the scenario of a sweep, and its accepted findings."""
+
+from pathlib import Path
+
+import pytest
+import yaml
+from click.testing import CliRunner, Result
+
+from minik8s.cli.sweep import command
+from minik8s.cli.sweep_config_file import NAME
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.sweep import Sweep
+from minik8s.sweep.verdict.findings import Finding
+from minik8s.sweep.verdict.results import SweepResult
+
+MANIFEST = "{apiVersion: v1, kind: Secret, metadata: {name: db}, stringData: {password: correct-horse}}"
+
+
+@pytest.fixture(autouse=True)
+def sweeps(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[Sweep]:
+    """The sweeps that the command starts. Each has one finding, which quotes the Secret."""
+    started: list[Sweep] = []
+
+    def run(sweep: Sweep) -> SweepResult:
+        started.append(sweep)
+        return SweepResult([Finding(None, [Difference("errors", actual="wrong: correct-horse")], [], 5, 5)])
+
+    monkeypatch.setattr(Sweep, "run", run)
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    monkeypatch.chdir(tmp_path)
+    Path("web.yaml").write_text(MANIFEST)
+    return started
+
+
+def sweep(*arguments: str) -> Result:
+    return CliRunner().invoke(command, arguments, catch_exceptions=False)
+
+
+def test_a_saved_sweep_is_repeated_without_arguments(sweeps: list[Sweep]) -> None:
+    flags = "--apply web.yaml --recover 2m --changes --ignore Pod --extra-config apiserver.event-ttl=2h --kinds lost"
+    sweep(*flags.split(), "--save", "--", "true", "--port", "80")
+    sweep("--clusters", "2")
+    first, second = sweeps
+    assert second.scenario.programs == [["true", "--port", "80"]]
+    assert [name for name, _ in second.scenario.steps] == ["apply web.yaml"]
+    assert second.scenario.extra_config == first.scenario.extra_config
+    assert (second.recover_s, second.has_changes, [*second.exemptions.ignored]) == (120, True, ["Pod"])
+    assert (second.clusters, second.kinds) == (2, ())
+
+
+def test_findings_are_accepted_with_a_reason(sweeps: list[Sweep]) -> None:
+    Path(NAME).write_text("program: ['true']\naccepted: [{id: crashed, reason: known}]")
+    sweep("--accept", "only in tests")
+    sweep()
+    assert sweeps[1].exemptions.accepted == {"crashed": "known", "errors": "only in tests"}
+    assert yaml.safe_load(Path(NAME).read_text()).keys() == {"program", "accepted"}
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("aply: web.yaml", "unknown key `aply`; did you mean `apply`?"),
+        ("apply: [a, b]", "`apply` must be a single value"),
+        ("apply:", "`apply` must be a single value"),
+        ("program: python operator.py", "`program` must be a list"),
+        ("accepted: [{id: crashed}]", "each with an `id` and a `reason`"),
+        ("save: true", "only for the command line"),
+        ("recover: 5", "is not a duration"),
+        ("- a", "expected keys"),
+        ("a: [", "line 1"),
+    ],
+)
+def test_a_wrong_file_is_refused(text: str, message: str, sweeps: list[Sweep]) -> None:
+    Path(NAME).write_text(text)
+    assert message in sweep("--", "true").output
+    assert not sweeps
+
+
+def test_a_named_file_must_exist() -> None:
+    assert "there is no file a.yaml" in sweep("--config", "a.yaml", "--", "true").output
+
+
+@pytest.mark.parametrize("flags", [[], ["--json"]])
+def test_nothing_that_is_printed_or_written_has_the_value_of_a_secret(flags: list[str]) -> None:
+    output = sweep(*flags, "--apply", "web.yaml", "--junit", "out/a.xml", "--", "true").output
+    for text in (output, Path("out/a.xml").read_text()):
+        assert "wrong: [hidden: 13 bytes" in text
+        assert "correct-horse" not in text

@@ -1,0 +1,42 @@
+"""Certificates that are renewed in time: by a clock handed in, and by lives that are short or over."""
+
+from pathlib import Path
+
+from cryptography import x509
+
+from minik8s.cluster.directory.certificate_renewal import is_expired, list_certificates, renew_due_certificates
+from minik8s.kit.crypto.tls import CertificateAuthority
+
+DAY_S = 86400.0
+
+
+def test_certificate_with_a_fifth_of_its_lifetime_left_is_renewed_for_the_same_subject(tmp_path: Path) -> None:
+    identity = CertificateAuthority(tmp_path).issue(
+        "apiserver", user="kube-apiserver", groups=["g"], hosts=["a.b", "127.0.0.1"]
+    )
+    CertificateAuthority(tmp_path, "etcd-ca").issue("store-0", user="store-0", days=-0.01)
+    old = x509.load_pem_x509_certificate(identity.cert_file.read_bytes())
+    now_s = old.not_valid_before_utc.timestamp()
+    assert renew_due_certificates(tmp_path, now_s + 290 * DAY_S) == ["store-0"]
+    assert not is_expired(tmp_path / "store-0.crt", now_s)
+    assert renew_due_certificates(tmp_path, now_s + 300 * DAY_S) == ["apiserver", "store-0"]
+    new = x509.load_pem_x509_certificate(identity.cert_file.read_bytes())
+    assert new.serial_number != old.serial_number
+    assert (new.subject, new.public_key(), new.issuer) == (old.subject, old.public_key(), old.issuer)
+    names = [one.extensions.get_extension_for_class(x509.SubjectAlternativeName).value for one in (old, new)]
+    assert names[0] == names[1]
+    new.verify_directly_issued_by(x509.load_pem_x509_certificate((tmp_path / "ca.crt").read_bytes()))
+
+
+def test_cas_are_kept_and_a_kubelet_certificate_is_only_issued_if_it_cannot_request_one(tmp_path: Path) -> None:
+    authority = CertificateAuthority(tmp_path)
+    identity = authority.issue("node", user="system:node:n")
+    file = tmp_path / "kubelet-client-current.pem"
+    file.write_bytes(identity.cert_file.read_bytes() + identity.key_file.read_bytes())
+    identity.cert_file.unlink()
+    now_s = list_certificates(tmp_path)[0].begin_s
+    assert renew_due_certificates(tmp_path, now_s + 350 * DAY_S) == []
+    assert renew_due_certificates(tmp_path, now_s + 20 * 366 * DAY_S) == ["kubelet-client"]
+    assert identity.key_file.read_bytes() in file.read_bytes()
+    (tmp_path / "ca.key").unlink()
+    assert renew_due_certificates(tmp_path, now_s + 20 * 366 * DAY_S) == []

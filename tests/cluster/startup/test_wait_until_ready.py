@@ -1,0 +1,169 @@
+"""Waiting for a cluster: for what it needs, and not for ever for what it can do without."""
+
+import io
+import os
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+from minik8s.cluster.addons.default_objects import ensure_default_classes, make_room_for_metrics
+from minik8s.cluster.addons.metrics_roles import APISERVICE, APISERVICES, PATH
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.processes.process_identity import find_process
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, TaskState
+from minik8s.cluster.startup.progress import StartupProgress
+from minik8s.cluster.startup.wait_until_ready import StartupError, StartupWaiter
+from tests.clocks import HandClock
+
+PORT = 4443
+
+
+class Api:
+    """One whose metrics server is known, and does not answer."""
+
+    def __init__(self, port: int = PORT) -> None:
+        self.made: list[str] = []
+        self.deleted: list[str] = []
+        self._metrics = {"metadata": {}, "spec": {"service": {"port": port}}}
+
+    def is_ready(self) -> bool:
+        return True
+
+    def get(self, path: str) -> dict[str, Any]:
+        if path == PATH:
+            raise ConnectionRefusedError
+        return {
+            "items": [self._metrics]
+            if self._metrics and path.startswith(APISERVICES)
+            else []
+            if path.startswith(APISERVICES)
+            else [{}]
+        }
+
+    def delete(self, path: str) -> None:
+        self.deleted.append(path)
+        if path.startswith(APISERVICES):
+            self._metrics = None
+
+    def create(self, path: str, document: dict[str, Any]) -> None:
+        self.made.append(path)
+
+
+def small_cluster() -> Cluster:
+    ports = {"apiserver-0/rest": 6443, "metrics/https": PORT, "dns": 53, "dns/health": 9153}
+    return Cluster(name="a", stores=1, apiservers=1, nodes=0, network=2, ports=ports)
+
+
+def test_a_cluster_is_ready_though_its_metrics_server_does_not_answer(tmp_path: Path) -> None:
+    (tmp_path / STATE_FILE).write_bytes(
+        msgspec.json.encode(SupervisorState(supervisor=find_process(os.getpid()), tasks=[]))
+    )
+    said, clock = io.StringIO(), HandClock()
+
+    def is_supervised() -> bool:
+        """Each look takes a second."""
+        clock.at_s += 1
+        return True
+
+    StartupWaiter(small_cluster(), tmp_path, Api(), StartupProgress(said), is_supervised, 60.0, b"", clock).wait()
+    assert "metrics for `kubectl top` are not available yet" in said.getvalue()
+
+
+def test_a_cluster_is_ready_when_scripts_find_the_pods_of_its_components(tmp_path: Path) -> None:
+    own = find_process(os.getpid())
+    (tmp_path / STATE_FILE).write_bytes(
+        msgspec.json.encode(SupervisorState(supervisor=own, tasks=[TaskState(name="dns")]))
+    )
+    listed: list[list[dict[str, Any]]] = [[], [{"metadata": {"name": "coredns-node-0"}}]]
+
+    class Later(Api):
+        """Its pods come after a while."""
+
+        def get(self, path: str) -> dict[str, Any]:
+            if path == "/api/v1/nodes":
+                ready = {"conditions": [{"type": "Ready", "status": "True"}]}
+                return {"items": [{"metadata": {"name": "node-0"}, "spec": {}, "status": ready}]}
+            if path == "/api/v1/namespaces/kube-system/pods":
+                return {"items": listed.pop(0)}
+            return {"items": [{}]} if path == PATH else super().get(path)
+
+    cluster = msgspec.structs.replace(small_cluster(), nodes=1)
+    StartupWaiter(
+        cluster, tmp_path, Later(), StartupProgress(io.StringIO()), lambda: True, 60.0, b"", HandClock()
+    ).wait()
+    assert not listed
+
+
+@pytest.mark.parametrize(("failing", "error"), [(1, "waited 60 s for the API"), (2, "store-0 exits repeatedly")])
+def test_only_a_majority_of_failing_store_members_ends_the_wait(tmp_path: Path, failing: int, error: str) -> None:
+    tasks = [TaskState(name=f"store-{i}", failures=9 * (i < failing), last_exit="exit code 1") for i in range(3)]
+    (tmp_path / STATE_FILE).write_bytes(
+        msgspec.json.encode(SupervisorState(supervisor=find_process(os.getpid()), tasks=tasks))
+    )
+    api, clock, cluster = Api(), HandClock(), msgspec.structs.replace(small_cluster(), stores=3)
+    api.is_ready = lambda: False
+
+    def is_supervised() -> bool:
+        clock.at_s += 61
+        return True
+
+    with pytest.raises(StartupError, match=error):
+        StartupWaiter(cluster, tmp_path, api, StartupProgress(io.StringIO()), is_supervised, 60.0, b"", clock).wait()
+
+
+def test_nodes_are_listed_only_once_while_a_cluster_waits_for_them(tmp_path: Path) -> None:
+    def node(name: str, revision: int, status: str) -> dict[str, Any]:
+        metadata = {"name": name, "resourceVersion": str(revision)}
+        return {"metadata": metadata, "status": {"conditions": [{"type": "Ready", "status": status}]}}
+
+    requests: list[str] = []
+    changes = {"5": node("node-0", 6, "True"), "6": node("node-0", 7, "False"), "7": node("node-1", 8, "True")}
+
+    class Slow(Api):
+        """Sends one event in each watch, then nothing."""
+
+        def get(self, path: str) -> dict[str, Any]:
+            requests.append(path)
+            nodes = [node("node-0", 4, "False"), node("node-1", 5, "False")]
+            return {"metadata": {"resourceVersion": "5"}, "items": nodes}
+
+        def watch(self, path: str, timeout_s: float) -> Iterator[dict[str, Any]]:
+            requests.append(path)
+            revision = path.rpartition("=")[2]
+            yield {"type": "MODIFIED", "object": changes.get(revision) or node("node-0", 9, "True")}
+            raise TimeoutError
+
+    cluster = msgspec.structs.replace(small_cluster(), nodes=2)
+    startup = StartupWaiter(cluster, tmp_path, Slow(), StartupProgress(io.StringIO()), lambda: True, 60.0, b"")
+    ready: set[str] = set()
+    assert [startup._watch_until_nodes_ready(ready) for _ in range(4)] == [False, False, False, True]
+    watches = [f"/api/v1/nodes?watch=1&resourceVersion={revision}" for revision in (5, 6, 7, 8)]
+    assert requests == ["/api/v1/nodes", *watches]
+
+
+def test_only_the_apiservice_of_the_built_in_metrics_server_is_removed() -> None:
+    ours, another = Api(), Api(port=443)
+    assert make_room_for_metrics(ours, small_cluster()) and make_room_for_metrics(another, small_cluster())
+    assert f"{APISERVICES}/{APISERVICE}" in ours.deleted
+    assert another.deleted == []
+
+
+def test_volumes_are_directories_where_the_driver_of_disks_could_not_listen() -> None:
+    said, made = io.StringIO(), []
+
+    class New(Api):
+        """Without any classes."""
+
+        def get(self, path: str) -> dict[str, Any]:
+            return {"items": []}
+
+        def create(self, path: str, document: dict[str, Any]) -> None:
+            made.append(document.get("provisioner"))
+
+    cluster = msgspec.structs.replace(small_cluster(), engine="oci", nodes=1)
+    startup = StartupWaiter(cluster, Path(f"/{'d' * 70}"), New(), StartupProgress(said), lambda: True, 60.0, b"")
+    assert ensure_default_classes(New(), cluster, startup._disks_unavailable_reason)
+    assert "minik8s.io/local-directory" in made and "too long for the path of a Unix socket" in said.getvalue()

@@ -1,0 +1,20 @@
+"""A key that has many objects pauses in proportion to their number."""
+
+import pytest
+
+from minik8s.control.controllers.shared.reconcile_pacing import FEW, ReconcilePacing
+from tests.clocks import HandClock
+
+
+@pytest.fixture
+def large_cluster() -> None:
+    """Keeps the real sizes, in place of the fixture in conftest.py."""
+
+
+@pytest.mark.parametrize(("objects", "pause_s"), [(FEW, 0), (FEW + 1, 0.5), (10_000, 10)])
+def test_the_pause_grows_with_the_objects_and_concerns_one_key(objects, pause_s):
+    pacing = ReconcilePacing(HandClock(), pause_per_object_s=0.001, pause_min_s=0.5)
+    pacing.start_pause("large", objects)
+    assert (pacing.pause_left_s("large"), pacing.pause_left_s("other")) == (pytest.approx(pause_s), 0)
+    pacing.forget("large")
+    assert pacing.pause_left_s("large") == 0

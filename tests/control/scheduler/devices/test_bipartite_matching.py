@@ -1,0 +1,22 @@
+"""Whether each chooser can have an option for itself."""
+
+import pytest
+
+from minik8s.control.scheduler.devices.bipartite_matching import has_distinct_choices
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ([], True),
+        ([""], False),
+        (["ab", "a"], True),
+        (["ab", "ab", "ab"], False),
+        (["abc", "a", "ab"], True),
+        (["ab", "bc", "cd", "a"], True),
+        (["abcd", "a", "ab", "ab"], False),
+        (["ab", "ab", "abc", "cd"], True),
+    ],
+)
+def test_distinct_choices_are_found_by_reassignment(options, expected):
+    assert has_distinct_choices(options) == expected

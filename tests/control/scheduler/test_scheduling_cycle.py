@@ -1,0 +1,111 @@
+"""One scheduling cycle: plugins and messages by table."""
+
+import pytest
+
+from minik8s.control.scheduler import queueing_hints, scheduling_cycle
+from tests.control.scheduler.factories import AFFINITY, TAINT, decide, node, pod
+
+
+@pytest.mark.parametrize(
+    ("asked", "nodes", "running", "message"),
+    [
+        (pod(), [], [], "no nodes available to schedule pods"),
+        (pod(cpu="5"), [node("a"), node("b")], [], "0/2 nodes are available: 2 Insufficient cpu."),
+        (
+            pod(cpu="5", memory="9Gi"),
+            [node("a"), node("b", cpu="8")],
+            [],
+            "0/2 nodes are available: 1 Insufficient cpu, 2 Insufficient memory.",
+        ),
+        (pod(cpu="1"), [node()], [pod("x", cpu="3500m", on="n1")], "0/1 nodes are available: 1 Insufficient cpu."),
+        (pod(), [node(pods="1")], [pod("x", on="n1")], "0/1 nodes are available: 1 Too many pods."),
+        (pod(), [node(unschedulable=True)], [], "0/1 nodes are available: 1 node(s) were unschedulable."),
+        (
+            pod(),
+            [node(taints=[TAINT]), node("b", unschedulable=True)],
+            [],
+            "0/2 nodes are available: 1 node(s) had untolerated taint(s), 1 node(s) were unschedulable.",
+        ),
+        (
+            pod(nodeSelector={"disk": "ssd"}),
+            [node()],
+            [],
+            "0/1 nodes are available: 1 node(s) didn't match Pod's node affinity/selector.",
+        ),
+        (
+            pod(affinity=AFFINITY),
+            [node(labels={"disk": "hdd"})],
+            [],
+            "0/1 nodes are available: 1 node(s) didn't match Pod's node affinity/selector.",
+        ),
+        (
+            pod(port=80),
+            [node()],
+            [pod("x", port=80, on="n1")],
+            "0/1 nodes are available: 1 node(s) didn't have free ports for the requested pod ports.",
+        ),
+    ],
+)
+def test_unschedulable_message_matches_upstream(asked, nodes, running, message):
+    decision = decide(asked, nodes, running)
+    assert (decision.node, decision.failure_message()) == ("", message)
+
+
+@pytest.mark.parametrize(
+    ("asked", "nodes", "running", "expected"),
+    [
+        (pod(cpu="1"), [node("a"), node("b")], [pod("x", cpu="2", on="a")], "b"),
+        (pod(), [node("a"), node("b")], [pod("x", on="a")], "b"),
+        (pod(cpu="1"), [node("a"), node("b")], [pod("x", cpu="4", on="a", phase="Succeeded"), pod("y", on="b")], "a"),
+        (pod(tolerations=[{"operator": "Exists"}]), [node("a", taints=[TAINT])], [], "a"),
+        (pod(affinity=AFFINITY), [node("a"), node("b", labels={"disk": "ssd"})], [], "b"),
+        (pod(cpu="1"), [node("a", cpu="2"), node("b", cpu="16")], [], "b"),
+    ],
+    ids=["room", "no requests still weigh", "finished pods free theirs", "tolerated", "affinity", "larger"],
+)
+def test_highest_scoring_feasible_node_is_chosen(asked, nodes, running, expected):
+    assert {decide(asked, nodes, running, seed).node for seed in range(5)} == {expected}
+
+
+def test_ties_are_broken_randomly():
+    assert {decide(pod(), [node("a"), node("b")], seed=seed).node for seed in range(20)} == {"a", "b"}
+
+
+@pytest.mark.parametrize(("nodes", "enough"), [(3, 3), (100, 100), (200, 100), (1000, 420), (5000, 500), (15000, 750)])
+def test_in_large_clusters_a_part_of_the_nodes_is_compared(nodes, enough):
+    assert scheduling_cycle.feasible_nodes_to_find(nodes) == enough
+
+
+@pytest.mark.parametrize(("percentage", "enough"), [(0, 420), (30, 300), (5, 100), (100, 1000)])
+def test_profile_can_set_the_percentage_of_nodes_to_score(percentage, enough):
+    assert scheduling_cycle.feasible_nodes_to_find(1000, percentage) == enough
+
+
+def test_the_only_node_with_room_is_found_among_many():
+    crowd = [node(f"n{number}", cpu="1") for number in range(300)]
+    assert decide(pod(cpu="2"), [*crowd, node("large")]).node == "large"
+
+
+def test_host_ports_of_sidecars_are_taken():
+    port = {"containerPort": 9090, "hostPort": 9090}
+    sidecar = {"name": "s", "restartPolicy": "Always", "ports": [port]}
+    first, second = pod("a", on="n1", initContainers=[sidecar]), pod("b", initContainers=[sidecar])
+    assert decide(second, [node()], [first]).plugins == {"NodePorts"}
+    assert decide(pod("c", initContainers=[sidecar | {"restartPolicy": None}]), [node()], [first]).node == "n1"
+
+
+VOLUMES_AND_DEVICES = {"VolumeBinding", "VolumeZone", "DynamicResources"}
+
+
+@pytest.mark.parametrize(
+    ("new", "expected"),
+    [
+        (node(), set()),
+        (node(cpu="8"), {"NodeResourcesFit", "DynamicResources"}),
+        (node(labels={"disk": "ssd"}), {"NodeAffinity", "InterPodAffinity", "PodTopologySpread"} | VOLUMES_AND_DEVICES),
+        (node(unschedulable=True), {"NodeUnschedulable"}),
+        (node(taints=[TAINT]), {"TaintToleration", "NodeUnschedulable", "PodTopologySpread"}),
+    ],
+)
+def test_only_changes_that_matter_wake_pods(new, expected):
+    assert queueing_hints.plugins_for_node_change(node(), new) == expected

@@ -1,0 +1,38 @@
+"""The plan for the manifests of a Kubebuilder project."""
+
+import pytest
+
+from minik8s.install.errors import InstallError
+from minik8s.install.installation_plan import ReplacedServicePort, plan_installation
+from minik8s.install.manifest_rendering import render
+from tests.install import greeter
+
+DOCUMENTS = render(greeter.MANIFESTS)
+
+
+def service_of(documents) -> dict:
+    return next(each for each in documents if each["kind"] == "Service")
+
+
+def test_the_service_of_the_webhooks_leads_to_the_program() -> None:
+    installation = plan_installation(DOCUMENTS, [["bin/manager"]])
+    (container,) = installation.containers
+    assert container.user == "system:serviceaccount:greeter-system:greeter-controller-manager"
+    assert container.ports == (ReplacedServicePort("greeter-webhook-service", "", 9443, True),)
+    assert "selector" not in service_of(installation.documents)["spec"]
+    assert "selector" in service_of(DOCUMENTS)["spec"]
+    assert not installation.unserved
+
+
+def test_webhooks_of_a_container_that_is_not_replaced_are_named() -> None:
+    installation = plan_installation(
+        DOCUMENTS, [["bin/proxy"]], deployments=["greeter-controller-manager/kube-rbac-proxy"]
+    )
+    assert installation.unserved == ["greeter-system/greeter-webhook-service"]
+    assert "selector" in service_of(installation.documents)["spec"]
+
+
+def test_a_deployment_without_a_template_gets_a_message() -> None:
+    broken = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {}}
+    with pytest.raises(InstallError, match=r"missing .* 'template'"):
+        plan_installation([broken], [["bin/manager"]])

@@ -1,0 +1,118 @@
+"""An operator with fixed ports and paths in real clusters."""
+
+import json
+import re
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from minik8s.install import local_pod
+from minik8s.install.errors import InstallError
+from minik8s.install.installation_plan import ReplacedContainer
+from minik8s.install.operator_runner import AdaptiveStartTimeout, RunningOperator
+from minik8s.install.sandbox import why_no_sandbox
+from minik8s.testing import Cluster
+from minik8s.testing.cluster_handle import ClusterHandle
+from minik8s.testing.snapshots import ClusterSnapshot
+from tests.install import greeter
+from tests.ports import free_port
+from tests.waiting import wait_until
+
+
+@pytest.fixture(scope="module")
+def snapshot() -> Iterator[ClusterSnapshot]:
+    with Cluster(stores=1, apiservers=1, nodes=1, engine="fake") as cluster, cluster.snapshot() as saved:
+        yield saved
+
+
+@pytest.fixture
+def namespaces() -> None:
+    if reason := why_no_sandbox():
+        pytest.skip(reason)
+
+
+def card(cluster: ClusterHandle) -> str:
+    cluster.kubectl("apply", "-k", greeter.SAMPLES)
+    cluster.wait("configmap/sample", "create")
+    return cluster.kubectl("get", "configmap/sample", "-o", "jsonpath={.data.text}")
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("namespaces")
+def test_two_clusters_run_the_operator_as_its_deployment_specifies(snapshot: ClusterSnapshot) -> None:
+    with snapshot.fork() as one, snapshot.fork() as two:
+        with (
+            one.installed(greeter.MANIFESTS, *greeter.PROGRAM),
+            two.installed(greeter.MANIFESTS, *greeter.PROGRAM, "--signature=two"),
+        ):
+            assert (card(one), card(two)) == ("Hello, world, from greeter-system", "Hello, world, from two")
+            old = json.loads(one.kubectl("get", "greetings.v1beta1.example.com/sample", "-o", "json"))
+            assert old["spec"]["recipient"] == "world"
+            (write,) = one.requests(verbs=["create"], resources=["configmaps"], name="sample")
+            assert write.user == "system:serviceaccount:greeter-system:greeter-controller-manager"
+        assert not one.kubectl("get", "mutatingwebhookconfigurations", "-o", "name")
+    assert not Path("/greeter-word").exists()
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("namespaces")
+def test_a_program_that_waits_for_a_file_gets_it_when_its_secret_changes(
+    snapshot: ClusterSnapshot, tmp_path: Path
+) -> None:
+    container = {"name": "manager", "image": "a", "volumeMounts": [{"name": "a", "mountPath": "/etc/greeter"}]}
+    spec = {"containers": [container], "volumes": [{"name": "a", "secret": {"secretName": "a", "optional": True}}]}
+    template = {"metadata": {"labels": {"a": "a"}}, "spec": spec}
+    deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "a"}}
+    deployment["spec"] = {"selector": {"matchLabels": {"a": "a"}}, "template": template}
+    (tmp_path / "a.json").write_text(json.dumps(deployment))
+    script = "until cat /etc/greeter/word 2>/dev/null; do sleep 0.05; done; sleep 100"
+    with snapshot.fork() as cluster, cluster.installed(tmp_path / "a.json", "sh", "-c", script) as (log,):
+        cluster.kubectl("create", "secret", "generic", "a", "--from-literal=word=Ahoy")
+        wait_until(lambda: log.read_text() == "Ahoy", "the program prints the file")
+
+
+@pytest.mark.slow
+def test_without_namespaces_paths_are_replaced(
+    snapshot: ClusterSnapshot, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setattr(local_pod, "why_no_sandbox", lambda: "not permitted")
+    port = free_port()
+    with snapshot.fork() as cluster:
+        (tmp_path / "all.yaml").write_text(cluster.kubectl("kustomize", greeter.MANIFESTS).replace("9443", str(port)))
+        program = (*greeter.PROGRAM, "--use-kubeconfig=true", f"--port={port}")
+        with cluster.installed(tmp_path / "all.yaml", *program):
+            assert card(cluster) == "Hello, world, from greeter-system"
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("namespaces")
+def test_a_program_that_cannot_start_is_reported_with_its_last_lines(snapshot: ClusterSnapshot) -> None:
+    program = sys.executable, "-Sc", "raise SystemExit('WATCH_NAMESPACE is not set')"
+    with (
+        snapshot.fork() as cluster,
+        pytest.raises(InstallError, match=r"exit code 1\. Its last lines:\n  WATCH_NAMESPACE is not set$"),
+        cluster.installed(greeter.MANIFESTS, *program),
+    ):
+        pass
+
+
+@pytest.mark.parametrize(("cpu_share", "expected_s"), [(0.001, 31), (0.1, 181)], ids=["idle", "on a busy machine"])
+def test_a_program_that_computes_gets_more_time_to_start(cpu_share: float, expected_s: int) -> None:
+    patience = AdaptiveStartTimeout()
+    assert next(at_s for at_s in range(1000) if patience.is_exhausted(at_s, at_s * cpu_share)) == expected_s
+
+
+@pytest.mark.slow
+def test_a_program_gets_its_kubeconfig_and_a_free_port(tmp_path: Path) -> None:
+    pod: Any = SimpleNamespace(command=["/bin/echo", "{kubeconfig}", ":{port}"], environment={"KUBECONFIG": "/a"})
+    operator = RunningOperator(ReplacedContainer("Deployment", "a", "a", "a", "a", ()), pod, tmp_path / "log", {})
+    operator.start()
+    try:
+        wait_until(operator.log.read_text, "the program prints its arguments")
+    finally:
+        operator.stop()
+    assert re.match(r"/a :\d+\n", operator.log.read_text())

@@ -1,0 +1,22 @@
+"""Text files as people save them."""
+
+import pytest
+
+from minik8s.kit.data.text_encoding import as_utf8, first_non_utf8_line
+
+TEXT = "a: ü\nb: 2\n"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"])
+@pytest.mark.parametrize("end", ["\n", "\r"])
+def test_text_is_the_same_in_every_encoding(encoding, end):
+    assert as_utf8(TEXT.replace("\n", end).encode(encoding)) == TEXT.encode()
+
+
+def test_line_ends_of_windows_stay():
+    assert as_utf8(b"a\r\nb\r\n") == b"a\r\nb\r\n"
+
+
+def test_a_line_of_a_legacy_code_page_is_found():
+    assert first_non_utf8_line(TEXT.encode()) == 0
+    assert first_non_utf8_line(b"a: 1\n" + TEXT.encode("latin-1")) == 2

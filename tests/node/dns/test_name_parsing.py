@@ -1,0 +1,30 @@
+"""What a name of the cluster's domain asks for."""
+
+import pytest
+
+from minik8s.node.dns.name_parsing import ParsedClusterName, parse, pod_address, reverse_address
+
+
+@pytest.mark.parametrize(
+    ("name", "asked"),
+    [
+        ("", ParsedClusterName()),
+        ("svc", ParsedClusterName("svc")),
+        ("default.svc", ParsedClusterName("svc", "default")),
+        ("web.default.svc", ParsedClusterName("svc", "default", "web")),
+        ("web-0.web.default.svc", ParsedClusterName("svc", "default", "web", "web-0")),
+        ("_http._tcp.web.default.svc", ParsedClusterName("svc", "default", "web", "", "tcp", "http")),
+        ("10-1-2-3.default.pod", ParsedClusterName("pod", "default", "10-1-2-3")),
+        ("a.b.c.d.e.svc", None),
+        ("web.default", None),
+    ],
+)
+def test_names_are_read_as_by_coredns(name, asked):
+    assert parse(name.split(".") if name else []) == asked
+
+
+def test_addresses_are_read_from_names():
+    assert [pod_address(name) for name in ("10-1-2-3", "2001-db8--1", "web")] == ["10.1.2.3", "2001:db8::1", None]
+    assert reverse_address(["1", "0", "3", "10", "in-addr", "arpa"]) == "10.3.0.1"
+    assert reverse_address([*"1000000000000000000000008bd01002", "ip6", "arpa"]) == "2001:db8::1"
+    assert reverse_address(["1", "2", "in-addr", "arpa"]) is None

@@ -1,0 +1,87 @@
+"""What a kubelet says of its machine."""
+
+import msgspec
+
+from minik8s.node.kubelet.node.node_object import (
+    UNINITIALIZED,
+    StaticNodeInfo,
+    has_status_changed,
+    image_list,
+    node_conditions,
+    node_document,
+    node_status,
+)
+from minik8s.node.kubelet.pod_eviction.pressure import eviction_reservation, parse_thresholds
+from minik8s.node.kubelet.runtime.runtime_view import RuntimeHandlerView, RuntimeView
+
+MACHINE = StaticNodeInfo(name="n1", ip="127.2.0.1", port=10250, capacity={"cpu": "2"}, labels={"zone": "a"})
+
+
+def test_a_node_has_its_labels():
+    labels = node_document(MACHINE)["metadata"]["labels"]
+    assert (labels["kubernetes.io/hostname"], labels["kubernetes.io/os"], labels["zone"]) == ("n1", "linux", "a")
+
+
+def test_a_node_is_ready_without_problems_and_its_conditions_keep_their_times():
+    first = node_conditions([], [], [], "t1")
+    assert [(found["type"], found["status"]) for found in first] == [
+        ("MemoryPressure", "False"),
+        ("DiskPressure", "False"),
+        ("PIDPressure", "False"),
+        ("Ready", "True"),
+    ]
+    second = node_conditions(["runtime is down"], ["DiskPressure"], first, "t2")
+    assert [found["lastTransitionTime"] for found in second] == ["t1", "t2", "t1", "t2"]
+    assert (second[1]["status"], second[1]["reason"]) == ("True", "KubeletHasDiskPressure")
+    assert (second[-1]["reason"], second[-1]["message"]) == ("KubeletNotReady", "runtime is down")
+
+
+def test_status_that_differs_only_in_heartbeats_counts_as_unchanged():
+    def status(problems: list[str], now: str):
+        return node_status(
+            MACHINE, "minik8s://1", node_conditions(problems, [], node_conditions([], [], [], "t0"), now)
+        )
+
+    assert has_status_changed(None, status([], "t1"))
+    assert not has_status_changed(status([], "t1"), status([], "t2"))
+    assert has_status_changed(status([], "t1"), status(["down"], "t1"))
+
+
+def test_node_status_lists_its_largest_images():
+    images = image_list(((f"i{number}:1",), number) for number in range(60))
+    assert (len(images), images[0], images[-1]["sizeBytes"]) == (50, {"names": ["i59:1"], "sizeBytes": 59}, 10)
+    assert len(image_list([([f"i:{number}" for number in range(9)], 1)])[0]["names"]) == 5
+
+
+def test_a_node_in_a_cloud_waits_to_be_initialized():
+    taint = {"key": UNINITIALIZED, "value": "true", "effect": "NoSchedule"}
+    assert node_document(msgspec.structs.replace(MACHINE, has_cloud=True))["spec"] == {"taints": [taint]}
+    assert node_document(MACHINE)["spec"] == {}
+
+
+def test_node_document_has_its_configured_pod_cidr():
+    spec = node_document(msgspec.structs.replace(MACHINE, pod_cidr="10.4.0.0/24"))["spec"]
+    assert spec == {"podCIDR": "10.4.0.0/24", "podCIDRs": ["10.4.0.0/24"]}
+
+
+def test_eviction_thresholds_are_subtracted_from_allocatable():
+    capacity = {"cpu": "2", "memory": "1Gi", "ephemeral-storage": "10Gi", "pods": "9", "hugepages-2Mi": "100Mi"}
+    flags = parse_thresholds(
+        "memory.available<100Mi,nodefs.available<10%,nodefs.inodesFree<5%",
+        "memory.available<50%",
+        "memory.available=1m",
+    )
+    machine = msgspec.structs.replace(MACHINE, capacity=capacity, reserved=eviction_reservation(capacity, flags))
+    status = node_status(machine, "", [])
+    assert status["capacity"] == capacity
+    assert status["allocatable"] == capacity | {"memory": "824Mi", "ephemeral-storage": "9Gi"}
+
+
+def test_node_status_lists_the_runtime_features():
+    runtime = RuntimeView(handlers={"": RuntimeHandlerView(has_recursive_readonly=True)}, has_group_policies=False)
+    status = node_status(MACHINE, "", [], runtime=runtime)
+    assert status["features"] == {"supplementalGroupsPolicy": False}
+    assert status["runtimeHandlers"] == [
+        {"name": "", "features": {"recursiveReadOnlyMounts": True, "userNamespaces": False}}
+    ]
+    assert node_status(MACHINE, "", [])["features"] is None

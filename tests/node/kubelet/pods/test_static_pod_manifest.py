@@ -1,0 +1,119 @@
+"""Manifests of static pods."""
+
+import copy
+
+import msgspec
+import pytest
+
+from minik8s.api.core_v1 import Node
+from minik8s.node.kubelet.pods.static_pod_manifest import (
+    MIRROR,
+    SOURCE,
+    ManifestError,
+    ManifestSource,
+    build_mirror_pod,
+    mirrored_pod_uid,
+    static_pod,
+)
+from minik8s.node.kubelet.spec.critical_pods import HASH
+
+HERE = ManifestSource("n1", "/manifests/web.yaml")
+
+
+def manifest(**spec) -> dict:
+    containers = [{"name": "c", "image": "i"}]
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": {"containers": containers} | spec}
+
+
+def test_a_manifest_becomes_a_pod_of_its_node():
+    pod = static_pod(manifest(), HERE)
+    assert (pod.metadata.namespace, pod.metadata.name, pod.spec.nodeName) == ("default", "web-n1", "n1")
+    assert pod.metadata.annotations == {HASH: pod.metadata.uid, SOURCE: "file"}
+    assert [(each.operator, each.effect) for each in pod.spec.tolerations] == [("Exists", "NoExecute")]
+
+
+def test_the_same_manifest_is_the_same_pod_and_a_changed_one_another():
+    uids = [
+        static_pod(document, place).metadata.uid
+        for document, place in [
+            (manifest(), HERE),
+            (manifest(), HERE),
+            (manifest(hostNetwork=True), HERE),
+            (manifest(), ManifestSource("n2", HERE.file)),
+        ]
+    ]
+    assert uids[0] == uids[1]
+    assert len(set(uids)) == 3
+
+
+def test_mirror_pod_is_owned_by_the_node_and_names_its_static_pod():
+    static = static_pod(manifest(), HERE)
+    document = build_mirror_pod(static, msgspec.convert({"metadata": {"name": "n1", "uid": "u-n1"}}, Node))
+    [owner] = document["metadata"]["ownerReferences"]
+    assert owner == {"apiVersion": "v1", "kind": "Node", "name": "n1", "uid": "u-n1", "controller": True}
+    assert document["metadata"]["annotations"][MIRROR] == static.metadata.uid
+    assert "uid" not in document["metadata"]
+    assert mirrored_pod_uid(static) is None
+
+
+def without(*path: str) -> dict:
+    document = copy.deepcopy(manifest())
+    *outer, last = path
+    place = document
+    for name in outer:
+        place = place[name]
+    del place[last]
+    return document
+
+
+def with_container(**fields) -> dict:
+    return manifest(containers=[{"name": "c", "image": "i"} | fields])
+
+
+def test_amounts_may_be_numbers():
+    pod = static_pod(with_container(resources={"requests": {"cpu": 1}, "limits": {"cpu": 1.5}}), HERE)
+    [container] = pod.spec.containers
+    assert (container.resources.requests, container.resources.limits) == ({"cpu": "1"}, {"cpu": "1500m"})
+
+
+@pytest.mark.parametrize(
+    ("document", "why"),
+    [
+        pytest.param(None, 'kind "Pod"', id="empty"),
+        pytest.param([], 'kind "Pod"', id="a list"),
+        pytest.param(manifest() | {"kind": "Deployment"}, 'kind "Pod"', id="another kind"),
+        pytest.param(without("metadata"), "must have metadata", id="no metadata"),
+        pytest.param(without("metadata", "name"), "metadata.name", id="no name"),
+        pytest.param(without("spec", "containers"), "containers", id="no containers"),
+        pytest.param(manifest(containers=[]), "containers", id="empty containers"),
+        pytest.param(manifest(containers=[{"name": "A_B"}]), 'name of container "A_B"', id="a bad name"),
+        pytest.param(manifest(containers=3), "Expected `array", id="a wrong type"),
+        pytest.param(manifest(serviceAccountName="a"), "not reference serviceaccounts", id="an account"),
+        pytest.param(
+            manifest(volumes=[{"name": "v", "secret": {"secretName": "s"}}]), "not reference secrets", id="a secret"
+        ),
+        pytest.param(
+            manifest(containers=[{"name": "c", "envFrom": [{"configMapRef": {"name": "m"}}]}]),
+            "not reference configmaps",
+            id="a configmap",
+        ),
+        pytest.param(
+            manifest(volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "s"}}]),
+            "not reference persistentvolumeclaims",
+            id="a claim",
+        ),
+        pytest.param(with_container(resources={"requests": {"cpu": "lots"}}), "quantities must match", id="an amount"),
+        pytest.param(with_container(securityContext={"seccompProfile": {"type": "Odd"}}), '"Odd"', id="a profile"),
+        pytest.param(
+            with_container(ports=[{"containerPort": 80, "hostPort": 80, "protocol": "tcp"}]), '"tcp"', id="a protocol"
+        ),
+        pytest.param(
+            with_container(env=[{"name": "A", "valueFrom": {"resourceFieldRef": {"resource": "x"}}}]),
+            "unsupported container resource",
+            id="a variable",
+        ),
+    ],
+)
+def test_invalid_static_pod_reports_the_reason(document, why):
+    with pytest.raises(ManifestError, match=why):
+        static_pod(document, HERE)

@@ -1,0 +1,147 @@
+"""UDP through the user-space proxy, with real sockets on 127/8."""
+
+import asyncio
+import random
+import socket
+
+import pytest
+
+from minik8s.node.proxy.balancer import EndpointBalancer
+from minik8s.node.proxy.endpoints import ServiceEndpoint
+from minik8s.node.proxy.rules import FrontendRule
+from minik8s.node.proxy.sockets import OWN_NETWORK
+from minik8s.node.proxy.udp_forwarding import UdpFlows, UdpServiceForwarder
+from tests.clocks import HandClock
+from tests.node.proxy.programs import datagram_client, echo, exchange
+from tests.ports import free_port
+
+SERVICE_IP = "127.78.0.2"
+
+
+class Served:
+    """A frontend over UDP, and its clients."""
+
+    def __init__(self, *endpoints: ServiceEndpoint, affinity_s: int = 0, flows_max: int = 100) -> None:
+        self.clock = HandClock(0.0)
+        self.flows = UdpFlows(clock=self.clock, idle_s=10, flows_max=flows_max)
+        self.address = (SERVICE_IP, free_port(SERVICE_IP))
+        self.affinity_s = affinity_s
+        self._server = UdpServiceForwarder(
+            OWN_NETWORK.listen(socket.SOCK_DGRAM, self.address),
+            EndpointBalancer(self._rule(endpoints), clock=self.clock),
+            self.flows,
+        )
+        self._clients: list[socket.socket] = []
+
+    def _rule(self, endpoints: tuple[ServiceEndpoint, ...]) -> FrontendRule:
+        return FrontendRule("default/web", endpoints, self.affinity_s)
+
+    def __enter__(self) -> "Served":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._server.close()
+        assert len(self.flows) == 0
+        for client in self._clients:
+            client.close()
+
+    def lead_to(self, *endpoints: ServiceEndpoint) -> None:
+        self._server.update(self._rule(endpoints))
+
+    def client(self) -> socket.socket:
+        client = datagram_client(self.address)
+        self._clients.append(client)
+        return client
+
+
+def test_clients_are_spread_and_each_keeps_its_endpoint(run):
+    async def scenario():
+        async with echo(b"a") as a, echo(b"b", "127.78.1.2") as b:
+            with Served(a, b) as service:
+                clients = [service.client() for _ in range(4)]
+                for _ in range(3):
+                    assert [await exchange(client) for client in clients] == [b"b hello", b"a hello"] * 2
+                assert len(service.flows) == 4
+
+    run(scenario)
+
+
+def test_the_largest_datagram_passes(run):
+    async def scenario():
+        async with echo(b"a") as a:
+            with Served(a) as service:
+                text = random.Random(2).randbytes(65_507 - len(b"a "))
+                assert await exchange(service.client(), text) == b"a " + text
+
+    run(scenario)
+
+
+def test_with_session_affinity_all_ports_of_a_client_lead_to_one_endpoint(run):
+    async def scenario():
+        async with echo(b"a") as a, echo(b"b", "127.78.1.2") as b:
+            with Served(a, b, affinity_s=60) as service:
+                assert {await exchange(service.client()) for _ in range(4)} == {b"b hello"}
+
+    run(scenario)
+
+
+def test_removed_endpoint_is_forgotten_by_its_clients(run):
+    async def scenario():
+        async with echo(b"a") as a, echo(b"b", "127.78.1.2") as b:
+            with Served(a) as service:
+                client = service.client()
+                assert await exchange(client) == b"a hello"
+                service.lead_to(a, b)
+                assert await exchange(client) == b"a hello"
+                service.lead_to(b)
+                assert await exchange(client) == b"b hello"
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("affinity_s", [0, 60])
+def test_a_client_whose_endpoint_refuses_gets_another_when_it_asks_again(run, affinity_s):
+    async def scenario():
+        dead = ServiceEndpoint("127.78.1.3", free_port("127.78.1.3"))
+        async with echo(b"a") as a:
+            with Served(a, dead, affinity_s=affinity_s) as service:
+                client = service.client()
+                client.send(b"lost")
+                while len(service.flows) == 0:  # It ends as soon as the loop turns again.
+                    await asyncio.sleep(0)
+                assert await exchange(client) == b"a hello"
+
+    run(scenario)
+
+
+def test_idle_flows_end_and_answers_keep_one_alive(run):
+    async def scenario():
+        async with echo(b"a") as a:
+            with Served(a) as service:
+                first, second = service.client(), service.client()
+                await exchange(first)
+                await exchange(second)
+                service.clock.at_s = 6
+                await exchange(first)
+                service.clock.at_s = 12
+                service.flows.close_idle_flows()
+                assert len(service.flows) == 1
+                assert await exchange(second) == b"a hello"
+
+    run(scenario)
+
+
+def test_thousands_of_clients_are_served_and_the_longest_unused_flows_make_room(run):
+    async def scenario():
+        async with echo(b"a") as a:
+            with Served(a, flows_max=500) as service:
+                constant = service.client()
+                for number in range(2000):
+                    client = service.client()
+                    assert await exchange(client, b"%d" % number) == b"a %d" % number
+                    client.close()
+                    if number % 100 == 0:
+                        assert await exchange(constant) == b"a hello"
+                assert len(service.flows) == 500
+
+    run(scenario)

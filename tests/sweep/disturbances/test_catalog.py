@@ -1,0 +1,336 @@
+"""What the classes of disturbances plan, and how they tell harm from what a program intends."""
+
+import json
+from dataclasses import replace
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+
+from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.sweep.disturbances.catalog import (
+    GROUPS,
+    describe_cause,
+    parse_disturbance,
+    plan_all_disturbances,
+    sort_likeliest_first,
+)
+from minik8s.sweep.disturbances.early_user_changes import EarlyChange, missed_effects
+from minik8s.sweep.disturbances.external_changes import EvictedPod, field_to_edit
+from minik8s.sweep.disturbances.failing_pods import is_failing
+from minik8s.sweep.disturbances.faults_during_recovery import RecoveryFaultPlanner
+from minik8s.sweep.disturbances.field_values import alternative_string
+from minik8s.sweep.disturbances.harm_classification import is_derived_kind, reported_refusal
+from minik8s.sweep.disturbances.namespaces_and_long_names import (
+    SameNameInOtherNamespace,
+    left_in_namespace,
+    missing_kinds,
+)
+from minik8s.sweep.disturbances.restarts import replaced_pods, rewritten_objects
+from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.disturbances.updated_specs import UpdatedSpec, crash_differences, left_from_update
+from minik8s.sweep.observation.changes import StoreChange
+from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, comparable_state
+from minik8s.sweep.observation.differences import Difference, is_harmful
+from minik8s.sweep.observation.outcomes import RunOutcome, StepEnd
+from minik8s.sweep.verdict.findings import describe_difference
+from minik8s.testing.cluster_handle import KubectlError
+
+NAMES = NamePatterns([["web", "web-0"]])
+
+
+def document(kind: str, name: str = "web", owner: str = "", **fields: Any) -> Document:
+    metadata = {"name": name, "namespace": "default", "uid": kind} | fields.pop("metadata", {})
+    owners = {"ownerReferences": [{"kind": owner, "uid": owner}]} if owner else {}
+    version = "example.com/v1" if kind == "Website" else "v1"
+    return {"apiVersion": version, "kind": kind, "metadata": metadata | owners, **fields}
+
+
+def workload(*variables: str) -> Document:
+    container = {"name": "main", "image": "web:1", "env": [{"name": each, "value": "on"} for each in variables]}
+    return document("StatefulSet", owner="Website", spec={"template": {"spec": {"containers": [container]}}})
+
+
+def pod(uid: str = "Pod") -> Document:
+    running = {"spec": {"restartPolicy": "Always"}, "status": {"phase": "Running"}}
+    return document("Pod", "web-0", "StatefulSet", metadata={"uid": uid}, **running)
+
+
+def write(verb: str, resource: str) -> LoggedRequest:
+    return LoggedRequest(verb, resource, "default", "web", code=201, has_changed=True)
+
+
+WEBSITE = document("Website", spec={"replicas": 1})
+SCHEMA = {"properties": {"spec": {"properties": {"replicas": {"type": "integer"}}}}}
+DEFINITION = {
+    "spec": {
+        "group": "example.com",
+        "names": {"kind": "Website", "plural": "websites"},
+        "versions": [{"name": "v1", "schema": {"openAPIV3Schema": SCHEMA}}],
+    }
+}
+
+
+def undisturbed(*reads: LoggedRequest, **settings: Any) -> UndisturbedRuns:
+    objects = [WEBSITE, workload("A", "B"), pod()]
+    changes = [StoreChange(f"{each['kind'].lower()}s/web", json.dumps(each).encode(), True, 1, 0.0) for each in objects]
+    requests = [*reads, write("create", "statefulsets"), write("delete", "statefulsets")]
+    run = RunOutcome([objects, []], ["apply"], requests=requests, first_step_requests=len(reads) + 1, changes=changes)
+    run.start_requests, run.changed = [LoggedRequest("watch", "websites")], frozenset({"websites"})
+    return UndisturbedRuns([run], NAMES, [DEFINITION], **{"manifest": [WEBSITE]} | settings)
+
+
+def planned(runs: UndisturbedRuns) -> list[str]:
+    return [each.id for each in plan_all_disturbances(runs) if each.kind not in GROUPS["requests"]]
+
+
+def test_all_classes_are_planned_from_the_undisturbed_runs() -> None:
+    created = "create:statefulsets:default/web:1"
+    assert planned(undisturbed(has_changes=True, has_previous_release=True)) == [
+        *("idle-restart", "upgraded", "deleted:StatefulSet:default/web", "edited:StatefulSet:default/web"),
+        *("sidecar", "labeled", "defaulted", f"denied:{created}", "namespace-deleted", f"early-deletion:{created}"),
+        *(f"recreated:{created}", f"early-change:{created}:spec.replicas=2", "namesake", "long-name"),
+        *("pod-evicted:Pod:default/web-0", "pod-crashed", "pod-slow", "node-lost"),
+        *("unreadable:start/watch:websites:/:1", "changed:websites.example.com:default/web:spec.replicas=2"),
+        *("updated:Website:default/web:spec.replicas=2", "updated:Website:default/web:spec.replicas=null"),
+    ]
+
+
+def test_each_disturbance_has_an_id_that_repeats_it_and_a_description() -> None:
+    for each in plan_all_disturbances(undisturbed(has_changes=True, has_previous_release=True)):
+        assert parse_disturbance(each.id) == each
+        assert "{" not in describe_cause(each)
+
+
+@pytest.mark.parametrize("text", ["sidecar:1", "deleted", "updated:Website:default/web:spec.a={", "sidecar+lost:x"])
+def test_a_wrong_id_is_refused(text: str) -> None:
+    with pytest.raises(ValueError, match="'"):
+        parse_disturbance(text)
+
+
+def test_tests_and_scripts_only_get_disturbances_of_their_requests() -> None:
+    assert not planned(undisturbed(manifest=[]))
+    runs = undisturbed()
+    runs.runs[0].ended = frozenset({0})
+    assert not planned(runs)
+
+
+def test_a_program_that_watches_one_namespace_gets_no_second_one() -> None:
+    runs = undisturbed()
+    runs.runs[0].start_requests = [LoggedRequest("watch", "websites", "default")]
+    assert not {"namesake", "namespace-deleted"} & {*planned(runs)}
+
+
+@pytest.mark.parametrize(
+    ("reads", "is_looked_up"),
+    [
+        ([], False),
+        ([LoggedRequest("get", "statefulsets", "default", "web")], True),
+        ([LoggedRequest("watch", "statefulsets", may_be_stale=True)], True),
+    ],
+)
+def test_a_program_looks_after_the_objects_that_it_reads(reads: list[LoggedRequest], is_looked_up: bool) -> None:
+    assert undisturbed(*reads).is_looked_up(ObjectId(("StatefulSet", "default", "web"))) == is_looked_up
+
+
+def test_pods_of_built_in_controllers_are_judged_by_their_owner() -> None:
+    assert [is_derived_kind(kind, undisturbed()) for kind in ("Pod", "StatefulSet")] == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("one", "path"),
+    [
+        (workload(), "spec.template.spec.containers.0.image"),
+        (document("ConfigMap", data={"b": "1", "a": "1"}), "data.a"),
+        (document("Service", spec={"selector": {"app": "web"}}), "spec.selector.app"),
+        (document("Secret", data={"a": "YQ=="}, immutable=True), ""),
+        (document("ServiceAccount"), ""),
+    ],
+)
+def test_an_edit_is_of_a_field_that_has_no_default(one: Document, path: str) -> None:
+    assert ".".join(field_to_edit(one) or ()) == path
+
+
+def condition(name: str, status: str, reason: str = "") -> Document:
+    return {"conditions": [{"type": name, "status": status, "reason": reason}]}
+
+
+def event(kind: str, message: str) -> Document:
+    return {"involvedObject": {"uid": kind}, "type": "Warning", "reason": "Refused", "message": message}
+
+
+@pytest.mark.parametrize(
+    ("status", "events", "text"),
+    [
+        (condition("Ready", "False", "InvalidSpec"), [], "Ready=False InvalidSpec"),
+        (condition("Degraded", "True"), [], "Degraded=True"),
+        ({"phase": "Failed"}, [], "phase: Failed"),
+        ({}, [event("Website", "too big")], "Refused too big"),
+        (condition("Degraded", "False", "NoErrors"), [], ""),
+        (condition("Ready", "False", "Starting"), [], ""),
+        ({"failed": 0, "conditions": "none"}, [event("Pod", "too big")], ""),
+        ({}, [event("Website", "the object has been modified")], ""),
+    ],
+)
+def test_a_reported_refusal_is_a_remark(status: Document, events: list[Document], text: str) -> None:
+    remarks = reported_refusal(StepEnd(0, 1, [WEBSITE | {"status": status}]), undisturbed(), events)
+    assert "".join(each.actual for each in remarks) == text
+    assert not any(map(is_harmful, remarks))
+
+
+def test_a_warning_that_undisturbed_runs_have_too_excuses_nothing() -> None:
+    runs = undisturbed()
+    runs.runs[0].warning_reasons = frozenset({"Refused"})
+    assert not reported_refusal(StepEnd(0, 1, [WEBSITE]), runs, [event("Website", "this field is deprecated")])
+
+
+def test_real_pods_get_no_sidecar() -> None:
+    assert {"sidecar", "defaulted"} & {*planned(undisturbed(has_simulated_pods=False))} == {"defaulted"}
+
+
+def test_pods_of_the_manifest_are_not_removed() -> None:
+    kinds = {each.partition(":")[0] for each in planned(undisturbed(manifest=[WEBSITE, pod()]))}
+    assert "deleted" in kinds and not {"pod-evicted", "node-lost"} & kinds
+
+
+@pytest.mark.parametrize("is_refused", [True, False], ids=["in a webhook", "at the update"])
+def test_a_crash_at_a_changed_spec_does_harm(is_refused: bool) -> None:
+    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome())
+    run.events.return_value = run.exit_codes.return_value = run.differences.return_value = []
+
+    def panic(*_: object, **__: object) -> None:
+        run.outcome.error_log.append("ERROR Observed a panic: nil pointer dereference")
+        if is_refused:
+            raise KubectlError("admission webhook denied the request")
+
+    run.cluster.kubectl.side_effect = panic if is_refused else None
+    update = UpdatedSpec(parse_disturbance("updated:Website:default/web:spec.replicas=null"), run)
+    update.run_step(0, panic)
+    assert [each.kind for each in update.judge_step(StepEnd(0, 1, [WEBSITE]), [])] == ["panicked"]
+    assert update.hit_count
+
+
+def test_replaced_pods_are_named_by_the_object_of_the_program() -> None:
+    before = [WEBSITE, workload("A", "B"), pod()]
+    assert not replaced_pods("replaced", before, before, undisturbed())
+    (found,) = replaced_pods("replaced", before, [WEBSITE, workload("B", "A"), pod("new")], undisturbed())
+    path = "spec.template.spec.containers[main].env"
+    assert describe_difference(found) == f"the pods of StatefulSet web are replaced, as the order of `{path}` changes"
+
+
+@pytest.mark.parametrize(
+    ("after", "kinds"),
+    [
+        (workload("A", "C"), ["rewritten"]),
+        (workload("A", "B") | {"metadata": workload()["metadata"] | {"uid": "new"}}, ["recreated"]),
+        (workload("B", "A") | {"status": {"replicas": 1}}, []),
+    ],
+)
+def test_only_other_contents_count_as_rewritten(after: Document, kinds: list[str]) -> None:
+    assert [each.kind for each in rewritten_objects([workload("A", "B")], [after], undisturbed())] == kinds
+
+
+@pytest.mark.parametrize(
+    ("versions", "is_missed"),
+    [("aab", True), ("bab", False), ("aaa", False), ("cab", False)],
+    ids=["missed", "followed", "never followed", "new each time"],
+)
+def test_an_early_change_must_have_the_effect_of_a_later_one(versions: str, is_missed: bool) -> None:
+    states = [comparable_state([document("ConfigMap", data={"text": each})], NAMES) for each in versions]
+    assert [each.path for each in missed_effects(*states)] == ["data.text"] * is_missed
+
+
+def test_an_object_that_only_a_later_change_creates_is_missing() -> None:
+    assert [each.kind for each in missed_effects({}, {}, comparable_state([workload()], NAMES))] == ["missing"]
+
+
+@pytest.mark.parametrize("has_recovered", [False, True])
+def test_a_program_that_stops_working_after_an_early_change_is_found(has_recovered: bool) -> None:
+    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome())
+    missing = Difference("missing", 0, ObjectId(("StatefulSet", "default", "web")))
+    run.events.return_value, run.documents.return_value, run.differences.return_value = [], [WEBSITE], [missing]
+    run.recover.return_value = has_recovered
+    change = EarlyChange(parse_disturbance("early-change:create:statefulsets:default/web:1:spec.replicas=2"), run)
+    change.mark_disturbed()
+    assert change.judge_step(StepEnd(0, 1, [WEBSITE]), []) == ([] if has_recovered else [missing])
+
+
+@pytest.mark.parametrize(("message", "is_judged"), [("provided port is already allocated", False), ("other", True)])
+def test_resources_with_a_fixed_node_port_cannot_have_namesakes(message: str, is_judged: bool) -> None:
+    refused = LoggedRequest("create", "services", "default", "web", code=422, message=message)
+    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome(), requests=[refused])
+    run.events.return_value = []
+    namesake = SameNameInOtherNamespace(parse_disturbance("namesake"), run)
+    namesake.mark_disturbed()
+    namesake.poll(0.0)
+    missing = Difference("missing", 0, ObjectId(("Service", "default", "web")))
+    assert namesake.relevant_differences(StepEnd(0, 1, [WEBSITE]), [missing]) == [missing] * is_judged
+
+
+def test_a_namespace_that_stays_is_explained_by_the_finalizer() -> None:
+    held = document("Website", metadata={"namespace": "minik8s-sweep", "finalizers": ["example.com/a"]})
+    (found,) = left_in_namespace([document("Namespace", "minik8s-sweep"), held, WEBSITE], undisturbed())
+    assert describe_difference(found) == "Website minik8s-sweep/web stays in deletion, with the finalizer example.com/a"
+
+
+def test_objects_with_other_names_are_compared_by_their_number() -> None:
+    found = missing_kinds([workload(), pod(), pod()], [document("StatefulSet", "other"), pod()])
+    assert [*map(describe_difference, found)] == ["only 1 of 2 Pod are ever created"]
+
+
+def test_a_pod_fails_until_it_is_ready_after_its_crash() -> None:
+    def crashing(restarts: int) -> Document:
+        status = condition("Ready", "True") | {"containerStatuses": [{"restartCount": restarts}]}
+        return document("Pod", metadata={"annotations": {"fake.minik8s.io/times": "1"}}, status=status)
+
+    assert [*map(is_failing, (crashing(0), crashing(1), pod()))] == [True, False, False]
+
+
+def test_a_panic_counts_although_the_program_survives_it() -> None:
+    panic = "ERROR Observed a panic: nil pointer dereference"
+    assert [each.actual for each in crash_differences(["ERROR no such Secret", panic], [], [])] == [panic]
+    assert not crash_differences(["ERROR no such Secret", panic], [panic], [])
+    assert crash_differences([], [], [2])
+
+
+def test_an_update_must_remove_labels_but_may_keep_volumes() -> None:
+    label = Difference("changed", 0, ObjectId(("Service", "", "web")), "metadata.labels.minik8s-sweep", "", '"added"')
+    claim = Difference("extra", 0, ObjectId(("PersistentVolumeClaim", "", "web")))
+    assert [(each.kind, is_harmful(each)) for each in left_from_update([label, claim])] == [("outdated", True)]
+
+
+def test_a_write_of_a_recovery_is_disturbed_after_one_first_fault() -> None:
+    runs, first = undisturbed(), parse_disturbance("edited:StatefulSet:default/web")
+    recovery = replace(runs.runs[0], requests=[*runs.runs[0].requests, write("update", "statefulsets")])
+    faults = RecoveryFaultPlanner(runs)
+    assert not faults.plan_after(first, runs.runs[0])
+    second = faults.plan_after(first, recovery)
+    assert [each.id for each in second] == [
+        f"{first.id}+{kind}:update:statefulsets:default/web:1" for kind in ("conflict", "lost", "killed")
+    ]
+    assert [parse_disturbance(each.id) for each in second] == second
+    assert not faults.plan_after(parse_disturbance("deleted:StatefulSet:default/web"), recovery)
+
+
+def test_a_kind_with_many_disturbances_does_not_use_up_the_budget() -> None:
+    updates = [parse_disturbance(f"updated:Website:default/web:spec.replicas={number}") for number in range(50)]
+    kinds = [
+        each.kind
+        for each in sort_likeliest_first([*updates, parse_disturbance("pod-slow"), parse_disturbance("node-lost")])
+    ]
+    assert kinds[:18] == [*["updated"] * 8, "node-lost", *["updated"] * 8, "pod-slow"]
+
+
+@pytest.mark.parametrize(("phase", "kind"), [("Running", "unrepaired"), ("Stopped", "abandoned")])
+def test_an_evicted_pod_may_stay_missing_unless_its_resource_stays_ready(phase: str, kind: str) -> None:
+    run, website = Mock(undisturbed=undisturbed(), outcome=RunOutcome()), WEBSITE | {"status": {"phase": phase}}
+    eviction = EvictedPod(parse_disturbance("pod-evicted:Pod:default/web-0"), run)
+    run.events.return_value, run.documents.return_value, run.recover.return_value = [], [website], False
+    run.differences.return_value = [Difference("missing", 0, eviction.target)]
+    found = eviction.judge_step(StepEnd(0, 1, [website]), [Difference("unrepaired", 0, eviction.target)])
+    assert [each.kind for each in found] == [kind]
+
+
+def test_an_enumeration_of_kubernetes_gets_another_valid_value() -> None:
+    fields = ("imagePullPolicy", "Always"), ("protocol", "TCP"), ("text", "TCP")
+    assert [alternative_string(*each, {"type": "string"}) for each in fields] == ["IfNotPresent", "UDP", "TCP2"]

@@ -1,0 +1,73 @@
+"""What two runs of a scenario have in common."""
+
+from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, comparable_fields, comparable_state
+
+
+def test_generated_parts_of_names_are_recognized() -> None:
+    names = NamePatterns([["web", "web-7d9f8-abcde", "home-1a"], ["web", "web-7d9f8-xyz12", "home-2b"]])
+    assert [names.name_pattern(name) for name in ("web", "web-7d9f8-new42", "home-9", "")] == [
+        "web",
+        "web-7d9f8-*",
+        "home-*",
+        "",
+    ]
+
+
+def test_fields_that_differ_in_any_two_runs_are_left_out() -> None:
+    pod = {
+        "kind": "Pod",
+        "metadata": {"name": "a", "uid": "1", "creationTimestamp": "2026-01-01T00:00:00Z", "labels": {"app": "a"}},
+        "spec": {"nodeName": "node-0", "containers": [{"name": "main", "image": "a"}]},
+        "status": {
+            "podIP": "10.0.0.1",
+            "conditions": [{"type": "Ready", "lastTransitionTime": "2026-01-01T00:00:00Z"}],
+        },
+    }
+    assert comparable_fields(pod) == {
+        "spec.containers[main].name": '"main"',
+        "spec.containers[main].image": '"a"',
+        "status.conditions[Ready].type": '"Ready"',
+        "metadata.labels.app": '"a"',
+    }
+
+
+def test_replica_sets_of_earlier_rollouts_do_not_count() -> None:
+    old = {"kind": "ReplicaSet", "metadata": {"name": "web-1"}, "spec": {"replicas": 0}}
+    assert not comparable_state([old], NamePatterns([]))
+
+
+def workflow(*children: str, **status: str) -> Document:
+    """Return an object whose status has a map with generated keys."""
+    kinds = {key: {"kind": kind} for key, kind in zip(children, ("Task", "Pod"), strict=True)}
+    return {"kind": "Workflow", "metadata": {"name": "a"}, "status": {"children": kinds, **status}}
+
+
+def test_maps_with_uids_as_keys_are_compared_as_a_set_of_values() -> None:
+    one = workflow("fd69d50c-c913-49f2-948d-22ee96cd7c1c", "0d69d50c-c913-49f2-948d-22ee96cd7c1c")
+    assert comparable_fields(one) == {"status.children.*.kind": '"Pod", "Task"'}
+
+
+def test_maps_with_another_key_in_each_run_are_compared_as_a_set_of_values() -> None:
+    runs = [[workflow(f"a-{number}", "main", phase="Ready")] for number in range(5)]
+    names = NamePatterns([["a"]] * 5, runs)
+    found = [names.masked_fields(each) for each in (*runs[0], workflow("a-new", "main", phase="Ready"))]
+    assert (
+        found
+        == [{"status.children.*.kind": '"Task"', "status.children.main.kind": '"Pod"', "status.phase": '"Ready"'}] * 2
+    )
+
+
+def test_keys_that_only_some_runs_have_are_not_generated() -> None:
+    runs = [[workflow("one" if number % 2 else "other", "main")] for number in range(5)]
+    names = NamePatterns([["a"]] * 5, runs)
+    assert "status.children.one.kind" in names.masked_fields(*runs[1])
+
+
+def test_the_order_of_strings_counts_in_a_spec_and_not_in_a_status() -> None:
+    assert comparable_fields({"status": {"namespaces": ["a", "b"]}}) == comparable_fields(
+        {"status": {"namespaces": ["b", "a"]}}
+    )
+    assert comparable_fields({"status": {"namespaces": ["a", "b"]}}) != comparable_fields(
+        {"status": {"namespaces": ["a"]}}
+    )
+    assert comparable_fields({"spec": {"args": ["a", "b"]}}) != comparable_fields({"spec": {"args": ["b", "a"]}})

@@ -1,0 +1,40 @@
+"""One problem of a run does not hide another that has its own cause."""
+
+import pytest
+
+from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.sweep.observation.differences import Exemptions
+from minik8s.sweep.observation.end_state_problems import run_problems
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
+
+_WEBSITE = {
+    "apiVersion": "example.com/v1",
+    "kind": "Website",
+    "metadata": {"namespace": "default", "name": "web"},
+    "status": {"phase": "Failed"},
+}
+
+
+def kinds(run: RunOutcome, exemptions: Exemptions) -> list[str]:
+    return [each.kind for each in run_problems(run, Baseline([run]).names, exemptions)]
+
+
+def test_an_accepted_refusal_does_not_hide_that_the_resource_fails() -> None:
+    refused = LoggedRequest("create", "events", code=403)
+    run = RunOutcome(phases=[[_WEBSITE], []], steps=["apply"], refused={0: [refused]}, errors={0: ["error: no image"]})
+    (refusal,) = run_problems(run, Baseline([run]).names, Exemptions())
+    assert kinds(run, Exemptions(accepted={refusal.id: "events are optional"})) == ["refused", "errors"]
+
+
+@pytest.mark.parametrize(("failed", "expected"), [({0}, []), ({1}, ["crashing"]), ({0, 1}, ["crashing"])])
+def test_a_script_that_succeeds_excuses_only_its_own_failures(failed: set[int], expected: list[str]) -> None:
+    run = RunOutcome(phases=[[], []], ended=frozenset({0}), failed=frozenset(failed), exit_codes=[1, 1])
+    assert kinds(run, Exemptions()) == expected
+
+
+def test_a_pod_that_cannot_start_explains_a_stuck_deletion_until_it_is_accepted() -> None:
+    pod = {"kind": "Pod", "metadata": {"name": "db"}, "status": {"phase": "Pending"}}
+    deleted = {"kind": "Website", "metadata": {"name": "web", "deletionTimestamp": "2026-01-01T00:00:00Z"}}
+    run = RunOutcome(phases=[[pod], [deleted]], steps=["apply"])
+    assert kinds(run, Exemptions()) == ["unready"]
+    assert kinds(run, Exemptions(accepted={"unready:Pod:db": "it needs a GPU"})) == ["unready", "stuck"]

@@ -1,0 +1,41 @@
+"""How writes that never end are explained."""
+
+import json
+from functools import partial
+
+from minik8s.sweep.observation.changes import ChangedObjects, ChangeLog, StoreChange
+from minik8s.sweep.observation.comparable_objects import NamePatterns
+from minik8s.sweep.observation.differences import Exemptions
+from minik8s.sweep.observation.write_loops import find_write_loops, is_ignored_change
+from minik8s.sweep.verdict.findings import describe_effect
+
+NAMES = NamePatterns([["shop"]])
+
+
+def pod(revision: int, *, is_new: bool = False) -> StoreChange:
+    metadata = {"name": "shop", "resourceVersion": str(revision), "managedFields": [{"time": revision}]}
+    return StoreChange("pods/shop", json.dumps({"kind": "Pod", "metadata": metadata}).encode(), is_new, revision, 0.0)
+
+
+def test_an_object_that_is_replaced_without_end_names_its_creator() -> None:
+    gone = StoreChange("pods/shop", b"", False, 3, 0.0)
+    found = find_write_loops([pod(1, is_new=True), pod(2), gone] * 3, {1: "the program", 2: "system:node:a"}, NAMES)
+    assert describe_effect(found) == "the changes of Pod shop never end: deletions and creations by the program"
+
+
+def test_writes_that_change_no_field_are_named() -> None:
+    assert [each.path for each in find_write_loops([*map(pod, range(6))], {}, NAMES)] == ["metadata.managedFields"]
+
+
+def test_the_field_of_a_loop_can_be_ignored_as_the_report_names_it() -> None:
+    def beat(number: int, status: str = "True") -> StoreChange:
+        conditions = [{"type": "Ready", "status": status, "lastHeartbeatTime": f"2026-01-01T00:00:0{number}Z"}]
+        document = {"kind": "Website", "metadata": {"name": "shop"}, "status": {"conditions": conditions}}
+        return StoreChange("websites/shop", json.dumps(document).encode(), not number, number, 0.0)
+
+    (loop,) = find_write_loops([*map(beat, range(6))], {}, NAMES)
+    assert loop.path == "status.conditions[Ready].lastHeartbeatTime"
+    watch = ChangeLog()
+    objects = ChangedObjects(watch, {}, partial(is_ignored_change, exemptions=Exemptions([f"Website:{loop.path}"])))
+    watch.changes += [*map(beat, range(6)), beat(6, "False"), beat(7, "False")]
+    assert [each.revision for each in objects.new_changes()] == [0, 6]

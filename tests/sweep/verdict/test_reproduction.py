@@ -1,0 +1,110 @@
+"""Which disturbed runs are repeated, and what counts as a cause."""
+
+from minik8s.sweep.disturbances.catalog import parse_disturbance
+from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.observation.comparable_objects import ObjectId
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
+from minik8s.sweep.verdict.reproduction import ReproductionTracker, effect_key, probability_at_least
+
+SLOW, LOST, KILLED = [parse_disturbance(f"{kind}:create:services:default/web:1") for kind in ("slow", "lost", "killed")]
+
+
+def run(phase: str = "Running") -> RunOutcome:
+    web = {"kind": "Website", "metadata": {"name": "web"}, "status": {"phase": phase}}
+    return RunOutcome(phases=[[web], []], hits=1)
+
+
+def trials(*undisturbed: str) -> ReproductionTracker:
+    runs = [*map(run, undisturbed)]
+    return ReproductionTracker(Baseline(runs), runs, [SLOW, LOST, KILLED])
+
+
+def repeat(tried: ReproductionTracker, phase: str = "Pending") -> list[tuple[Disturbance, int]]:
+    """Make all repetitions that are needed now, and return them."""
+    wanted = tried.next_repetitions()
+    for trial, count in wanted:
+        for _ in range(count):
+            tried.add_repetition(trial, run(phase))
+    return [(trial.disturbance, count) for trial, count in wanted]
+
+
+def test_a_result_that_occurs_again_has_a_cause() -> None:
+    tried = trials(*["Running"] * 5)
+    assert not tried.add_first_run(LOST, run())
+    assert tried.add_first_run(SLOW, run("Pending"))
+    assert [repeat(tried) for _ in range(3)] == [[(SLOW, 1)], [(SLOW, 1)], []]
+    tried.add_first_run(KILLED, run("Pending"))
+    assert repeat(tried) == []
+    ((cause, alike, by_chance),) = tried.confirmed_causes
+    assert (cause.disturbance, alike, by_chance, tried.unconfirmed_disturbances) == (SLOW, [KILLED], 0, [])
+
+
+def test_a_result_that_also_occurs_undisturbed_needs_more_repetitions() -> None:
+    tried = trials(*["Running"] * 9, "Pending")
+    tried.add_first_run(SLOW, run("Pending"))
+    assert repeat(tried) == [(SLOW, 1)]
+    assert repeat(tried) == [(SLOW, 2)]
+    ((cause, _, by_chance),) = tried.confirmed_causes
+    assert (cause.seen, cause.runs, by_chance) == (3, 3, 1)
+
+
+def test_a_random_result_does_not_hide_its_cause() -> None:
+    tried = trials(*["Running"] * 9, "Pending")
+    for each in (LOST, KILLED, SLOW):
+        tried.add_first_run(each, run("Pending"))
+    assert repeat(tried, "Running") == [(SLOW, 1)]
+    while repeated := repeat(tried):
+        assert {each for each, _ in repeated} == {LOST}
+    ((cause, alike, _),) = tried.confirmed_causes
+    assert (cause.disturbance, alike) == (LOST, [KILLED])
+
+
+def test_the_disturbance_that_explains_a_result_best_is_repeated() -> None:
+    tried = trials(*["Running"] * 5)
+    tried.add_first_run(LOST, run("Pending"))
+    assert repeat(tried) == []
+    tried.add_first_run(SLOW, run("Pending"))
+    assert [[each.disturbance for each in alike] for alike in tried.pending_effects] == [[LOST, SLOW]]
+    assert repeat(tried) == [(SLOW, 1)]
+
+
+def test_after_one_recovery_the_other_disturbances_with_that_effect_are_repeated_together() -> None:
+    tried = trials(*["Running"] * 5)
+    for each in (SLOW, LOST, KILLED):
+        tried.add_first_run(each, run("Pending"))
+    assert repeat(tried, "Running") == [(SLOW, 1)]
+    (lost, _), (killed, _) = tried.next_repetitions()
+    tried.add_repetition(killed, run("Pending"))
+    tried.add_repetition(lost, run("Running"))
+    while repeated := repeat(tried):
+        assert {each for each, _ in repeated} == {KILLED}
+    assert [cause.disturbance for cause, _, _ in tried.confirmed_causes] == [KILLED]
+
+
+def test_all_outdated_fields_of_an_object_are_one_effect() -> None:
+    pod = ObjectId(("Pod", "default", "web"))
+    assert len({effect_key(Difference("outdated", 0, pod, path)) for path in ("spec.a", "spec.b")}) == 1
+
+
+def test_result_that_never_recurs_has_no_cause() -> None:
+    tried = trials(*["Running"] * 5)
+    tried.add_first_run(SLOW, run("Pending"))
+    repeat(tried, "Running")
+    assert (repeat(tried), tried.confirmed_causes, tried.unconfirmed_disturbances) == ([], [], [SLOW])
+
+
+def test_an_additional_object_is_the_same_effect_whether_it_is_deleted_or_not() -> None:
+    pod = ObjectId(("Pod", "default", "job-*"))
+    left, deleted = (Difference(kind, 0, pod, expected="3", actual="4") for kind in ("extra", "created"))
+    assert effect_key(left) == effect_key(deleted)
+
+
+def test_copies_in_several_namespaces_are_one_effect() -> None:
+    one, other = (Difference("missing", 0, ObjectId(("Secret", namespace, "copy"))) for namespace in "ab")
+    assert (effect_key(one), one.id) == (effect_key(other), other.id)
+
+
+def test_probability_of_a_chance_result_is_calculated() -> None:
+    assert round(probability_at_least(0, 3, 0.1), 9) == 1
+    assert round(probability_at_least(2, 3, 0.5), 9) == 0.5
