@@ -13,7 +13,7 @@ from tests.control.apiserver.harness import ADMIN, local_api, running, scenario
 
 
 @scenario
-async def test_a_modified_label_of_a_cached_object_fails():
+async def test_mutation_detector_fails_when_an_informer_cache_object_is_modified():
     async with local_api() as api:
         client = Client(api.as_user(ADMIN), field_manager="test")
         await client.create(CONFIGMAPS, {"metadata": {"name": "a", "labels": {"b": "c"}}}, namespace="default")

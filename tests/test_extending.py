@@ -52,7 +52,7 @@ def changed(lines: list[str], change: str) -> list[str]:
 
 
 @pytest.mark.slow
-def test_every_recipe_works_as_written(tmp_path: Path) -> None:
+def test_every_recipe_in_the_extending_guide_works_as_written(tmp_path: Path) -> None:
     shutil.copytree(ROOT / "src", tmp_path / "src", ignore=shutil.ignore_patterns("*.egg-info"))
     for path, block in steps():
         place = tmp_path / path

@@ -6,7 +6,7 @@ import re
 from tests.test_tidy import PACKAGE, ROOT
 
 
-def test_the_table_has_every_format_as_the_code_has_it():
+def test_format_versions_in_the_upgrade_docs_match_the_code():
     rows = re.findall(r"^\|[^|]*\| (\d+) \| `([\w/]+)` (\w+) \|", (ROOT / "docs/upgrades.md").read_text(), re.MULTILINE)
     documented = {(module, constant): int(number) for number, module, constant in rows}
     found = {}

@@ -52,7 +52,7 @@ def test_processes_left_by_a_test_run_are_killed(how: str) -> None:
 
 
 @pytest.mark.slow
-def test_a_cluster_ends_with_a_run_that_is_killed(place: Path) -> None:
+def test_cluster_is_stopped_and_deleted_when_the_test_run_is_killed(place: Path) -> None:
     small = ["--stores=1", "--apiservers=1", "--nodes=1", f"--kubeconfig={place}/kubeconfig", f"--data-dir={place}"]
     code = f"""
 import os, subprocess

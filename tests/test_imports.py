@@ -42,7 +42,7 @@ PUBLIC_MODULES = (
 
 
 @pytest.mark.slow
-def test_importing_minik8s_does_not_change_the_process(tmp_path: Path) -> None:
+def test_importing_minik8s_changes_no_interpreter_settings_or_user_modules(tmp_path: Path) -> None:
     (tmp_path / "cli").mkdir()
     (tmp_path / "cli/supervisor.py").write_text("IS_OWN = True")
     result = subprocess.run([*PYTHON, "-c", PROGRAM, *PUBLIC_MODULES], cwd=tmp_path, capture_output=True, text=True)

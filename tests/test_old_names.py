@@ -33,27 +33,27 @@ def test_every_released_name_can_be_imported() -> None:
     assert missing == [], "add a line OLD NEW for each, and run scripts/gen-old-names"
 
 
-def test_an_old_name_gives_the_module_itself() -> None:
+def test_old_module_name_imports_the_same_module_as_the_new_name() -> None:
     for old, current in MODULES.items():
         assert importlib.import_module(f"minik8s.{old}") is importlib.import_module(f"minik8s.{current}")
     module = importlib.import_module("minik8s.cli.kubectl.rest")
     assert module.__spec__ and module.__spec__.name == module.__name__ != "minik8s.cli.kubectl.rest"
 
 
-def test_no_entry_hides_a_name_that_is_there() -> None:
+def test_no_old_name_alias_shadows_an_existing_module_or_attribute() -> None:
     paths = [ROOT / "src/minik8s" / module.replace(".", "/") for module in MODULES]
     assert [path for path in paths if path.with_suffix(".py").exists() or (path / "__init__.py").exists()] == []
     for module, names in NAMES.items():
         assert names.keys() & vars(importlib.import_module(f"minik8s.{module}")).keys() == set()
 
 
-def test_an_unknown_name_is_an_error() -> None:
+def test_unknown_module_or_attribute_name_is_still_an_error() -> None:
     assert importlib.util.find_spec("minik8s.nothing") is None
     with pytest.raises(AttributeError, match="has no attribute 'nothing'"):
         _ = importlib.import_module(f"minik8s.{next(iter(NAMES))}").nothing
 
 
-def test_old_names_can_be_imported_in_a_new_process() -> None:
+def test_importing_an_old_name_works_and_emits_a_deprecation_warning() -> None:
     code = "from minik8s.kit.rpc.call import Call; from minik8s.cli.client_flags import DURATION; print(Call.__name__)"
     result = subprocess.run([sys.executable, "-c", code], check=True, capture_output=True, text=True)
     assert result.stdout == "ServerCall\n"

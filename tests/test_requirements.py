@@ -14,7 +14,7 @@ PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 
 
 @pytest.mark.parametrize(("lock", "extra"), [("minimal", []), ("development", PROJECT["optional-dependencies"]["dev"])])
-def test_each_dependency_is_locked_to_a_version_that_it_admits(lock: str, extra: list[str]) -> None:
+def test_each_locked_version_satisfies_its_pyproject_requirement(lock: str, extra: list[str]) -> None:
     lines = (ROOT / f"scripts/requirements/{lock}.txt").read_text().splitlines()
     locked = dict(line.split()[0].split("==") for line in lines if not line.startswith("#"))
     unlocked = [

@@ -258,11 +258,11 @@ def circles(imports_of: dict[str, dict[str, int]]) -> list[str]:
     return found
 
 
-def test_modules_of_a_package_follow_their_declared_order():
+def test_modules_of_a_package_import_only_in_their_declared_order():
     assert [violation for package in ORDER for violation in upward_imports(package, imported())] == []
 
 
-def test_every_module_has_a_place_in_the_order():
+def test_declared_import_order_lists_every_module_and_no_missing_one():
     folders = [Path(place).parent for place, _ in modules() if place.endswith("/__init__.py") and place.count("/") > 1]
     without_star = {package for package in ORDER if "*" not in parts_in_order(package)}
     files = [Path(place).with_suffix("") for place in imported() if Path(place).parent.as_posix() in without_star]
@@ -281,11 +281,11 @@ def test_every_module_has_a_place_in_the_order():
     assert lost + gone == []
 
 
-def test_no_modules_import_each_other():
+def test_there_are_no_import_cycles():
     assert circles(imported()) == []
 
 
-def test_order_check_detects_a_violation():
+def test_import_order_check_detects_a_violation():
     upward = {"control/apiserver/request/users": {"control/apiserver/authn/service_account_tokens": 7}}
     (violation,) = upward_imports("control/apiserver", upward)
     assert violation.startswith("control/apiserver/request/users.py:7: request comes before authn")
@@ -360,19 +360,19 @@ def twice(text: str) -> list[str]:
     return sorted({name for name in given if given.count(name) > 1})
 
 
-def test_constant_has_the_same_value_everywhere():
+def test_no_constant_is_defined_twice_in_a_module():
     paths = [*PACKAGE.rglob("*.py"), *(ROOT / "tests").rglob("*.py")]
     found = {str(path.relative_to(ROOT)): twice(path.read_text()) for path in paths}
     assert {path: names for path, names in found.items() if names} == {}
     assert twice("A = 1\nB = 2\nA: int = 3") == ["A"]
 
 
-def test_no_cancellation_is_lost():
+def test_source_does_not_use_asyncio_wait_for_which_can_lose_cancellations():
     """Python 3.11's wait_for passes over one that comes as what it waits for does. asyncio.timeout does not."""
     assert not [str(path) for path in PACKAGE.rglob("*.py") if "asyncio.wait_for(" in path.read_text()]
 
 
-def test_no_dangerous_functions_are_called():
+def test_source_does_not_call_eval_exec_pickle_load_or_a_shell():
     banned = re.compile(r"(?<!def )\b(pickle\.loads?|yaml\.(load|unsafe_load)|shell=True|eval\(|exec\(|os\.system)\b")
     violations = [
         f"{path.relative_to(ROOT)}:{number}: {line.strip()}"
@@ -384,7 +384,7 @@ def test_no_dangerous_functions_are_called():
     assert violations == []
 
 
-def test_http_clients_share_limits_and_trust_and_use_no_user_credentials():
+def test_http_sessions_and_tls_contexts_are_created_only_by_the_shared_helpers():
     instead = {
         r"\bClientSession\(": "open it with kit.http_client.open_session",
         r"\btrust_env\b": "it sends passwords of ~/.netrc: name proxies by kit.proxies",
@@ -408,7 +408,7 @@ def test_subprocesses_do_not_import_from_their_working_directory():
     assert violations == [], "begin with kit.python.PYTHON"
 
 
-def test_only_four_packages_are_shared():
+def test_only_allowed_top_level_packages_exist_and_no_module_is_named_like_utils():
     assert {path.parent.name for path in PACKAGE.glob("*/__init__.py")} == set(ALLOWED)
     assert not [path for path in PACKAGE.rglob("*.py") if path.stem in {"utils", "common", "helpers", "misc", "base"}]
 
@@ -420,7 +420,7 @@ SHARED_NAMES = frozenset(
 )
 
 
-def test_a_class_name_belongs_to_one_package():
+def test_public_class_names_are_unique_across_packages():
     packages: dict[str, set[str]] = {}
     for place, tree in modules():
         parts = place.split("/")
@@ -471,7 +471,7 @@ def anchors(page: Path) -> set[str]:
     return {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
 
 
-def test_pages_contain_no_dates():
+def test_doc_pages_contain_no_dates():
     dates = [
         f"{page.relative_to(ROOT)}: {date}: history belongs into commits and CHANGELOG.md"
         for page in PAGES
@@ -480,7 +480,7 @@ def test_pages_contain_no_dates():
     assert dates == []
 
 
-def test_links_in_pages_lead_to_files_and_headings():
+def test_links_in_docs_point_to_existing_files_and_headings():
     violations = []
     for page in (*PAGES, ROOT / "CHANGELOG.md"):
         for target in re.findall(r"\]\((?!https?:)([^)\s]+)\)", prose(page)):
@@ -537,7 +537,7 @@ def names_of_tests() -> frozenset[str]:
     )
 
 
-def test_names_in_pages_are_those_of_modules_and_tests():
+def test_modules_and_tests_named_in_docs_exist():
     written_by_readers = ROOT / "docs/extending.md"  # `test_extending` follows what stands there.
     violations = [
         f"{page.relative_to(ROOT)}: {name}" for page in PAGES if page != written_by_readers for name in lost_names(page)
@@ -545,7 +545,7 @@ def test_names_in_pages_are_those_of_modules_and_tests():
     assert violations == []
 
 
-def test_the_guide_to_the_source_leads_to_files_that_exist():
+def test_source_paths_listed_in_contributing_md_exist():
     """CONTRIBUTING.md: «to change … go to …»."""
     _, _, table = (ROOT / "CONTRIBUTING.md").read_text().partition("| to change | go to |\n|---|---|\n")
     rows = list(itertools.takewhile(lambda line: line.startswith("|"), table.splitlines()))
@@ -555,7 +555,7 @@ def test_the_guide_to_the_source_leads_to_files_that_exist():
     assert [path for path in paths if not (PACKAGE / path).exists()] == []
 
 
-def test_the_page_on_the_python_api_names_what_exists():
+def test_names_in_the_python_api_docs_exist():
     names = re.findall(r"`(minik8s(?:\.\w+)+)`", (ROOT / "docs/python-api.md").read_text())
     assert names
     assert all(pkgutil.resolve_name(name) for name in names)

@@ -9,7 +9,7 @@ import pytest
 ROOT = Path(__file__).resolve().parent.parent
 
 
-def test_committed_stubs_are_fresh(tmp_path):
+def test_committed_protobuf_stubs_match_the_generated_ones(tmp_path):
     pytest.importorskip("grpc_tools", reason="grpcio-tools is not installed (scripts/setup installs it)")
     subprocess.run([sys.executable, str(ROOT / "scripts/gen"), "--out", str(tmp_path)], check=True)
     committed = ROOT / "src/minik8s/wire"
@@ -18,7 +18,7 @@ def test_committed_stubs_are_fresh(tmp_path):
     assert stale == [], "run scripts/gen and commit what it changes"
 
 
-def test_stubs_register_in_a_pool_of_their_own():
+def test_protobuf_stubs_do_not_register_in_the_default_descriptor_pool():
     # In a process of its own: a test of ours may have imported another etcd client into this one.
     program = """
 from google.protobuf import descriptor_pool

@@ -88,11 +88,11 @@ def test_rule_allows_matching_requests(given, request_, expected):
         ("* @* *", "get /healthz", False),
     ],
 )
-def test_a_rule_covers_another(held, wanted, expected):
+def test_held_rule_covers_a_requested_rule_only_if_it_grants_all_its_permissions(held, wanted, expected):
     assert (not uncovered_rules([rule(held)], [rule(wanted)])) is expected
 
 
-def test_several_rules_together_cover_what_none_does_alone():
+def test_several_held_rules_can_jointly_cover_one_requested_rule():
     held = [rule("get pods"), rule("list pods services"), rule("get services")]
     assert uncovered_rules(held, [rule("get,list pods services")]) == []
 
@@ -131,7 +131,7 @@ def random_rule(rng):
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_covered_rules_are_allowed_and_missing_ones_are_listed(seed):
+def test_held_plus_missing_rules_allow_everything_that_random_requested_rules_allow(seed):
     rng = random.Random(seed)
     covered = 0
     for _ in range(250):

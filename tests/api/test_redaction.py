@@ -27,7 +27,7 @@ def knowing(*secrets: dict[str, Any]) -> Redactor:
     return redactor
 
 
-def test_a_secret_shows_the_sizes_of_its_values_and_whether_they_changed() -> None:
+def test_secret_values_are_replaced_by_their_size_and_a_fingerprint() -> None:
     given = secret(k="pass")
     shown = knowing().redact_document(given)
     assert shown["data"]["k"].startswith("hidden: 4 bytes, ")
@@ -37,7 +37,7 @@ def test_a_secret_shows_the_sizes_of_its_values_and_whether_they_changed() -> No
     assert given == secret(k="pass")
 
 
-def test_versions_of_a_secret_in_its_annotations_are_hidden() -> None:
+def test_secret_data_in_a_last_handled_configuration_annotation_is_redacted() -> None:
     given = secret(k="new")
     given["metadata"]["annotations"] = {"kopf.zalando.org/last-handled-configuration": '{"k":"b2xk"}', "a": "b"}
     annotations = knowing().redact_document(given)["metadata"]["annotations"]
@@ -63,7 +63,7 @@ def test_a_secret_within_another_object_is_hidden() -> None:
         quote_plus(VALUE),
     ],
 )
-def test_a_copy_gets_the_description_of_the_value(copy: str) -> None:
+def test_encoded_copies_of_a_secret_value_get_the_same_redaction_placeholder(copy: str) -> None:
     given = secret(k=VALUE + "\n")
     redactor = knowing(given)
     hidden = f"[{redactor.redact_document(given)['data']['k']}]"
@@ -72,7 +72,7 @@ def test_a_copy_gets_the_description_of_the_value(copy: str) -> None:
 
 
 @pytest.mark.parametrize("user", ["a:", "ab:", "abc:"])
-def test_a_value_within_a_longer_text_in_base64_is_hidden(user: str) -> None:
+def test_secret_value_inside_a_longer_base64_string_is_redacted(user: str) -> None:
     before, _, after = knowing(secret(k=VALUE)).redact_text(b64(f"{user}{VALUE}!")).partition("[hidden")
     assert len(before) <= 6
     assert len(after.partition("]")[2]) <= 4
@@ -87,18 +87,18 @@ def test_a_value_within_a_longer_text_in_base64_is_hidden(user: str) -> None:
         ("0123456789abcdefghij", "'0123456...efghij", "'"),
     ],
 )
-def test_parts_of_a_value_are_hidden(value: str, text: str, rest: str) -> None:
+def test_parts_of_a_secret_value_such_as_a_url_password_are_redacted(value: str, text: str, rest: str) -> None:
     shown = knowing(secret(k=value)).redact_text(text)
     assert shown.startswith(f"{rest}[hidden: ")
     assert shown.endswith("]")
 
 
-def test_overlapping_values_leave_nothing() -> None:
+def test_overlapping_secret_values_are_fully_redacted() -> None:
     shown = knowing(secret(a="one-two-3", b="two-3-four")).redact_text("one-two-3-four")
     assert not any(word in shown for word in ("one", "two", "four"))
 
 
-def test_short_and_public_values_do_not_change_other_objects() -> None:
+def test_short_or_public_secret_values_are_not_redacted_in_other_objects() -> None:
     token = secret("token", namespace="default") | {"type": "kubernetes.io/service-account-token"}
     redactor = knowing(secret("postgres-login", port="5432", user="postgres", place="shopping", word="status"), token)
     pod = {"kind": "Pod", "status": ["postgres:5432", "default", "shopping", "statuses"]}
@@ -106,7 +106,7 @@ def test_short_and_public_values_do_not_change_other_objects() -> None:
     assert redactor.redact_text("it is status").startswith("it is [hidden")
 
 
-def test_a_value_is_found_in_a_text_that_was_redacted_before_it_was_known() -> None:
+def test_same_text_is_redacted_once_its_secret_value_becomes_known() -> None:
     redactor = knowing(secret(k="another-value"))
     assert redactor.redact_text(VALUE) == VALUE
     redactor.redact_secret(secret(k=VALUE))

@@ -32,7 +32,7 @@ from tests.sim.store.virtual_loop import run as run_virtual
 
 @pytest.mark.slow
 @pytest.mark.skipif(not (has_h2load() and has_etcd()), reason="needs Debian's nghttp2-client and etcd-server")
-def test_every_ratio_is_measured():
+def test_store_benchmark_reports_a_ratio_to_etcd_for_every_workload():
     found = asyncio.run(run(1, (*UNARY, *OTHERS), 0.3, failovers=1))
     assert set(found["ratios"]) == {*UNARY, *OTHERS}
     assert set(found["of_echo"]) == set(ECHOED)
@@ -40,13 +40,13 @@ def test_every_ratio_is_measured():
 
 
 @pytest.mark.slow
-def test_a_large_store_is_measured():
+def test_large_store_benchmark_reports_memory_snapshot_size_and_startup_time():
     found = asyncio.run(large.measure(2000))
     assert found["memory_bytes_per_key"] > 0 and found["snapshot_mb"] >= 0 and found["start_up_s"] > 0
 
 
 @pytest.mark.slow
-def test_catching_up_is_measured():
+def test_store_catch_up_benchmark_reports_duration_and_put_latency():
     found = asyncio.run(catchup.measure(5))
     assert found["catch_up_s"] > 0 and found["put_ms"]["during"]["count"] > 0
 
@@ -58,7 +58,7 @@ def test_cpu_cost_of_requests_is_measured():
 
 
 @pytest.mark.slow
-def test_the_api_is_measured():
+def test_api_benchmark_reports_throughput_latency_and_cpu():
     wanted = ("create_pods_16", "get_pods_16", "patch_pods_16", "watch_100")
     found = asyncio.run(api.run(("minik8s_1",), wanted, 2.0))["minik8s_1"]
     for name in wanted:
@@ -80,7 +80,7 @@ def test_cluster_start_is_measured():
 
 
 @pytest.mark.parametrize("profile", scheduler.PROFILES)
-def test_scheduling_is_measured(profile):
+def test_scheduler_benchmark_reports_cpu_and_pods_per_second(profile):
     found = asyncio.run(scheduler.measure(profile, 150, 40))
     assert found["cpu_ms"] > 0 and found["pods_per_s"] > 0
 
@@ -95,7 +95,7 @@ def test_standalone_scheduler_is_measured(monkeypatch):
 
 
 @pytest.mark.slow
-def test_many_pods_are_measured(monkeypatch):
+def test_scale_benchmark_reports_pod_throughput_requests_and_memory(monkeypatch):
     monkeypatch.setattr(scale, "SETTLE_S", 0)
     figures = scale.run(2, 4, 1, None)
     each = figures[scale.OURS]
@@ -113,7 +113,7 @@ def test_ui_performance_is_measured():
     assert all(page["first_view_s"] > 0 and page["frames_per_s"] > 0 for page in found.values())
 
 
-def test_the_latency_counts_only_the_requests_between_two_metrics():
+def test_p99_latency_counts_only_requests_between_two_metrics_scrapes():
     def metrics(*counts):
         name, bounds = "apiserver_request_duration_seconds_bucket", ("0.1", "1.0", "+Inf")
         return "".join(f'{name}{{verb="GET",le="{le}"}} {count}\n' for le, count in zip(bounds, counts, strict=True))
@@ -121,13 +121,13 @@ def test_the_latency_counts_only_the_requests_between_two_metrics():
     assert scale.p99_s(metrics(0, 0, 50), metrics(98, 99, 150)) == 1.0
 
 
-def test_a_kind_of_request_that_a_round_lacks_counts_as_zero():
+def test_median_counts_a_request_type_missing_from_a_round_as_zero():
     rounds = [{"cpu_ms": 2.0, "requests": {"GET pods": 3.0}}, {"cpu_ms": 4.0, "requests": {}}]
     assert scale.median(rounds) == {"cpu_ms": 3.0, "requests": {"GET pods": 1.5}}
 
 
 @pytest.mark.slow
-def test_a_sweep_is_measured():
+def test_fault_sweep_benchmark_reports_disturbances_cpu_and_memory():
     only = ("slow", "lost", "killed")
     arguments = [f"--only={kind}:create:configmaps:default/home-page:1" for kind in only]
     found = sweep.measure(1, ["--clusters=2", *arguments])
@@ -143,14 +143,14 @@ def test_growth_benchmark_has_a_row_for_each_figure():
 
 
 @pytest.mark.parametrize("component", ["controllers", "scheduler"])
-def test_a_large_deployment_is_created_and_deleted(component):
+def test_large_deployment_benchmark_runs_and_counts_writes(component):
     figures = run_virtual(large_deployment.measure(component, 2, 5, extras=large_deployment.EXTRAS))
     assert figures["created"]["writes"] > 0
 
 
 @pytest.mark.slow
 @scenario
-async def test_failover_counts_errors_and_finds_no_lost_write_where_there_is_none():
+async def test_failover_benchmark_counts_errors_and_reports_no_false_lost_writes():
     class Transport:
         """The API in this process, which refuses one request for each fault."""
 

@@ -29,6 +29,6 @@ def test_outage_is_the_time_in_which_no_client_gets_a_response():
     assert judge(requests, []) == Answers(3, (), 0, slowest_s=7, silence_s=4, asked_on_lost_machines=0)
 
 
-def test_summary_has_rounded_numbers():
+def test_service_availability_summary_has_request_counts_and_rounded_latency():
     report = judge([Asked("b", 1, 2.3456, True, True)], []).as_json()
     assert (report["asked"], report["unanswered"], report["slowest_s"]) == (1, 0, 1.35)

@@ -151,7 +151,7 @@ def test_a_lost_write_is_caught(tmp_path):
 
 
 @pytest.mark.parametrize("how, words", [("skip", "skipped"), ("repeat", "repeated"), ("reorder", "skipped")])
-def test_a_watch_event_out_of_place_is_caught(tmp_path, how, words):
+def test_skipped_repeated_or_reordered_watch_event_is_detected(tmp_path, how, words):
     report = judge(tmp_path, OneReplica(tmp_path / "data", service=tampering(how)))
     assert any(words in violation for violation in report.violations), report
 

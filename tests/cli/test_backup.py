@@ -16,7 +16,7 @@ def refusal(*arguments: object) -> str:
     return caught.value.message
 
 
-def test_each_error_names_a_remedy(tmp_path: Path) -> None:
+def test_backup_command_errors_state_the_cause_or_remedy(tmp_path: Path) -> None:
     resolve_settings(tmp_path / "a", wanted())
     place = ("--name", "a", "--data-dir", tmp_path)
     file = tmp_path / "a.backup"

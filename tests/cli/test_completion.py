@@ -32,7 +32,9 @@ from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorSta
         ("kubectl get po", "file,po"),  # There is no cluster.
     ],
 )
-def test_words_are_completed(typed: str, completed: str, tmp_path: Path) -> None:
+def test_shell_completes_commands_flags_cluster_names_and_components(
+    typed: str, completed: str, tmp_path: Path
+) -> None:
     for name, components in {"default": ("store-0", "kubelet-node-0"), "demo": ("store-7",)}.items():
         directory = tmp_path / "minik8s" / name
         directory.mkdir(parents=True)
@@ -50,5 +52,5 @@ def test_words_are_completed(typed: str, completed: str, tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
-def test_the_script_calls_the_completion_of_its_shell(shell: str) -> None:
+def test_completion_script_is_generated_for_bash_zsh_and_fish(shell: str) -> None:
     assert f"_MINIK8S_COMPLETE={shell}_complete" in CliRunner().invoke(main, ["completion", shell]).output

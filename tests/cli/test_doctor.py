@@ -9,14 +9,18 @@ from minik8s.cli.engine_smoke_test import try_engine
 pytestmark = pytest.mark.slow
 
 
-def test_an_engine_that_runs_a_pod_works_and_leaves_no_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_engine_check_passes_for_the_process_engine_and_leaves_no_files(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     assert try_engine("process") == ""
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_python_that_cannot_start_a_cluster_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_engine_check_reports_an_import_error_of_a_broken_python_installation(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     (tmp_path / "msgspec.py").write_text("raise ImportError('msgspec is damaged')")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     assert try_engine("fake") == "minik8s up: ImportError: msgspec is damaged"

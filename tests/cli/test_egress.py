@@ -20,7 +20,7 @@ def run(*args: str):
         (["--way", "pasta"], "--way pasta needs --link-cidr"),
     ],
 )
-def test_a_link_that_the_programs_cannot_use_is_refused(args: list[str], message: str) -> None:
+def test_invalid_or_too_small_link_cidr_is_a_usage_error(args: list[str], message: str) -> None:
     refused = run(*args)
     assert (refused.exit_code, message in refused.output) == (2, True), refused.output
 
@@ -28,5 +28,5 @@ def test_a_link_that_the_programs_cannot_use_is_refused(args: list[str], message
 @pytest.mark.parametrize(
     "args", [[], ["--link-cidr", "10.0.2.0/25"], ["--way", "own"], ["--way", "own", "--link-cidr", "10.0.2.0/28"]]
 )
-def test_the_link_is_only_required_for_the_programs(args: list[str]) -> None:
+def test_link_cidr_is_required_only_for_pasta_and_slirp4netns(args: list[str]) -> None:
     assert run(*args).exit_code == 0

@@ -15,7 +15,7 @@ STORE = ExternalStore(endpoints=["http://127.0.0.1:3"])
 CLUSTER = Cluster(name="a", stores=0, apiservers=1, nodes=0, network=4, ports=PORTS, store=STORE)
 
 
-def test_a_shell_gets_paths_unchanged_and_loses_the_certificates_of_another_store(tmp_path: Path) -> None:
+def test_env_script_quotes_paths_and_unsets_stale_etcdctl_certificates(tmp_path: Path) -> None:
     directory = tmp_path / 'it\'s $HOME; `a` "é"\n*'
     script = render_shell_exports(cluster_env_variables(CLUSTER, ClusterCertificates(CLUSTER, directory), "config"))
     line = ["sh", "-c", 'eval "$0"; printf %s "$MINIK8S_KEY|$MINIK8S_GRPC_ENDPOINT|${ETCDCTL_KEY-unset}"', script]
@@ -23,7 +23,7 @@ def test_a_shell_gets_paths_unchanged_and_loses_the_certificates_of_another_stor
     assert os.fsdecode(printed) == f"{directory}/admin.key|127.0.0.1:2|unset"
 
 
-def test_a_stopped_cluster_has_no_variables(tmp_path: Path) -> None:
+def test_env_command_fails_for_a_stopped_cluster(tmp_path: Path) -> None:
     (tmp_path / "a").mkdir()
     save_cluster(CLUSTER, tmp_path / "a")
     result = CliRunner().invoke(command, ["--data-dir", str(tmp_path)])

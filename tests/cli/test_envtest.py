@@ -106,7 +106,7 @@ def control_plane(folder: Path, place: Path) -> Iterator[list[str]]:
         yield [str(folder / "kubectl"), "--kubeconfig", str(kubeconfig)]
 
 
-def test_envtest_has_controllers_on_request(tmp_path: Path) -> None:
+def test_envtest_with_controllers_flag_creates_and_garbage_collects_pods(tmp_path: Path) -> None:
     assert {path.name for path in assets(tmp_path).iterdir()} == {"etcd", "kube-apiserver", "kubectl"}
     folder = assets(tmp_path, "--controllers")
     with control_plane(folder, tmp_path) as kubectl:
@@ -121,7 +121,7 @@ def test_envtest_has_controllers_on_request(tmp_path: Path) -> None:
         wait_until(lambda: not pods(), "the end of what has lost its owner")
 
 
-def test_unfinished_setup_of_another_call_is_left_alone(tmp_path: Path) -> None:
+def test_envtest_setup_keeps_temporary_files_of_a_concurrent_setup(tmp_path: Path) -> None:
     unfinished = tmp_path / ".envtest/plain/.etcd"
     unfinished.parent.mkdir(parents=True)
     unfinished.write_text("half")

@@ -40,5 +40,7 @@ def request(verb: str, path: str = f"{PATH}/web", user: str = "jane", agent: str
         ),
     ],
 )
-def test_each_version_is_printed_as_a_row(version: tuple[Any, ...], cells: list[str]) -> None:
+def test_history_prints_each_object_version_as_a_row_with_user_and_verb(
+    version: tuple[Any, ...], cells: list[str]
+) -> None:
     assert format_version_row(VersionWithPredecessor(*version)).split("\t") == ["7", "2026-01-02T00:00:00Z", *cells]

@@ -14,6 +14,6 @@ def test_api_server_address_needs_a_host_and_a_port(endpoint: str) -> None:
 
 
 @pytest.mark.parametrize("address", ["localhost", "::1", "192.0.2.1"])
-def test_a_node_has_an_ipv4_address_of_this_machine(address: str) -> None:
+def test_join_rejects_a_node_address_that_is_not_a_local_ipv4_address(address: str) -> None:
     with pytest.raises(StartupError, match=f"does not have the address {address}"):
         _resolve_node_ip(address, "")

@@ -25,7 +25,9 @@ from minik8s.cli.kube_apiserver import command, main, translate_arguments
         (["--unheard-of=1"], ["--unheard-of=1"], []),
     ],
 )
-def test_flags_are_translated(args: list[str], ours: list[str], idle: list[str]) -> None:
+def test_kube_apiserver_flags_are_translated_to_minik8s_apiserver_flags(
+    args: list[str], ours: list[str], idle: list[str]
+) -> None:
     assert translate_arguments(args, {"a-switch"}) == ([*ours, "--grpc-port=0"], idle)
 
 

@@ -8,14 +8,14 @@ from minik8s.cli.loadbalancer import command
 from minik8s.cli.options.component import ComponentGroup
 
 
-def test_the_grpc_api_is_only_served_if_all_servers_have_a_port_for_it() -> None:
+def test_grpc_listen_flag_requires_a_grpc_port_for_every_backend() -> None:
     args = ["--grpc-listen", "127.0.0.1:1", "--backends"]
     refused = CliRunner().invoke(command, [*args, "127.0.0.1:2/3,127.0.0.1:4"], obj=ComponentGroup())
     assert (refused.exit_code, "needs a gRPC port" in refused.output) == (2, True)
     assert CliRunner().invoke(command, [*args, "127.0.0.1:2/3,127.0.0.1:4/5"], obj=ComponentGroup()).exit_code == 0
 
 
-def test_addresses_from_the_last_start_are_ignored_without_a_client_certificate(tmp_path: Path) -> None:
+def test_remembered_backends_are_ignored_without_a_client_certificate(tmp_path: Path) -> None:
     memory = tmp_path / "addresses"
     memory.write_text('[[["10.0.0.9",6443],null]]')
     shared = ComponentGroup()

@@ -94,7 +94,7 @@ def test_commands_of_earlier_releases_work_and_are_not_listed(old: str, name: st
     assert f"  {old} " not in CliRunner().invoke(main, ["--help"]).output
 
 
-def test_an_old_name_of_an_option_works_and_is_not_listed() -> None:
+def test_old_flag_name_still_works_but_is_hidden_from_help() -> None:
     up = main.get_command(click.Context(main), "up")
     assert up
     assert "--links" not in CliRunner().invoke(up, ["--help"]).output
@@ -126,7 +126,7 @@ def test_a_mistyped_or_habitual_command_gets_a_suggestion(typed: str, meant: str
     assert f"Did you mean `minik8s {meant}`" in shown.output
 
 
-def test_the_help_of_up_lists_every_flag_once_and_its_groups_name_only_flags() -> None:
+def test_up_help_lists_every_flag_once_and_help_groups_contain_only_real_flags() -> None:
     up = main.get_command(click.Context(main), "up")
     assert isinstance(up, CommandWithFlagGroups)
     flags = [option.opts[0] for _, option in options(up, "up")]

@@ -20,7 +20,7 @@ def output(*flags: str, tmp_path: Path) -> str:
     return CliRunner().invoke(command, [*GIVEN, *places, *flags]).output
 
 
-def test_other_flags_of_kubelets_change_nothing(tmp_path: Path) -> None:
+def test_simulated_nodes_warn_about_kubelet_flags_that_have_no_effect(tmp_path: Path) -> None:
     assert "--pod-manifest-path has no effect" in output("--pod-manifest-path=x", tmp_path=tmp_path)
     assert "has no effect" not in output("--node-labels=a=b", tmp_path=tmp_path)
 
@@ -40,11 +40,11 @@ def test_wrong_values_are_refused_with_their_flag(tmp_path: Path) -> None:
     assert "'loud' is not debug, info, warning or error" in output("--log-level=loud", tmp_path=tmp_path)
 
 
-def test_a_missing_certificate_is_named(tmp_path: Path) -> None:
+def test_missing_ca_certificate_error_names_the_file(tmp_path: Path) -> None:
     assert f"--certificates-dir: cannot read {tmp_path}/ca.crt" in output(tmp_path=tmp_path).replace("\n", "")
 
 
-def test_nodes_have_a_disk_for_pods_that_ask_for_some() -> None:
+def test_simulated_nodes_have_a_default_ephemeral_storage_capacity() -> None:
     assert _parse_node_capacity("cpu=4")["ephemeral-storage"] == "1Ti"
     assert _parse_node_capacity("cpu=4,ephemeral-storage=1Gi")["ephemeral-storage"] == "1Gi"
 
@@ -78,7 +78,7 @@ class SlowKubelet:
         await asyncio.Event().wait()
 
 
-def test_many_nodes_start_one_after_the_other() -> None:
+def test_concurrent_starts_of_simulated_nodes_are_limited() -> None:
     async def scenario() -> None:
         kubelets = {f"n{number}": SlowKubelet() for number in range(CONCURRENT_STARTS + 2)}
         running = asyncio.create_task(SimulatedNodes(kubelets, []).run())  # type: ignore[arg-type]

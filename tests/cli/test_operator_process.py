@@ -12,7 +12,7 @@ from minik8s.install.errors import InstallError
 from minik8s.install.installation_plan import InstallationPlan
 
 
-def test_an_error_has_no_value_of_a_secret(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_secret_values_are_redacted_in_install_errors(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     def install(*_: object) -> None:
         raise InstallError("cannot log in with correct-horse")
 

@@ -9,7 +9,7 @@ from minik8s.node.proxy import nft
 
 
 @pytest.mark.parametrize(("mode", "has_gate"), [("userspace", True), ("nftables", False), ("iptables", False)])
-def test_only_the_mode_userspace_uses_the_gate(mode: str, has_gate: bool) -> None:
+def test_gate_socket_flag_applies_only_in_userspace_proxy_mode(mode: str, has_gate: bool) -> None:
     shared = ComponentGroup()
     args = ["--server", "127.0.0.1:1", "--proxy-mode", mode, "--cluster-cidr", "10.244.0.0/16", "--gate", "gate.sock"]
     done = CliRunner().invoke(command, args, obj=shared)
@@ -18,7 +18,7 @@ def test_only_the_mode_userspace_uses_the_gate(mode: str, has_gate: bool) -> Non
     assert (part.component._config.gate is not None) == has_gate
 
 
-def test_other_ports_of_a_forwarded_address_are_not_refused() -> None:
+def test_port_forward_rule_does_not_reject_other_ports_of_the_same_ip() -> None:
     rules = dict([_parse_forward_flag("192.0.2.1:8080=192.0.2.2:80")])
     ruleset = nft.render(rules, "10.20.0.0/16")
     assert "192.0.2.1 . tcp . 8080" in ruleset.elements["services"]

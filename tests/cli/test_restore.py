@@ -9,7 +9,7 @@ from minik8s.cli.restore import command
 
 
 @pytest.mark.parametrize("name", ["My_Prod", "a/b", "..", ""])
-def test_a_name_that_up_would_refuse_is_refused_before_the_backup_is_read(name: str, tmp_path: Path) -> None:
+def test_invalid_cluster_name_is_rejected_before_the_backup_is_read(name: str, tmp_path: Path) -> None:
     file, clusters = tmp_path / "a.backup", tmp_path / "clusters"
     file.write_text("not a backup")
     done = CliRunner().invoke(command, [str(file), "--name", name, "--data-dir", str(clusters)])

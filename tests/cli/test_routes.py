@@ -7,7 +7,7 @@ from click.testing import CliRunner
 from minik8s.cli.routes import command
 
 
-def test_a_key_without_a_tunnel_is_refused_as_nothing_would_be_encrypted(tmp_path: Path) -> None:
+def test_wireguard_key_file_flag_requires_the_network_flag(tmp_path: Path) -> None:
     files = {name: str(tmp_path / name) for name in ("certificate-authority", "client-certificate", "client-key")}
     for path in (*files.values(), tmp_path / "key"):
         Path(path).write_bytes(bytes(32))

@@ -98,7 +98,7 @@ def test_a_full_disk_stops_the_store_and_loses_nothing(small_disk):
     asyncio.run(main())
 
 
-def test_data_outlives_the_process(tmp_path):
+def test_store_keeps_its_data_across_sigterm_and_restart(tmp_path):
     async def main() -> None:
         async with Replicas(tmp_path, count=1) as replicas:
             (name,) = replicas.names

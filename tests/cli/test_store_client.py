@@ -33,7 +33,7 @@ class Freezing:
         target.close()
 
 
-def test_a_stream_from_a_member_that_hangs_ends_with_an_error():
+def test_watch_stream_from_a_hanging_store_member_ends_with_an_error():
     async def main() -> None:
         async with serving() as (_, address):
             freezing, port = Freezing(address), free_port()

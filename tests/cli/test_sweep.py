@@ -42,7 +42,9 @@ def test_the_help_lists_all_kinds_of_disturbances() -> None:
         ("--upgrade-from no-such-program --apply docs/examples/sweep/website.yaml", "no program 'no-such-program'"),
     ],
 )
-def test_disturbances_must_fit_the_other_flags(flags: str, message: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unknown_fault_kinds_and_kinds_without_their_required_flags_are_rejected(
+    flags: str, message: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(Path(__file__).parents[2])
     with pytest.raises(click.ClickException, match=message):
         command.main([*flags.split(), "--", "true"], standalone_mode=False)
@@ -59,7 +61,7 @@ def test_disturbances_must_fit_the_other_flags(flags: str, message: str, monkeyp
     ],
 )
 @pytest.mark.parametrize("flags", [[], ["--json"]])
-def test_exit_code_shows_whether_everything_was_tried(
+def test_exit_code_is_1_for_findings_and_3_for_an_incomplete_sweep(
     result: SweepResult, exit_code: int, flags: list[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
@@ -71,7 +73,9 @@ def test_exit_code_shows_whether_everything_was_tried(
     assert ("the store is busy" in done.output) == bool(result.not_tried)
 
 
-def test_a_test_fails_if_its_sweep_has_not_tried_everything(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_sweep_decorator_fails_the_test_if_a_fault_could_not_be_injected(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     monkeypatch.setattr(Sweep, "run", lambda sweep: SweepResult(not_tried=[SkippedSweepPart("a", "the store is busy")]))
 
@@ -82,7 +86,7 @@ def test_a_test_fails_if_its_sweep_has_not_tried_everything(monkeypatch: pytest.
         test_it()  # type: ignore[call-arg]
 
 
-def test_an_error_of_kubectl_has_no_value_of_a_secret(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_secret_values_are_redacted_in_kubectl_errors(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     def run(sweep: Sweep) -> None:
         raise KubectlError("expected string, got 20481024")
 
@@ -94,7 +98,9 @@ def test_an_error_of_kubectl_has_no_value_of_a_secret(monkeypatch: pytest.Monkey
     assert "expected string, got [hidden" in output
 
 
-def test_an_error_of_a_test_has_no_value_of_a_secret(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_secret_values_are_redacted_in_errors_of_the_sweep_decorator(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     value = "20481024"
 
     def run(sweep: Sweep) -> None:
@@ -108,7 +114,9 @@ def test_an_error_of_a_test_has_no_value_of_a_secret(monkeypatch: pytest.MonkeyP
     assert value not in "".join(traceback.format_exception(raised.value))
 
 
-def test_an_assertion_without_a_message_fails_a_run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_sweep_decorator_reports_the_source_line_of_an_assertion_without_a_message(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     @sweep("true")
     def test_it(cluster: object) -> None:
         raise AssertionError
@@ -123,14 +131,16 @@ def test_an_assertion_without_a_message_fails_a_run(monkeypatch: pytest.MonkeyPa
     ("fixed", "expected"),
     [({}, 8), ({"has_probe": True}, 1), ({"ports": (ReplacedServicePort("a", "", 9443, True),)}, 1)],
 )
-def test_a_free_port_does_not_free_those_of_the_manifests(fixed: dict[str, Any], expected: int) -> None:
+def test_fixed_probe_or_served_port_limits_the_sweep_to_one_parallel_cluster(
+    fixed: dict[str, Any], expected: int
+) -> None:
     container = ReplacedContainer("Deployment", "a", "a", "a", "a", ("manager", "--metrics=:{port}"), **fixed)
     installation = InstallationPlan([], containers=[container], has_host_network=True)
     assert max_parallel_clusters(Scenario([container.command], [], installation=installation), 8) == expected
 
 
 @pytest.mark.parametrize("flags", [[], ["--install", "deploy"]])
-def test_a_patch_among_the_manifests_is_an_error(
+def test_incomplete_manifest_in_the_install_directory_is_an_error(
     flags: list[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.chdir(tmp_path)

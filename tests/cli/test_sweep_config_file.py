@@ -36,7 +36,7 @@ def sweep(*arguments: str) -> Result:
     return CliRunner().invoke(command, arguments, catch_exceptions=False)
 
 
-def test_a_saved_sweep_is_repeated_without_arguments(sweeps: list[Sweep]) -> None:
+def test_sweep_without_arguments_reuses_the_flags_saved_in_the_sweep_file(sweeps: list[Sweep]) -> None:
     flags = "--apply web.yaml --recover 2m --changes --ignore Pod --extra-config apiserver.event-ttl=2h --kinds lost"
     sweep(*flags.split(), "--save", "--", "true", "--port", "80")
     sweep("--clusters", "2")
@@ -48,7 +48,7 @@ def test_a_saved_sweep_is_repeated_without_arguments(sweeps: list[Sweep]) -> Non
     assert (second.clusters, second.kinds) == (2, ())
 
 
-def test_findings_are_accepted_with_a_reason(sweeps: list[Sweep]) -> None:
+def test_accept_flag_records_findings_with_a_reason_in_the_sweep_file(sweeps: list[Sweep]) -> None:
     Path(NAME).write_text("program: ['true']\naccepted: [{id: crashed, reason: known}]")
     sweep("--accept", "only in tests")
     sweep()
@@ -81,7 +81,7 @@ def test_a_named_file_must_exist() -> None:
 
 
 @pytest.mark.parametrize("flags", [[], ["--json"]])
-def test_nothing_that_is_printed_or_written_has_the_value_of_a_secret(flags: list[str]) -> None:
+def test_secret_values_are_redacted_in_text_json_and_junit_output(flags: list[str]) -> None:
     output = sweep(*flags, "--apply", "web.yaml", "--junit", "out/a.xml", "--", "true").output
     for text in (output, Path("out/a.xml").read_text()):
         assert "wrong: [hidden: 13 bytes" in text

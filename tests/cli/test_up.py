@@ -24,7 +24,7 @@ ETCD = ("--store-endpoints", "https://127.0.0.1:2379")
         ((*ETCD, "--store-cafile", "missing.crt"), "'missing.crt' does not exist"),
     ],
 )
-def test_files_and_urls_of_an_existing_etcd_must_fit_together(
+def test_inconsistent_external_etcd_endpoint_and_tls_flags_are_rejected(
     tmp_path: Path, flags: tuple[str, ...], message: str
 ) -> None:
     file = tmp_path / "file.pem"

@@ -24,11 +24,11 @@ from minik8s.why.diagnosis import DetailsTable, Diagnosis, healthy_diagnosis, ku
         ),
     ],
 )
-def test_the_second_line_can_always_be_run(diagnosis: Diagnosis, lines: list[str]) -> None:
+def test_second_output_line_is_a_fix_command_or_a_shell_comment(diagnosis: Diagnosis, lines: list[str]) -> None:
     assert format_diagnosis_text(diagnosis, []).splitlines() == lines
 
 
-def test_text_of_the_cluster_stays_in_its_cell() -> None:
+def test_control_characters_in_table_cells_are_replaced_by_spaces() -> None:
     section = DetailsTable("Pods", ("POD", "READY"), (("a\x9b\nb", "no"),))
     assert format_diagnosis_text(healthy_diagnosis("ok").with_details(section), []).splitlines()[3:] == [
         "Pods:",
@@ -37,17 +37,17 @@ def test_text_of_the_cluster_stays_in_its_cell() -> None:
     ]
 
 
-def test_json_has_the_command_as_text() -> None:
+def test_json_output_has_the_cause_and_the_fix_command_as_strings() -> None:
     document = json.loads(format_diagnosis_json(Diagnosis("full", kubectl_command("uncordon", "n")), ["--context=c"]))
     assert (document["cause"], document["fix"]) == ("full", "kubectl --context=c uncordon n")
 
 
-def test_json_has_no_fix_that_depends_on_an_assumption() -> None:
+def test_json_output_puts_a_fix_with_an_assumption_under_conditional_fix() -> None:
     document = json.loads(format_diagnosis_json(Diagnosis("full", kubectl_command("x"), assumption="it may go"), []))
     assert (document["fix"], document["conditional_fix"], document["assumption"]) == (None, "kubectl x", "it may go")
 
 
-def test_groups_without_a_user_are_refused_as_by_kubectl(tmp_path: Path) -> None:
+def test_as_group_flag_without_an_impersonated_user_is_rejected(tmp_path: Path) -> None:
     kubeconfig = tmp_path / "config"
     kubeconfig.write_text("clusters: [{name: c, cluster: {server: 'http://127.0.0.1:1'}}]")
     result = CliRunner().invoke(command, ["--as-group=g", f"--kubeconfig={kubeconfig}", "list", "pods"])

@@ -57,7 +57,7 @@ def test_a_compact_pod_lacks_only_managed_fields(document):
     assert (compact.metadata, compact.spec, compact.status) == (whole.metadata, whole.spec, whole.status)
 
 
-def test_pods_of_one_template_share_their_parts_and_keep_their_nodes_and_volumes():
+def test_pods_of_one_template_share_env_and_labels_but_not_node_name_and_volumes():
     first, second = read(text(nodeName="n1")), read(text(nodeName="n2").replace(b"bcdfg", b"hjklm"))
     assert (first.spec.nodeName, second.spec.nodeName) == ("n1", "n2")
     assert (first.spec.volumes[1].name, second.spec.volumes[1].name) == (VOLUME, "kube-api-access-hjklm")
@@ -65,7 +65,7 @@ def test_pods_of_one_template_share_their_parts_and_keep_their_nodes_and_volumes
     assert first.metadata.labels is second.metadata.labels
 
 
-def test_a_controller_gets_the_model_that_it_asks_for():
+def test_compact_and_full_pods_have_separate_shared_informers():
     context = Context(
         Client(None, field_manager="test"), config=Config(), clock=HandClock(), rng=random.Random(1), component="test"
     )

@@ -102,7 +102,7 @@ def test_create_in_a_terminating_namespace_is_not_retried():
     run(main())
 
 
-def test_a_conflict_means_the_cache_is_behind_and_is_waited_for():
+def test_reconcile_after_a_409_conflict_waits_for_the_cache_to_catch_up():
     async def main():
         seen: list[str] = []
 

@@ -81,14 +81,14 @@ def test_stale_list_changes_nothing():
     ("error", "must_list"),
     [(errors.expired("too old"), True), (errors.timeout("?"), False), (errors.service_unavailable("?"), False)],
 )
-def test_only_lost_history_leads_to_a_new_list(error, must_list):
+def test_informer_relists_only_after_an_expired_resource_version(error, must_list):
     store: Store[ConfigMap] = Store()
     store.replace([], 1)
     store.fail(error)
     assert store.must_list is must_list
 
 
-def test_indexes_follow_changes():
+def test_indexes_are_updated_on_add_modify_and_delete():
     store: Store[ConfigMap] = Store()
     store.replace([configmap("a", 1, value="x")], 1)
     store.add_index("value", lambda one: (one.data or {}).values())
@@ -158,7 +158,7 @@ def test_waiting_for_a_revision_of_another_kind_requests_progress():
     run(main())
 
 
-def test_conditions_without_a_time_are_followed():
+def test_informer_accepts_conditions_without_last_transition_time():
     async def main():
         async with local_api(clock=LoopClock()) as api:
             client = Client(api.as_user(ADMIN), field_manager="test")

@@ -72,7 +72,7 @@ async def leader(leading) -> float:
     return asyncio.get_running_loop().time() - started_s
 
 
-def test_a_leader_that_stops_hands_over_at_once_and_one_that_is_killed_after_the_duration():
+def test_leader_hands_over_at_once_on_stop_and_after_the_lease_duration_on_kill():
     async def main():
         async with local_api(clock=LoopClock()) as api:
             rng, leading = random.Random(1), set()
@@ -96,7 +96,7 @@ def test_a_leader_that_stops_hands_over_at_once_and_one_that_is_killed_after_the
     run(main())
 
 
-def test_a_lease_is_valid_for_at_least_the_lease_duration() -> None:
+def test_lease_duration_seconds_is_rounded_up() -> None:
     async def main() -> None:
         async with local_api(clock=LoopClock()) as api:
             client = Client(api.as_user(ADMIN), field_manager="t")
@@ -113,7 +113,7 @@ def test_a_lease_is_valid_for_at_least_the_lease_duration() -> None:
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_there_are_never_two_leaders_whatever_the_connection_does(seed):
+def test_lost_requests_and_responses_never_cause_two_leaders(seed):
     async def main():
         async with local_api(clock=LoopClock(), seed=seed) as api:
             rng, leading = random.Random(seed), set()

@@ -57,7 +57,7 @@ async def faces(directory, count=2):
                 await stack.aclose()
 
 
-def test_calls_and_watches_go_through_and_failures_keep_their_status(tmp_path):
+def test_crud_and_watch_work_over_grpc_and_errors_keep_their_status(tmp_path):
     async def main():
         async with faces(tmp_path) as (_, servers, _, admin):
             transport = GrpcTransport(servers, admin)
@@ -228,7 +228,7 @@ def test_no_call_exceeds_its_timeout_while_servers_hang_in_turn():
     run_virtual(main())
 
 
-def test_a_server_that_falls_silent_is_noticed_by_its_watchers_and_reads_go_elsewhere(tmp_path):
+def test_unresponsive_server_fails_its_watches_and_reads_use_another_server(tmp_path):
     async def main():
         async with faces(tmp_path) as (_, servers, _, admin):
             wires = [Wire(int(server.rpartition(":")[2])) for server in servers]

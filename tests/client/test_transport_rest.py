@@ -29,7 +29,7 @@ from tests.waiting import until
         (Request("get", "", "v1", "nodes", "", "n1"), "/api/v1/nodes/n1"),
     ],
 )
-def test_a_request_has_one_path(request_, path):
+def test_request_maps_to_its_rest_url_path(request_, path):
     assert request_.path == path
 
 
@@ -78,7 +78,7 @@ def test_reads_writes_failures_and_an_informer_work_as_over_grpc(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_server_that_is_not_there_is_unavailable():
+def test_refused_connection_raises_service_unavailable():
     async def main():
         transport = RestTransport("https://127.0.0.1:1")
         with pytest.raises(StatusError) as caught:

@@ -22,7 +22,7 @@ def test_a_key_added_many_times_is_handed_out_once():
     run(main())
 
 
-def test_a_key_added_while_it_is_worked_on_comes_back_after_done_and_not_before():
+def test_key_added_during_processing_is_requeued_only_after_done():
     async def main():
         keys = queue()
         keys.add("a")

@@ -108,7 +108,7 @@ def left_out(machine: Machine) -> int:
     return sum(endpoint["conditions"]["ready"] is False for endpoint in endpoints)
 
 
-def test_the_first_of_three_machines_is_lost_under_load_and_the_others_go_on(machines: list[Machine]) -> None:
+def test_three_machine_control_plane_survives_losing_the_first_machine_under_load(machines: list[Machine]) -> None:
     first, second, third = machines
     lead_to(first, machines)
     address = ("--advertise-address", FIRST, "--control-plane-endpoint", ENDPOINT)

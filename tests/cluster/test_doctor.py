@@ -87,7 +87,7 @@ def test_advice_explains_how_to_delegate_cgroups_from_systemd() -> None:
     assert "Delegate=cpu cpuset io memory pids" in cpu.remedy
 
 
-def test_ping_needs_a_program_and_its_device() -> None:
+def test_doctor_advises_installing_passt_and_enabling_the_tun_device_if_missing() -> None:
     (program,) = find_missing_requirements(MachineFacts(user="anna", carriers=()))["oci"]
     assert program.remedy == "sudo apt-get install passt"
     closed = MachineFacts(user="anna", may_make_links=False)
@@ -98,7 +98,7 @@ def test_ping_needs_a_program_and_its_device() -> None:
     assert find_userspace_network(MachineFacts(user="anna")) == "pasta"
 
 
-def test_images_on_the_default_engine_have_few_requirements() -> None:
+def test_process_engine_needs_no_runc_and_only_recommends_nftables() -> None:
     found = find_missing_requirements(MachineFacts(missing=["runc", "nft"]))["process"]
     assert [each.remedy for each in found] == ["sudo apt-get install nftables"]
     assert not found[0].is_needed

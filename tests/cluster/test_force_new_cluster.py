@@ -13,7 +13,7 @@ from minik8s.store.state.state_machine import StoreStateMachine
 from tests.cluster.factories import wanted
 
 
-def test_new_members_with_new_names_get_the_data_of_the_survivor(tmp_path: Path) -> None:
+def test_force_new_cluster_seeds_renamed_store_members_from_the_surviving_member(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", wanted(stores=2))
     with pytest.raises(StartError, match=r"store-0 has no data; .*store-1 has no data"):
         force_new_cluster.rebuild_store_locally(tmp_path / "a", restore_member_data.create_from_members)

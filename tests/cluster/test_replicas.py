@@ -49,7 +49,7 @@ def stores(cluster: Cluster) -> list[str]:
     return sorted(name for name in cluster.processes() if name.startswith("store-"))
 
 
-def test_all_members_are_exchanged_under_writes_and_nothing_acknowledged_is_lost(cluster: Cluster) -> None:
+def test_replacing_all_store_members_under_load_loses_no_acknowledged_write(cluster: Cluster) -> None:
     api = api_of(cluster.directory)
     writer = Writer(api_of(cluster.directory, keep_alive=True))
     with writer.writing(pause_s=0.02):
@@ -96,7 +96,7 @@ def test_next_command_finishes_an_interrupted_membership_change(cluster: Cluster
     assert load_cluster(cluster.directory) == msgspec.structs.replace(grown, members=["store-0"])
 
 
-def test_a_cluster_that_an_earlier_release_runs_is_left_alone(tmp_path: Path) -> None:
+def test_adding_a_store_member_is_refused_under_a_supervisor_of_an_older_release(tmp_path: Path) -> None:
     """Its supervisor would end by the signal, and all with it."""
     made = resolve_settings(tmp_path / "a", wanted(stores=1))
     state = SupervisorState(supervisor=find_process(os.getpid()), tasks=[])

@@ -17,13 +17,13 @@ def test_owners_are_created_and_deleted_before_their_dependents() -> None:
     assert [each.request_delete_range.key for each in found[2:]] == [b"new", b"its"]
 
 
-def test_objects_of_running_components_are_kept() -> None:
+def test_rewind_keeps_nodes_and_mirror_pods_but_not_ordinary_pods() -> None:
     mirror = b'{"metadata":{"annotations":{"kubernetes.io/config.mirror":"1"}}}'
     assert is_excluded_from_rewind(KeyValue(key=b"/registry/pods/kube-system/etcd-node-0", value=mirror))
     assert is_excluded_from_rewind(KeyValue(key=b"/registry/minions/node-0", value=b"{}"))
     assert not is_excluded_from_rewind(KeyValue(key=b"/registry/pods/default/web", value=b"{}"))
 
 
-def test_the_write_fence_is_kept() -> None:
+def test_rewind_keeps_the_write_fence_key_in_the_store() -> None:
     """Without the key, a write that was stopped by the first fence could succeed after all."""
     assert is_excluded_from_rewind(KeyValue(key=FENCE_KEY, value=b"0"))

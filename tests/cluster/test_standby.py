@@ -11,7 +11,7 @@ from tests.e2e.harness import MINIK8S, Cluster, run
 pytestmark = pytest.mark.slow
 
 
-def test_a_deployment_is_rolled_out_while_the_first_scheduler_and_controllers_hang() -> None:
+def test_standby_scheduler_and_controllers_roll_out_a_deployment_when_leaders_hang() -> None:
     with tempfile.TemporaryDirectory(prefix="m8s-") as directory:  # a short path: unix sockets live below it
         cluster = Cluster(Path(directory))
         kubectl = [MINIK8S, "kubectl", "--kubeconfig", str(cluster.kubeconfig)]

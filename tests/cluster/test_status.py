@@ -44,7 +44,9 @@ def test_status_shows_the_last_error_below_narrow_tables(cluster: Cluster, tmp_p
     assert max(len(line) for line in lines if line.startswith("store-0")) < 100
 
 
-def test_status_notes_an_installation_after_the_start(cluster: Cluster, tmp_path: Path) -> None:
+def test_status_suggests_upgrade_if_minik8s_was_installed_after_the_cluster_started(
+    cluster: Cluster, tmp_path: Path
+) -> None:
     (note,) = collect_cluster_status(cluster, tmp_path).notes
     assert "minik8s upgrade" in note
 

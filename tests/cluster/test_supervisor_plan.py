@@ -14,7 +14,7 @@ from tests.cluster.factories import joined, wanted
 
 
 @pytest.mark.usefixtures("planned_as_root")
-def test_a_machine_of_the_control_plane_that_is_a_node_too_runs_once_what_both_need(tmp_path: Path) -> None:
+def test_machine_that_is_control_plane_and_node_runs_shared_components_only_once(tmp_path: Path) -> None:
     directory = tmp_path / "a"
     made = resolve_settings(directory, wanted(engine="oci", advertise_address="192.0.2.2", stores=1, nodes=0))
     seated = msgspec.structs.replace(made, machine="b", gateway="192.0.2.1", stores=0, members=["store-b-0"])

@@ -3,7 +3,7 @@
 from tests.e2e.abilities import ABILITIES, COLUMNS, IF_DELEGATED, table
 
 
-def test_status_page_has_a_cell_for_each_ability_and_engine() -> None:
+def test_docs_feature_table_has_a_cell_for_each_pod_ability_and_engine() -> None:
     found = table()
     assert list(found) == list(ABILITIES)
     assert all(list(cells) == list(COLUMNS) for cells in found.values())

@@ -28,7 +28,7 @@ spec:
 _PATIENCE = '{"spec": {"behavior": {"scaleDown": {"stabilizationWindowSeconds": 1}}}}'
 
 
-def test_a_busy_deployment_grows_and_shrinks_again(directory: Path) -> None:
+def test_hpa_scales_a_deployment_up_under_load_and_down_afterwards(directory: Path) -> None:
     cluster, busy = Cluster(directory), directory / "busy"
     busy.touch()
     settings = ("metrics.metric-resolution=500ms", "controllers.horizontal-pod-autoscaler-sync-period=500ms")

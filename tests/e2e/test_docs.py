@@ -59,7 +59,7 @@ def test_demo_passes_all_its_checks() -> None:
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("kubectl_or_skip")
-def test_the_tour_of_the_readme_works(directory: Path) -> None:
+def test_commands_of_the_readme_tour_succeed(directory: Path) -> None:
     commands = directory / "bin"
     commands.mkdir()
     kubectl = find_kubectl()

@@ -40,7 +40,9 @@ spec: {containers: [{name: c, image: "redis:7"}]}
 """
 
 
-def test_pods_of_any_image_are_ready_complete_or_crash(directory: Path, kubectl_or_skip: None) -> None:
+def test_fake_engine_simulates_ready_completed_and_crashing_pods_of_any_image(
+    directory: Path, kubectl_or_skip: None
+) -> None:
     cluster = Cluster(directory, "fake")
     try:
         labelled = ("--extra-config", "kubelet.node-labels=disk=ssd")

@@ -21,7 +21,7 @@ until kubectl get httproute web -o yaml | grep -q 'reason: Accepted'; do sleep 0
 
 
 @pytest.mark.skipif(not shutil.which("curl"), reason="needs curl")
-def test_documented_commands_work(cluster: Cluster, tmp_path: Path) -> None:
+def test_gateway_commands_from_the_docs_serve_an_http_request(cluster: Cluster, tmp_path: Path) -> None:
     block = re.search(r"\n## Gateways\n.*?```\n(.*?)```", (ROOT / "docs/ingress.md").read_text(), re.S)
     assert block is not None
     before, _, ask = block[1].rpartition("curl ")

@@ -53,7 +53,7 @@ def own(request: pytest.FixtureRequest) -> Iterator[Cluster]:
 
 
 @pytest.mark.parametrize("own", ["one id"], indirect=True)
-def test_pods_have_the_documented_abilities(own: Cluster) -> None:
+def test_image_pods_support_the_features_in_the_docs_table(own: Cluster) -> None:
     abilities.prepare(own)
     for row in abilities.ABILITIES:
         abilities.hold(own, abilities.COLUMNS[2], row)

@@ -29,7 +29,7 @@ def typed() -> list[str]:
 
 
 @pytest.mark.skipif(not shutil.which("curl") or not shutil.which("openssl"), reason="needs curl and openssl")
-def test_documented_commands_work(cluster: Cluster, tmp_path: Path) -> None:
+def test_ingress_commands_from_the_docs_reach_the_backend_pods(cluster: Cluster, tmp_path: Path) -> None:
     kubectl = find_kubectl()
     assert kubectl is not None
     (tmp_path / "kubectl").symlink_to(kubectl)

@@ -68,7 +68,7 @@ def test_nodes_are_ready_and_describe_shows_them(cluster: Cluster) -> None:
 
 
 @pytest.mark.every_store
-def test_status_is_healthy_and_shows_the_store(cluster: Cluster) -> None:
+def test_minik8s_status_is_healthy_and_shows_the_store_leader(cluster: Cluster) -> None:
     wait_until(lambda: not cluster.minik8s("status", check=False).returncode, "a cluster that is well")
     shown = cluster.minik8s("status").stdout
     assert "leader" in shown
@@ -98,7 +98,7 @@ def test_get_shows_tables_yaml_and_names(cluster: Cluster, web: str) -> None:
 
 
 @pytest.mark.every_store
-def test_get_watch_follows_changes(cluster: Cluster, web: str) -> None:
+def test_kubectl_get_watch_prints_a_new_pod_from_pending_to_running(cluster: Cluster, web: str) -> None:
     line = cluster.kubectl_line("get", "pods", "-n", web, "-w", "--no-headers")
     with subprocess.Popen(line, stdout=subprocess.PIPE, text=True, env=cluster.environment) as watch:
         try:
@@ -116,7 +116,7 @@ def test_get_watch_follows_changes(cluster: Cluster, web: str) -> None:
 
 
 @pytest.mark.every_store
-def test_scale_up_and_down(cluster: Cluster, web: str) -> None:
+def test_kubectl_scale_adds_and_removes_deployment_pods(cluster: Cluster, web: str) -> None:
     cluster.kubectl("scale", "deployment/web", "-n", web, "--replicas=5")
     cluster.kubectl("rollout", "status", "-n", web, "deployment/web", "--timeout=60s")
     assert len(pods(cluster, web)) == 5
@@ -125,7 +125,7 @@ def test_scale_up_and_down(cluster: Cluster, web: str) -> None:
 
 
 @pytest.mark.every_store
-def test_rolling_update_and_undo(cluster: Cluster, web: str) -> None:
+def test_kubectl_rollout_undo_reverts_a_rolling_update(cluster: Cluster, web: str) -> None:
     cluster.kubectl("set", "image", "deployment/web", "-n", web, "web=python:3.13")
     revision = r"--for=jsonpath={.metadata.annotations.deployment\.kubernetes\.io/revision}=2"
     cluster.kubectl("wait", "deployment/web", "-n", web, revision, "--timeout=60s")  # Two changes at once would be one.
@@ -140,7 +140,7 @@ def test_rolling_update_and_undo(cluster: Cluster, web: str) -> None:
     assert [row.split()[0] for row in history.splitlines()[2:] if row.strip()] == ["2", "3", "4"]
 
 
-def test_label_describe_and_wait(cluster: Cluster, web: str) -> None:
+def test_kubectl_label_describe_and_wait_work_on_running_pods(cluster: Cluster, web: str) -> None:
     name = pods(cluster, web)[0]["metadata"]["name"]
     cluster.kubectl("label", "pod", name, "-n", web, "colour=blue")
     assert cluster.kubectl("get", "pods", "-n", web, "-l", "colour=blue", "-o", "name") == f"pod/{name}\n"
@@ -155,7 +155,7 @@ def test_label_describe_and_wait(cluster: Cluster, web: str) -> None:
     assert "Endpoints:" in cluster.kubectl("describe", "service", "web", "-n", web)
 
 
-def test_logs_and_following_them(cluster: Cluster, namespace: str) -> None:
+def test_kubectl_logs_prints_follows_and_tails_container_output(cluster: Cluster, namespace: str) -> None:
     cluster.kubectl("create", "-f", "-", stdin=TALKER.replace("NAMESPACE", namespace))
     cluster.kubectl("wait", "pod/talker", "-n", namespace, "--for=condition=Ready", "--timeout=60s")
     wait_until(
@@ -188,7 +188,9 @@ def test_a_crashing_container_is_restarted_with_back_off(cluster: Cluster, names
     )
 
 
-def test_a_container_without_a_command_needs_its_image(cluster: Cluster, namespace: str) -> None:
+def test_container_without_a_command_gets_err_image_pull_for_an_unavailable_image(
+    cluster: Cluster, namespace: str
+) -> None:
     bare = "{containers: [{name: c, image: registry.invalid/nginx}]}"  # A name that nobody may have.
     pod = f"---\n{{apiVersion: v1, kind: Pod, metadata: {{name: bare}}, spec: {bare}}}"
     cluster.kubectl("create", "-n", namespace, "-f", "-", stdin=pod)
@@ -210,7 +212,7 @@ def test_unschedulable_pod_reports_the_reason(cluster: Cluster, namespace: str) 
 
 
 @pytest.mark.every_store
-def test_a_more_important_pod_takes_the_place_of_another(cluster: Cluster, namespace: str) -> None:
+def test_higher_priority_pod_preempts_a_running_pod(cluster: Cluster, namespace: str) -> None:
     seat = '{"status": {"capacity": {"example.com/seat": "1"}, "allocatable": {"example.com/seat": "1"}}}'
     cluster.kubectl("patch", "node", "node-0", "--subresource=status", "--type=merge", "-p", seat)
     vip = f"---\n{{apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {{name: {namespace}}}, value: 7}}"
@@ -260,7 +262,7 @@ BAD = {
 
 
 @pytest.mark.parametrize("what", BAD)
-def test_bad_input_gets_a_clear_error(cluster: Cluster, what: str) -> None:
+def test_kubectl_create_of_an_invalid_manifest_prints_a_clear_error(cluster: Cluster, what: str) -> None:
     text, message = BAD[what]
     done = cluster.kubectl_run("create", "-f", "-", stdin=text, check=False)
     assert done.returncode != 0
@@ -269,7 +271,7 @@ def test_bad_input_gets_a_clear_error(cluster: Cluster, what: str) -> None:
 
 
 @pytest.mark.every_store
-def test_a_body_of_ten_megabytes_is_refused(cluster: Cluster, tmp_path: Path) -> None:
+def test_ten_megabyte_configmap_is_rejected_as_too_large(cluster: Cluster, tmp_path: Path) -> None:
     path = tmp_path / "big.yaml"
     path.write_text(
         '{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "big"}, "data": {"a": "%s"}}' % ("x" * 10**7)
@@ -279,7 +281,7 @@ def test_a_body_of_ten_megabytes_is_refused(cluster: Cluster, tmp_path: Path) ->
     assert "too large" in done.stdout.lower(), done.stdout[-500:]
 
 
-def test_a_wrong_certificate_is_refused(cluster: Cluster, tmp_path: Path) -> None:
+def test_client_certificate_from_an_unknown_ca_is_rejected(cluster: Cluster, tmp_path: Path) -> None:
     from minik8s.kit.crypto.tls import CertificateAuthority
 
     stranger = CertificateAuthority(tmp_path).issue("admin", user="kubernetes-admin", groups=["system:masters"])

@@ -69,7 +69,7 @@ def run_a_pod(cluster: Cluster) -> None:
     cluster.kubectl("wait", "pod/sleeper", "--for=condition=Ready", "--timeout=60s")
 
 
-def test_data_and_pods_outlive_an_upgrade_down_and_up_and_are_in_a_backup(small: Cluster) -> None:
+def test_objects_and_pods_survive_upgrade_restart_and_restore_from_backup(small: Cluster) -> None:
     printed = small.up(*SMALL, "--no-cloud").stdout
     assert "API ready" in printed and "nodes Ready" in printed and "context minik8s-small" in printed
     assert stat.S_IMODE(small.kubeconfig.stat().st_mode) == 0o600
@@ -102,7 +102,7 @@ def test_data_and_pods_outlive_an_upgrade_down_and_up_and_are_in_a_backup(small:
     small.kubectl("wait", "pod/sleeper", "--for=condition=Ready", "--timeout=60s")
 
 
-def test_status_shows_components_that_recover_and_a_killed_supervisor_leaves_no_process(small: Cluster) -> None:
+def test_killed_components_restart_and_a_killed_supervisor_leaves_no_process(small: Cluster) -> None:
     small.up(*SMALL)
     run_a_pod(small)
     before = small.processes()
@@ -131,7 +131,7 @@ def test_status_shows_components_that_recover_and_a_killed_supervisor_leaves_no_
     small.kubectl("wait", "pod/sleeper", "--for=condition=Ready", "--timeout=60s")
 
 
-def test_up_names_a_port_in_use_and_lost_data_and_can_start_from_the_data_that_is_left(small: Cluster) -> None:
+def test_up_reports_a_port_in_use_and_lost_store_data_and_force_new_cluster_recovers(small: Cluster) -> None:
     small.up("--stores", "2", "--apiservers", "1", "--nodes", "0", "--engine", "fake", "--no-cloud")
     small.down()
     port = json.loads((small.directory / "cluster.json").read_text())["ports"]["apiserver-0/rest"]
@@ -150,7 +150,7 @@ def test_up_names_a_port_in_use_and_lost_data_and_can_start_from_the_data_that_i
     assert "the data of store-1" in restarted and "Gateways are served" in restarted
 
 
-def test_ctrl_c_ends_up_half_way_and_a_foreground_cluster(small: Cluster) -> None:
+def test_ctrl_c_aborts_minik8s_up_and_stops_a_foreground_cluster(small: Cluster) -> None:
     line = [MINIK8S, "up", "--name", "small", "--data-dir", str(small.data_directory), *SMALL]
     line += ["--kubeconfig", str(small.kubeconfig)]
     with subprocess.Popen(
@@ -175,7 +175,7 @@ def test_ctrl_c_ends_up_half_way_and_a_foreground_cluster(small: Cluster) -> Non
     assert not small.kubeconfig.exists()
 
 
-def test_a_data_directory_that_cannot_be_written_is_named(directory: Path) -> None:
+def test_up_fails_with_the_path_of_an_unwritable_data_directory(directory: Path) -> None:
     (directory / "file").write_text("")
     failed = Cluster(directory / "file").up(*SMALL, check=False)
     assert failed.returncode == 1
@@ -187,7 +187,7 @@ def is_kept(cluster: Cluster) -> bool:
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root: mounts a small file system")
-def test_a_full_disk_loses_nothing_and_is_named(directory: Path) -> None:
+def test_full_disk_is_reported_and_loses_no_stored_objects(directory: Path) -> None:
     place = directory / "disk"
     place.mkdir()
     mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=24m", "tmpfs", str(place)], capture_output=True)
@@ -254,7 +254,7 @@ def test_cluster_runs_as_an_unprivileged_user(directory: Path) -> None:
     assert not strays(home)
 
 
-def test_a_client_with_the_variables_of_env_watches_across_killed_leaders_despite_a_proxy(
+def test_client_configured_by_minik8s_env_watches_across_failovers_with_https_proxy_set(
     replicated: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(replicated.environment, "https_proxy", f"http://127.0.0.1:{free_port()}")

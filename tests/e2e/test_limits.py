@@ -32,7 +32,7 @@ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 """
 
 
-def test_a_deployment_grows_to_its_quota_and_budgets_hold_its_pods(cluster: Cluster, namespace: str):
+def test_resource_quota_disruption_budget_and_pvc_protection_are_enforced(cluster: Cluster, namespace: str):
     def kubectl(*args: str, **more):
         return cluster.kubectl(*args, "-n", namespace, **more)
 

@@ -27,7 +27,9 @@ def machines(directory: Path) -> Iterator[list[Machine]]:
         yield made
 
 
-def test_a_machine_joins_serves_and_leaves(machines: list[Machine], directory: Path) -> None:
+def test_second_machine_joins_the_cluster_runs_pods_and_leaves_cleanly(
+    machines: list[Machine], directory: Path
+) -> None:
     first, second = machines
     first.minik8s(
         "up", "--kubeconfig", str(first.kubeconfig), "--engine", "oci", "--advertise-address", FIRST,

@@ -44,7 +44,7 @@ def test_dig_resolves_services(cluster: Cluster) -> None:
     assert dig(cluster, "gone.default.svc.cluster.local") == []
 
 
-def test_a_pod_reaches_another_by_its_service_s_name(cluster: Cluster) -> None:
+def test_pod_reaches_another_pod_by_service_dns_name(cluster: Cluster) -> None:
     namespace = f"n{time.monotonic_ns() % 10**9}"
     cluster.kubectl("create", "namespace", namespace)
     client = CLIENT.replace("NAMESPACE", namespace)

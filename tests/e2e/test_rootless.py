@@ -84,15 +84,15 @@ def user(request: pytest.FixtureRequest) -> Iterator[Rootless]:
 
 
 @pytest.mark.parametrize("row", abilities.ABILITIES)
-def test_pods_have_the_documented_abilities(user: Rootless, row: str) -> None:
+def test_rootless_pods_support_the_features_in_the_docs_table(user: Rootless, row: str) -> None:
     abilities.hold(user, abilities.COLUMNS[1], row)
 
 
-def test_status_lists_all_components(user: Rootless) -> None:
+def test_minik8s_status_reports_a_rootless_cluster_as_healthy(user: Rootless) -> None:
     wait_until(lambda: user.minik8s("status", check=False).returncode == 0, "all to be well")
 
 
-def test_pods_see_no_process_and_change_no_file_of_this_machine(user: Rootless) -> None:
+def test_privileged_rootless_pod_cannot_see_host_processes_or_write_host_files(user: Rootless) -> None:
     """Not even one that is root, privileged, and among the node's processes."""
     own = os.getpid()  # Root's, as this test is.
     script = (
@@ -114,7 +114,7 @@ def test_pods_see_no_process_and_change_no_file_of_this_machine(user: Rootless) 
     assert not Path("/etc/minik8s-was-here").exists()
 
 
-def test_nothing_is_left_whichever_process_is_killed(user: Rootless) -> None:
+def test_down_leaves_nothing_behind_after_runtime_kubelet_or_supervisor_is_killed(user: Rootless) -> None:
     trouble = Trouble(user, image=abilities.IMAGE)
     for seed, victim in enumerate(("runtime-node-0", "kubelet-node-0", "supervisor")):
         trouble.strike_at_random(victim, seed)

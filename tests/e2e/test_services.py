@@ -56,7 +56,7 @@ def manifest() -> str:
     return json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
 
 
-def test_each_type_of_service_leads_to_its_pods(cluster: Cluster, namespace: str) -> None:
+def test_every_service_type_routes_traffic_to_its_pods(cluster: Cluster, namespace: str) -> None:
     cluster.kubectl("apply", "-n", namespace, "-f", "-", stdin=manifest())
     cluster.kubectl("rollout", "status", "daemonset/web", "-n", namespace, "--timeout=60s")
     wait_until(lambda: ingress(cluster, namespace), "the load balancer's address")

@@ -12,7 +12,7 @@ from tests.waiting import wait_until
 pytestmark = pytest.mark.slow
 
 
-def test_a_pod_finds_what_its_predecessor_wrote_until_the_claim_is_deleted(cluster: Cluster) -> None:
+def test_pvc_data_survives_pod_replacement_and_is_removed_with_the_pvc(cluster: Cluster) -> None:
     assert "standard (default)" in cluster.kubectl("get", "storageclass")
     section = (ROOT / "docs/quickstart.md").read_text().split("## Persistent data", 1)[1]
     cluster.kubectl("apply", "-f", "-", stdin=section.split("```")[1].removeprefix("yaml"))
@@ -39,7 +39,7 @@ def test_a_pod_finds_what_its_predecessor_wrote_until_the_claim_is_deleted(clust
 
 
 @needs_loops
-def test_disk_size_is_enforced(cluster: Cluster) -> None:
+def test_pod_cannot_write_more_than_the_size_of_its_disk_pvc(cluster: Cluster) -> None:
     if json.loads((cluster.directory / "cluster.json").read_text()).get("store"):
         pytest.skip("drivers know nothing of the store")
     classes = (ROOT / "docs/storage.md").read_text().split("```yaml\n")[1].split("```")[0]

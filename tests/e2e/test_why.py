@@ -23,7 +23,7 @@ def server(port: int) -> str:
     return deployment(container=f", command: {command}, env: [{address}], readinessProbe: {probe}")
 
 
-def test_suggested_commands_fix_programs_probes_and_hooks(cluster: Cluster) -> None:
+def test_commands_suggested_by_minik8s_why_fix_failing_containers_probes_and_hooks(cluster: Cluster) -> None:
     never_ready = {"exec": {"command": ["false"]}}  # Otherwise, a moment of readiness could end the old pod.
     container = {"name": "c", "command": ["sh", "-c", "echo no database; exit 3"], "readinessProbe": never_ready}
     crash = json.dumps({"spec": {"template": {"spec": {"containers": [container]}}}})

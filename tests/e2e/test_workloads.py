@@ -61,7 +61,7 @@ def namespace(cluster: Cluster) -> Iterator[str]:
     cluster.kubectl("delete", "namespace", name, "--wait=false", check=False)
 
 
-def test_jobs_complete_also_those_of_a_cron_job(cluster: Cluster, namespace: str) -> None:
+def test_indexed_job_and_job_created_from_a_cronjob_complete(cluster: Cluster, namespace: str) -> None:
     cluster.kubectl("apply", "-n", namespace, "-f", "-", stdin=CRON + "---" + INDEXED)
     cluster.kubectl("create", "job", "now", "--from=cronjob/yearly", "-n", namespace)
     cluster.kubectl("wait", "job/now", "job/three", "-n", namespace, "--for=condition=complete", "--timeout=60s")
@@ -101,7 +101,7 @@ def test_deleted_pod_of_a_job_fails_and_is_removed(cluster: Cluster, namespace: 
     cluster.kubectl("wait", "job/patient", "-n", namespace, "--for=jsonpath={.status.failed}=1", "--timeout=60s")
 
 
-def test_a_cron_job_runs_by_itself(cluster: Cluster, namespace: str) -> None:
+def test_cronjob_creates_jobs_on_schedule(cluster: Cluster, namespace: str) -> None:
     often = CRON.replace("@yearly", "@every 1s").replace("yearly", "often")
     cluster.kubectl("apply", "-n", namespace, "-f", "-", stdin=often)
     wait_until(lambda: "lastSuccessfulTime" in cluster.get("cronjob", "often", "-n", namespace)["status"], "a success")
@@ -129,7 +129,7 @@ spec:
 """
 
 
-def test_a_daemon_set_runs_on_every_node_rolls_and_goes_back(cluster: Cluster, namespace: str) -> None:
+def test_daemonset_runs_on_every_node_rolls_out_and_rolls_back(cluster: Cluster, namespace: str) -> None:
     cluster.kubectl("apply", "-n", namespace, "-f", "-", stdin=DAEMON)
     cluster.kubectl("rollout", "status", "ds/agent", "-n", namespace, "--timeout=60s")
     assert sorted(pod["spec"]["nodeName"] for pod in cluster.get("pods", "-n", namespace)["items"]) == [
@@ -163,7 +163,7 @@ spec:
 """
 
 
-def test_a_stateful_set_has_names_rolls_goes_back_and_scales(cluster: Cluster, namespace: str) -> None:
+def test_statefulset_has_stable_pod_names_rolls_out_rolls_back_and_scales(cluster: Cluster, namespace: str) -> None:
     cluster.kubectl("apply", "-n", namespace, "-f", "-", stdin=STATEFUL)
     cluster.kubectl("rollout", "status", "sts/db", "-n", namespace, "--timeout=60s")
     wait_until(lambda: cluster.kubectl("logs", "db-1", "-n", namespace) == "I am db-1\n", "what it says")

@@ -36,7 +36,9 @@ CANDIDATES = all_containers(
         ("venv/bin/server", "", "server controller", "venv/bin/server controller"),
     ],
 )
-def test_the_program_gets_the_arguments_of_the_container(program: str, command: str, args: str, expected: str) -> None:
+def test_local_program_gets_the_args_of_the_container_it_replaces(
+    program: str, command: str, args: str, expected: str
+) -> None:
     assert command_line(program.split(), {"command": command.split(), "args": args.split()}) == expected.split()
 
 
@@ -49,13 +51,13 @@ def test_the_program_gets_the_arguments_of_the_container(program: str, command: 
         ("bin/manager", "scaler/proxy", ["scaler/proxy"]),
     ],
 )
-def test_a_program_replaces_all_containers_with_its_image_and_command(
+def test_local_program_replaces_all_containers_with_the_same_image_and_command(
     program: str, name: str, expected: list[str]
 ) -> None:
     assert [*map(str, containers_replaced_by([program], CANDIDATES, name))] == expected
 
 
-def test_an_unclear_or_wrong_choice_lists_the_containers() -> None:
+def test_ambiguous_or_unknown_deployment_error_lists_the_candidate_containers() -> None:
     with pytest.raises(InstallError, match="--deployment: hooks/hooks, metrics/main"):
         containers_replaced_by(["./run"], CANDIDATES[2:])
     with pytest.raises(InstallError, match=r"no Deployment web; .* scaler/proxy"):

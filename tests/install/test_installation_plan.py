@@ -14,7 +14,7 @@ def service_of(documents) -> dict:
     return next(each for each in documents if each["kind"] == "Service")
 
 
-def test_the_service_of_the_webhooks_leads_to_the_program() -> None:
+def test_webhook_service_is_routed_to_the_local_operator_process() -> None:
     installation = plan_installation(DOCUMENTS, [["bin/manager"]])
     (container,) = installation.containers
     assert container.user == "system:serviceaccount:greeter-system:greeter-controller-manager"
@@ -24,7 +24,7 @@ def test_the_service_of_the_webhooks_leads_to_the_program() -> None:
     assert not installation.unserved
 
 
-def test_webhooks_of_a_container_that_is_not_replaced_are_named() -> None:
+def test_webhook_service_of_an_unreplaced_container_is_reported_as_unserved() -> None:
     installation = plan_installation(
         DOCUMENTS, [["bin/proxy"]], deployments=["greeter-controller-manager/kube-rbac-proxy"]
     )
@@ -32,7 +32,7 @@ def test_webhooks_of_a_container_that_is_not_replaced_are_named() -> None:
     assert "selector" in service_of(installation.documents)["spec"]
 
 
-def test_a_deployment_without_a_template_gets_a_message() -> None:
+def test_deployment_without_a_pod_template_is_an_install_error() -> None:
     broken = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {}}
     with pytest.raises(InstallError, match=r"missing .* 'template'"):
         plan_installation([broken], [["bin/manager"]])

@@ -20,7 +20,7 @@ def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return Path()
 
 
-def test_a_kubebuilder_project_needs_no_arguments(root: Path) -> None:
+def test_manifests_sample_and_binary_of_a_kubebuilder_project_are_discovered(root: Path) -> None:
     shutil.copy("bin/manager", "bin/controller-gen")
     paths, documents = find_manifests(root)
     assert paths == [Path("config/default")]
@@ -28,7 +28,7 @@ def test_a_kubebuilder_project_needs_no_arguments(root: Path) -> None:
     assert find_program(root, documents) == ["bin/manager"]
 
 
-def test_placeholders_and_samples_for_other_namespaces_are_passed_over(root: Path) -> None:
+def test_sample_discovery_skips_placeholders_and_samples_for_other_namespaces(root: Path) -> None:
     Path("config/samples/v1_greeting.yaml").write_text(GREETING % ("{name: a}", "{foo: bar}"))
     Path("examples").mkdir()
     Path("examples/a.yaml").write_text(GREETING % ("{name: a}", "null"))
@@ -39,7 +39,7 @@ def test_placeholders_and_samples_for_other_namespaces_are_passed_over(root: Pat
     assert find_sample(root, DOCUMENTS) == Path("examples/c.yaml")
 
 
-def test_a_program_that_is_not_built_gets_the_command_that_builds_it(root: Path) -> None:
+def test_missing_operator_binary_error_suggests_the_go_build_command(root: Path) -> None:
     Path("bin/manager").unlink()
     Path("cmd").mkdir()
     Path("cmd/main.go").touch()
@@ -48,7 +48,7 @@ def test_a_program_that_is_not_built_gets_the_command_that_builds_it(root: Path)
         find_program(root, DOCUMENTS)
 
 
-def test_the_command_of_a_script_is_that_of_its_dockerfile(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_operator_command_is_taken_from_the_dockerfile_entrypoint(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     Path("bin/manager").rename("bin/handlers")
     Path("Dockerfile").write_text(
         'FROM python\nENTRYPOINT ["/usr/bin/kopf", "run", "/app/bin/handlers"]\nCMD --verbose\n'
@@ -59,7 +59,7 @@ def test_the_command_of_a_script_is_that_of_its_dockerfile(root: Path, monkeypat
     assert find_program(root, DOCUMENTS) == ["kopf", "run", "bin/handlers"]
 
 
-def test_manifests_that_cannot_be_rendered_are_named(root: Path) -> None:
+def test_error_lists_the_manifests_that_cannot_be_rendered(root: Path) -> None:
     shutil.rmtree("config")
     Path("deploy").mkdir()
     Path("deploy/web.yaml").write_text("a: [")

@@ -21,7 +21,7 @@ def write_program(file: Path, script: str) -> None:
     file.chmod(0o755)
 
 
-def test_kubectl_builds_a_kustomization_that_ours_does_not_support(tmp_path: Path) -> None:
+def test_unsupported_kustomization_falls_back_to_installed_kubectl_or_kustomize(tmp_path: Path) -> None:
     (tmp_path / "kustomization.yaml").write_text("replacements: []")
     with pytest.raises(InstallError, match=r"replacements\nIf kustomize or kubectl is installed"):
         render(tmp_path)
@@ -32,7 +32,7 @@ def test_kubectl_builds_a_kustomization_that_ours_does_not_support(tmp_path: Pat
         render(tmp_path)
 
 
-def test_a_chart_has_the_objects_that_helm_installs(tmp_path: Path) -> None:
+def test_helm_chart_is_rendered_with_install_hooks_but_without_test_or_delete_hooks(tmp_path: Path) -> None:
     (tmp_path / "Chart.yaml").write_text("name: greeter")
     with pytest.raises(InstallError, match="helm is not in"):
         render(tmp_path)
@@ -45,12 +45,12 @@ def test_a_chart_has_the_objects_that_helm_installs(tmp_path: Path) -> None:
     ("text", "message"),
     [("", "contains no objects"), ("a: b", "kind not set$"), ("{apiVersion: v1, kind: Pod}", "has no metadata.name")],
 )
-def test_a_wrong_manifest_gets_a_message(tmp_path: Path, text: str, message: str) -> None:
+def test_empty_or_incomplete_manifest_is_an_install_error(tmp_path: Path, text: str, message: str) -> None:
     (tmp_path / "web.yaml").write_text(text)
     with pytest.raises(InstallError, match=message):
         render(tmp_path / "web.yaml")
 
 
-def test_an_object_with_a_generated_name_gets_a_fixed_one(tmp_path: Path) -> None:
+def test_generate_name_is_replaced_by_a_numbered_name(tmp_path: Path) -> None:
     (tmp_path / "a.yaml").write_text("---\napiVersion: batch/v1\nkind: Job\nmetadata: {generateName: pi-}\n" * 2)
     assert [each["metadata"]["name"] for each in render(tmp_path / "a.yaml")] == ["pi-0", "pi-1"]

@@ -60,9 +60,7 @@ def test_two_clusters_run_the_operator_as_its_deployment_specifies(snapshot: Clu
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("namespaces")
-def test_a_program_that_waits_for_a_file_gets_it_when_its_secret_changes(
-    snapshot: ClusterSnapshot, tmp_path: Path
-) -> None:
+def test_local_operator_sees_a_mounted_secret_that_is_created_later(snapshot: ClusterSnapshot, tmp_path: Path) -> None:
     container = {"name": "manager", "image": "a", "volumeMounts": [{"name": "a", "mountPath": "/etc/greeter"}]}
     spec = {"containers": [container], "volumes": [{"name": "a", "secret": {"secretName": "a", "optional": True}}]}
     template = {"metadata": {"labels": {"a": "a"}}, "spec": spec}
@@ -76,7 +74,7 @@ def test_a_program_that_waits_for_a_file_gets_it_when_its_secret_changes(
 
 
 @pytest.mark.slow
-def test_without_namespaces_paths_are_replaced(
+def test_operator_runs_with_rewritten_mount_paths_without_linux_namespaces(
     snapshot: ClusterSnapshot, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setattr(local_pod, "why_no_sandbox", lambda: "not permitted")
@@ -90,7 +88,7 @@ def test_without_namespaces_paths_are_replaced(
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("namespaces")
-def test_a_program_that_cannot_start_is_reported_with_its_last_lines(snapshot: ClusterSnapshot) -> None:
+def test_operator_that_exits_at_startup_is_reported_with_its_last_log_lines(snapshot: ClusterSnapshot) -> None:
     program = sys.executable, "-Sc", "raise SystemExit('WATCH_NAMESPACE is not set')"
     with (
         snapshot.fork() as cluster,
@@ -101,13 +99,13 @@ def test_a_program_that_cannot_start_is_reported_with_its_last_lines(snapshot: C
 
 
 @pytest.mark.parametrize(("cpu_share", "expected_s"), [(0.001, 31), (0.1, 181)], ids=["idle", "on a busy machine"])
-def test_a_program_that_computes_gets_more_time_to_start(cpu_share: float, expected_s: int) -> None:
+def test_startup_timeout_is_extended_while_the_operator_uses_cpu(cpu_share: float, expected_s: int) -> None:
     patience = AdaptiveStartTimeout()
     assert next(at_s for at_s in range(1000) if patience.is_exhausted(at_s, at_s * cpu_share)) == expected_s
 
 
 @pytest.mark.slow
-def test_a_program_gets_its_kubeconfig_and_a_free_port(tmp_path: Path) -> None:
+def test_kubeconfig_and_port_placeholders_in_the_operator_command_are_filled(tmp_path: Path) -> None:
     pod: Any = SimpleNamespace(command=["/bin/echo", "{kubeconfig}", ":{port}"], environment={"KUBECONFIG": "/a"})
     operator = RunningOperator(ReplacedContainer("Deployment", "a", "a", "a", "a", ()), pod, tmp_path / "log", {})
     operator.start()

@@ -8,7 +8,7 @@ from minik8s.api.core_v1 import Container, Pod, PodSpec, SecretVolumeSource, Vol
 from minik8s.install.pod_files import host_paths_by_mount, replace_mount_paths, without_leader_election
 
 
-def test_an_empty_directory_does_not_hide_the_project() -> None:
+def test_empty_dir_is_not_mounted_over_the_project_directory() -> None:
     paths = {"home": "/home", "cache": "/cache", "cert": "/tmp/certs"}
     container = Container(name="a", volumeMounts=[VolumeMount(name=name, mountPath=at) for name, at in paths.items()])
     volumes = [Volume(name="home"), Volume(name="cache"), Volume(name="cert", secret=SecretVolumeSource())]
@@ -23,22 +23,22 @@ def test_an_empty_directory_does_not_hide_the_project() -> None:
     ("text", "expected"),
     [("--config=/etc/a/b.yaml", "--config=/v/a/b.yaml"), ("/etc/a/c/d", "/v/c/d"), ("/etc/ab", "/etc/ab"), ("", "")],
 )
-def test_a_mounted_path_is_replaced_by_its_place(text: str, expected: str) -> None:
+def test_mount_paths_in_arguments_are_rewritten_to_local_volume_directories(text: str, expected: str) -> None:
     assert replace_mount_paths(text, {Path("/etc/a"): Path("/v/a"), Path("/etc/a/c"): Path("/v/c")}) == expected
 
 
-def test_only_the_switch_of_the_leader_election_is_changed() -> None:
+def test_leader_elect_flag_is_set_to_false_and_related_flags_are_kept() -> None:
     command = ["--leader-elect", "--leader-elect-lease-duration=1s"]
     assert without_leader_election(command) == ["--leader-elect=false", command[1]]
 
 
-def test_a_mount_path_has_no_steps_upwards() -> None:
+def test_dot_dot_segments_in_a_mount_path_are_normalized() -> None:
     container = Container(name="a", volumeMounts=[VolumeMount(name="a", mountPath="/tmp/../../etc/a")])
     pod = Pod(spec=PodSpec(containers=[container], volumes=[Volume(name="a")]))
     assert host_paths_by_mount(pod, container, {}, Path("/v"), []) == {Path("/etc/a"): Path("/v/a")}
 
 
-def test_a_sub_path_can_come_from_a_variable() -> None:
+def test_sub_path_expr_is_expanded_from_env_variables() -> None:
     container = Container(name="a", volumeMounts=[VolumeMount(name="a", mountPath="/a", subPathExpr="$(MODE).yaml")])
     pod = Pod(spec=PodSpec(containers=[container], volumes=[Volume(name="a")]))
     assert host_paths_by_mount(pod, container, {"MODE": "test"}, Path("/v"), []) == {Path("/a"): Path("/v/a/test.yaml")}

@@ -12,7 +12,7 @@ from tests.e2e.harness import strays
 pytestmark = pytest.mark.installation
 
 
-def test_a_grpc_client_watches_across_a_failover(repository: Path, home: Path) -> None:
+def test_readme_scripts_run_a_grpc_watch_across_a_failover_in_a_fresh_clone(repository: Path, home: Path) -> None:
     clone = home / "minik8s"
     subprocess.run(["git", "clone", "-q", repository, clone], check=True)
     environment = os.environ | {"XDG_DATA_HOME": str(home / "data"), "KUBECONFIG": str(home / "kubeconfig")}

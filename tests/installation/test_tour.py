@@ -61,7 +61,9 @@ _NEWEST = {"3.11": pip_from_git, "3.12": pipx, "3.13": uv_tool, "3.14": pip_from
 @pytest.mark.parametrize(
     ("version", "install"), [(version, way) for version, newest in _NEWEST.items() for way in (newest, lowest_versions)]
 )
-def test_the_tour_works(version: str, install: Installer, repository: Path, home: Path) -> None:
+def test_readme_tour_works_with_each_python_version_and_installer(
+    version: str, install: Installer, repository: Path, home: Path
+) -> None:
     commands = install(_python(version, home / "python"), repository, home / "installation")
     (commands / "kubectl").write_text('#!/bin/sh\nexec minik8s kubectl "$@"\n')
     (commands / "kubectl").chmod(0o755)

@@ -41,12 +41,14 @@ def container(name: str, **fields: object) -> Document:
         ({}, {"a": [1]}, {"a": [1, 2]}, {"a": [1]}),
     ],
 )
-def test_fields_are_set_and_taken_back(original: Document, modified: Document, current: Document, patch: Document):
+def test_three_way_patch_sets_changed_fields_and_nulls_removed_fields(
+    original: Document, modified: Document, current: Document, patch: Document
+):
     assert merge_patch(original, modified, current) == patch
     assert strategic_patch(original, modified, current, MergeSchema(OPENAPI, None)) == patch
 
 
-def test_items_are_merged_by_their_key():
+def test_strategic_patch_merges_list_items_by_merge_key():
     original = {"containers": [container("a", image="1"), container("gone")]}
     modified = {"containers": [container("a", image="2"), container("new")]}
     current = {"containers": [container("a", image="1", pull="Always"), container("gone"), container("injected")]}
@@ -56,12 +58,12 @@ def test_items_are_merged_by_their_key():
     }
 
 
-def test_items_that_others_added_are_no_difference():
+def test_list_items_only_in_the_live_object_produce_no_patch():
     applied = {"containers": [container("a")]}
     assert strategic_patch(applied, applied, {"containers": [container("a"), container("injected")]}, POD) == {}
 
 
-def test_values_are_merged_as_a_set():
+def test_strategic_patch_merges_primitive_lists_like_finalizers_as_a_set():
     patch = strategic_patch({"finalizers": ["a"]}, {"finalizers": ["b"]}, {"finalizers": ["a", "c"]}, POD)
     assert patch == {
         "finalizers": ["b"],
@@ -70,7 +72,7 @@ def test_values_are_merged_as_a_set():
     }
 
 
-def test_a_merge_patch_is_applied():
+def test_json_merge_patch_removes_null_keys_and_replaces_lists():
     assert apply_merge_patch({"a": {"b": 1, "c": 2}, "d": [1]}, {"a": {"b": None}, "d": [2]}) == {
         "a": {"c": 2},
         "d": [2],

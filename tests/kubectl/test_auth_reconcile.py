@@ -43,7 +43,9 @@ def test_missing_role_is_created_with_its_namespace(server: Server, tmp_path: Pa
     assert capsys.readouterr().err == ""
 
 
-def test_a_binding_to_another_role_is_made_anew(server: Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]):
+def test_role_binding_is_recreated_when_its_role_ref_changes(
+    server: Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+):
     old = made("RoleBinding", "b", roleRef=TO_R | {"name": "z"})
     server.objects[f"{PLACE}/rolebindings/b"] = old | {"metadata": {"name": "b", "namespace": "q", "uid": "u"}}
     reconcile(server, tmp_path, made("RoleBinding", "b", roleRef=TO_R))

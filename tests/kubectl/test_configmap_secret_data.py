@@ -8,7 +8,7 @@ from minik8s.kubectl.connection.errors import CommandError
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
-def test_an_env_file_is_read_however_it_was_saved(encoding, end):
+def test_env_file_is_read_in_any_encoding_and_line_ending(encoding, end):
     text = end.join(["# ü", "A=ü=1", "", "  B=x\u2028y", "C", "D="])
     found = dict(of_env_file(text.encode(encoding), "e.env", {"C": "c"}))
     assert found == {"A": "ü=1".encode(), "B": "x\u2028y".encode(), "C": b"c", "D": b""}

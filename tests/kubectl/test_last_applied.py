@@ -14,7 +14,7 @@ def noted(server: Server, name: str) -> dict:
     return {"data": found.get("data"), "noted": json.loads(found["metadata"]["annotations"][LAST_APPLIED]).get("data")}
 
 
-def test_a_file_sets_the_annotation_and_nothing_else(server: Server, file: Path, capsys: pytest.CaptureFixture[str]):
+def test_set_last_applied_changes_only_the_annotation(server: Server, file: Path, capsys: pytest.CaptureFixture[str]):
     file.write_text(json.dumps(configmap(name="a") | {"data": {"k": "v"}}))
     line = ("apply", "set-last-applied", "-f", str(file))
     assert run(server, *line) == 1
@@ -25,7 +25,7 @@ def test_a_file_sets_the_annotation_and_nothing_else(server: Server, file: Path,
     assert noted(server, "a") == {"data": None, "noted": {"k": "v"}}
 
 
-def test_the_annotation_is_edited(server: Server, file: Path, monkeypatch: pytest.MonkeyPatch):
+def test_edit_last_applied_changes_only_the_annotation(server: Server, file: Path, monkeypatch: pytest.MonkeyPatch):
     file.write_text(json.dumps(configmap(name="new") | {"data": {"k": "v"}}))
     assert run(server, "apply", "-f", str(file)) == 0
     monkeypatch.setenv("KUBE_EDITOR", "sed -i 's/k: v/k: w/'")

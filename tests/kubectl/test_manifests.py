@@ -27,14 +27,14 @@ def test_invalid_manifest_is_reported(server: Server, file: Path, capsys: pytest
     assert names(server) == ["a", "b"]
 
 
-def test_the_items_of_a_typed_list_have_its_kind(server: Server, file: Path):
+def test_items_without_a_kind_inherit_it_from_their_typed_list(server: Server, file: Path):
     file.write_text("{kind: ConfigMapList, apiVersion: v1, items: [{metadata: {name: a}}]}")
     assert run(server, "delete", "-f", str(file)) == 0
     assert names(server) == ["b"]
 
 
 @pytest.mark.parametrize("first", ["{kind: ConfigMap, apiVersion: v1", '{"kind": "ConfigMap", "apiVersion": "v1"'])
-def test_documents_in_braces_may_be_yaml(server: Server, file: Path, first: str):
+def test_multi_document_yaml_starting_with_a_brace_is_not_mistaken_for_json(server: Server, file: Path, first: str):
     more = "\n---\n".join(f"{{kind: ConfigMap, apiVersion: v1, metadata: {{name: {name}}}}}" for name in "bc")
     file.write_text(f'{first}, "metadata": {{"name": "a"}}}}\n---\n{more}\n')
     assert run(server, "delete", "--ignore-not-found", "-f", str(file)) == 0
@@ -43,7 +43,7 @@ def test_documents_in_braces_may_be_yaml(server: Server, file: Path, first: str)
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-be"])
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
-def test_all_documents_are_read_however_the_file_was_saved(server: Server, file: Path, encoding: str, end: str):
+def test_manifest_is_read_in_any_unicode_encoding_and_line_ending(server: Server, file: Path, encoding: str, end: str):
     documents = "\n---\n".join(f"kind: ConfigMap\napiVersion: v1\nmetadata:\n  name: {name}" for name in "ab")
     file.write_bytes(documents.replace("\n", end).encode(encoding))
     assert run(server, "delete", "-f", str(file)) == 0
@@ -59,7 +59,7 @@ def test_json_in_a_legacy_code_page_is_read_with_a_warning(
     assert f"Warning: {file}: line 2 is not in UTF-8" in capsys.readouterr().err
 
 
-def test_a_pattern_names_all_files_and_folders_that_match(server: Server, tmp_path: Path):
+def test_filename_glob_matches_files_and_directories(server: Server, tmp_path: Path):
     (tmp_path / "of.json").mkdir()
     for name, place in (("a", "a.json"), ("b", "of.json/b.yaml")):
         (tmp_path / place).write_text(f"{{kind: ConfigMap, apiVersion: v1, metadata: {{name: {name}}}}}")
@@ -68,7 +68,7 @@ def test_a_pattern_names_all_files_and_folders_that_match(server: Server, tmp_pa
     assert names(server) == []
 
 
-def test_a_file_that_breaks_off_on_its_way_is_not_applied(server: Server, capsys: pytest.CaptureFixture[str]):
+def test_truncated_download_of_a_manifest_url_is_not_applied(server: Server, capsys: pytest.CaptureFixture[str]):
     def serve(listening: socket.socket) -> None:
         client, _ = listening.accept()
         with client:

@@ -29,7 +29,7 @@ def single_rule(verb, resource):
         ("get pods;list pods", "get,list pods", True, "", "get pods;list pods"),
     ],
 )
-def test_rules_count_by_what_they_allow(found, wanted, removes_extra, operation, left):
+def test_reconcile_compares_role_rules_by_the_permissions_they_grant(found, wanted, removes_extra, operation, left):
     change = merge_role(made(*found.split(";")), made(*wanted.split(";")), removes_extra=removes_extra)
     assert (change.operation, change.document["rules"]) == (operation, rules(*left.split(";")))
 
@@ -67,7 +67,7 @@ def test_selectors_of_aggregated_roles_are_merged(found, wanted, removes_extra, 
     assert (change.operation, change.document) == (operation, aggregating(left))
 
 
-def test_subjects_are_merged_and_a_binding_to_another_role_is_made_anew():
+def test_subjects_are_merged_and_a_changed_role_ref_recreates_the_binding():
     def bound(*names, to="r"):
         subjects = [{"kind": "User", "apiGroup": "g", "name": name} for name in names]
         return {"metadata": {"name": "b"}, "roleRef": {"kind": "Role", "name": to}, "subjects": subjects}

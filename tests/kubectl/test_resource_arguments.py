@@ -20,13 +20,15 @@ def test_object_without_a_name_does_not_select_all_of_its_kind(
 
 
 @pytest.mark.parametrize("name", ["a?", "..", "a%2Fb"])
-def test_a_name_is_never_taken_for_another(server: Server, name: str):
+def test_name_with_url_special_characters_does_not_delete_another_object(server: Server, name: str):
     assert run(server, "delete", "configmap", name) == 1
     assert names(server) == ["a", "b"]
 
 
 @pytest.mark.parametrize(("command", "left"), [("delete", ["b"]), ("apply", ["a", "b"]), ("create", ["a", "b"])])
-def test_a_selector_chooses_among_the_objects_of_files(server: Server, file: Path, command: str, left: list[str]):
+def test_label_selector_filters_the_objects_of_manifest_files(
+    server: Server, file: Path, command: str, left: list[str]
+):
     new = configmap(name="c", labels={"app": "c"})
     file.write_text("".join(map(json.dumps, [*server.objects.values(), new])))
     if command != "delete":
@@ -35,7 +37,7 @@ def test_a_selector_chooses_among_the_objects_of_files(server: Server, file: Pat
     assert names(server) == left
 
 
-def test_a_node_that_has_just_gone_is_left_out(server: Server, capsys: pytest.CaptureFixture[str]):
+def test_top_nodes_omits_metrics_of_a_deleted_node(server: Server, capsys: pytest.CaptureFixture[str]):
     gone = {"metadata": {"name": "gone"}, "usage": {"cpu": "1", "memory": "1Mi"}}
     server.objects["/apis/metrics.k8s.io/v1beta1/nodes/gone"] = gone
     assert run(server, "top", "nodes") == 0

@@ -23,7 +23,7 @@ def test_invalid_command_line_is_reported(server: Server, capsys: pytest.Capture
     assert capsys.readouterr().err.startswith(("error: ", "Unable"))
 
 
-def test_a_command_succeeds_though_its_output_is_closed(monkeypatch: pytest.MonkeyPatch):
+def test_command_succeeds_with_stdout_closed(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(sys, "stdout", None)
     assert main(["options"]) == 0
     sys.stdout.close()

@@ -17,7 +17,7 @@ def keys(machine: StoreStateMachine) -> list[bytes]:
     return [record.key for record in machine.space.mvcc.live_records()]
 
 
-def test_a_log_is_applied(tmp_path: Path) -> None:
+def test_wal_written_by_the_first_release_is_replayed(tmp_path: Path) -> None:
     (tmp_path / "wal").mkdir()
     shutil.copy(FILES / "0000000000000001.wal", tmp_path / "wal")
     log = LogSegments(tmp_path / "wal", member="store-0", segment_bytes=1 << 20)
@@ -31,7 +31,7 @@ def test_a_log_is_applied(tmp_path: Path) -> None:
     assert [lease.id for lease in machine.space.leases] == [7]
 
 
-def test_a_snapshot_is_restored(tmp_path: Path) -> None:
+def test_snapshot_written_by_the_first_release_is_restored(tmp_path: Path) -> None:
     shutil.copy(FILES / "00000000000003e8.snap", tmp_path)
     snapshots, machine = SnapshotDirectory(tmp_path), StoreStateMachine()
     assert snapshots.open()
@@ -39,6 +39,6 @@ def test_a_snapshot_is_restored(tmp_path: Path) -> None:
     assert keys(machine) == KEYS
 
 
-def test_a_backup_is_read() -> None:
+def test_backup_written_by_the_first_release_is_readable() -> None:
     with (FILES / "backup").open("rb") as file:
         assert keys(backup.read(file)) == KEYS

@@ -31,7 +31,7 @@ async def call(core, verb, kind, body, name=""):
 
 @pytest.mark.parametrize("kind", [POD, JOB], ids=["pods", "jobs"])
 @scenario
-async def test_omitted_immutable_fields_count_as_unchanged(kind):
+async def test_empty_immutable_fields_stored_by_the_first_release_do_not_block_updates(kind):
     async with local_core() as core:
         spec = POD_SPEC if kind == POD else {"template": {"spec": POD_SPEC}}
         await call(core, "create", kind, {"metadata": {"name": "a", "finalizers": ["example.com/held"]}, "spec": spec})
@@ -54,7 +54,7 @@ async def test_omitted_immutable_fields_count_as_unchanged(kind):
 
 
 @scenario
-async def test_an_event_without_a_time_is_patched_by_either_group():
+async def test_core_event_without_event_time_can_be_patched_via_events_k8s_io():
     async with local_core() as core:
         about = {"kind": "Pod", "namespace": "default", "name": "p"}
         await call(core, "create", ("", "events"), {"metadata": {"name": "e"}, "involvedObject": about})
@@ -63,7 +63,7 @@ async def test_an_event_without_a_time_is_patched_by_either_group():
 
 
 @scenario
-async def test_api_server_publishes_its_grpc_port_in_an_older_slice():
+async def test_apiserver_adds_its_grpc_port_annotation_to_an_existing_endpoint_slice():
     async with local_core() as core:
         expected = {
             "service_cidr": "10.96.0.0/12",

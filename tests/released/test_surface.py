@@ -79,12 +79,12 @@ def accepted_arguments(name: str) -> set[str]:
     return {*inspect.signature(function).parameters, *getattr(function, "old_arguments", ())}
 
 
-def test_commands_and_their_flags_are_still_there() -> None:
+def test_released_cli_commands_and_flags_still_exist() -> None:
     assert [words for words in offered("command") if command(words) is None] == []
     assert [line for line in offered("flag") if line.rpartition(" ")[2] not in flags(line.rpartition(" ")[0])] == []
 
 
-def test_names_and_their_arguments_are_still_there() -> None:
+def test_released_python_api_names_and_arguments_still_exist() -> None:
     assert [name for name in offered("name") if not is_there(name)] == []
     lost = []
     for line in offered("argument"):
@@ -94,7 +94,7 @@ def test_names_and_their_arguments_are_still_there() -> None:
     assert lost == []
 
 
-def test_old_names_of_methods_and_arguments_have_the_same_effect() -> None:
+def test_old_method_and_argument_names_still_work_as_aliases() -> None:
     failures = importlib.import_module("minik8s.kubectl.failures")
     assert failures.Failure("no such file").told() == "error: no such file"
     # The method of the subclass is called, although only the base class has the old name.
@@ -107,7 +107,7 @@ def test_old_names_of_methods_and_arguments_have_the_same_effect() -> None:
         plan(replicaset, [], related=[], doomed=[], now_s=0.0)
 
 
-def test_values_can_still_be_copied_by_dataclasses() -> None:
+def test_released_dataclasses_still_support_replace_and_asdict() -> None:
     assert [name for name in offered("dataclass") if not dataclasses.is_dataclass(pkgutil.resolve_name(name))] == []
     request = dataclasses.replace(Request("get", "", "v1", "pods"), name="a")
     assert request == Request("get", "", "v1", "pods", name="a")

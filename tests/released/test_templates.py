@@ -44,11 +44,11 @@ def is_known(before, after):
     ],
     ids=["pod", "container", "metadata"],
 )
-def test_empty_fields_do_not_make_a_template_differ(before):
+def test_pod_templates_that_differ_only_in_empty_fields_are_equal(before):
     assert is_known(before, template())
 
 
-def test_a_claim_without_metadata_is_the_same_as_one_with_none():
+def test_volume_claim_template_with_empty_metadata_equals_one_without_metadata():
     def claiming(**more):
         return template(volumes=[{"name": "v", "ephemeral": {"volumeClaimTemplate": {"spec": {}, **more}}}])
 
@@ -66,9 +66,9 @@ def test_a_claim_without_metadata_is_the_same_as_one_with_none():
     ],
     ids=["zero", "object", "label", "image"],
 )
-def test_meaningful_fields_make_a_template_differ(before, after):
+def test_pod_templates_that_differ_in_meaningful_fields_are_not_equal(before, after):
     assert not is_known(before, after)
 
 
-def test_a_revision_of_something_else_is_passed_over():
+def test_controller_revision_with_undecodable_data_is_ignored():
     assert history_of(daemonset(), [as_revision("a", 1, {"spec": 3})]).current is None

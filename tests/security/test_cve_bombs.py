@@ -21,7 +21,7 @@ class TestBombs:
         assert server.call("GET", "/readyz").status == 200
         return answer.status
 
-    def test_yaml_that_multiplies_is_refused(self, server: Server):
+    def test_billion_laughs_yaml_is_rejected(self, server: Server):
         lines = ["a: &a [" + ",".join(["x"] * 9) + "]"]
         for before, name in zip("abcdefgh", "bcdefghi", strict=True):
             lines.append(f"{name}: &{name} [" + ",".join([f"*{before}"] * 9) + "]")
@@ -30,13 +30,13 @@ class TestBombs:
         assert self.timed(server, "POST", path, body, Content_Type="application/yaml") in (400, 413, 422)
 
     @pytest.mark.parametrize("opening", [b"[", b'{"a":', b"- ", b"&a [*a,"], ids=repr)
-    def test_depth_without_end_is_refused(self, server: Server, opening: bytes):
+    def test_deeply_nested_json_and_yaml_are_rejected(self, server: Server, opening: bytes):
         path = "/api/v1/namespaces/default/configmaps"
         for content_type in ("application/json", "application/yaml", "application/apply-patch+yaml"):
             method, name = ("PATCH", "/x?fieldManager=a") if "apply" in content_type else ("POST", "")
             assert self.timed(server, method, path + name, opening * 100_000, Content_Type=content_type) in (400, 413)
 
-    def test_patches_that_multiply_are_refused(self, server: Server):
+    def test_json_patch_with_too_many_operations_or_exponential_copies_is_rejected(self, server: Server):
         path = "/api/v1/namespaces/default/configmaps"
         server.make(path, {"metadata": {"name": "patched"}, "data": {"a": "x" * 1000}})
         many = [{"op": "add", "path": "/data/b", "value": "c"}] * 10_001

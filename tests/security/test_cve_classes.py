@@ -43,7 +43,7 @@ def define(server: Server, plural: str, *, group: str, scope: str) -> str:
 class TestWrongScope:
     """CVE-2019-11247: a role in one namespace reached cluster-scoped objects."""
 
-    def test_a_cluster_scoped_custom_object_has_no_path_in_a_namespace(self, server: Server):
+    def test_cluster_scoped_custom_resource_is_404_under_a_namespaced_url(self, server: Server):
         base = define(server, "globals", group="scope.example", scope="Cluster")
         server.make(f"{base}/globals", {"apiVersion": "scope.example/v1", "kind": "Globals", "metadata": {"name": "g"}})
         server.namespace("scoped")
@@ -56,12 +56,12 @@ class TestWrongScope:
         assert server.call("GET", f"{base}/globals/g").status == 200
 
     @pytest.mark.parametrize("path", ["nodes", "persistentvolumes", "namespaces"])
-    def test_cluster_scoped_built_in_object_has_no_path_in_a_namespace(self, server: Server, path: str):
+    def test_cluster_scoped_built_in_resource_is_not_served_under_a_namespaced_url(self, server: Server, path: str):
         server.allow("mallory", "default", rule("*", "*", "*"))
         answer = server.call("GET", f"/api/v1/namespaces/default/{path}", by=server.user("mallory"))
         assert answer.status in (403, 404)
 
-    def test_a_name_in_the_body_does_not_choose_another_namespace(self, server: Server):
+    def test_body_namespace_that_differs_from_the_url_namespace_gets_400(self, server: Server):
         server.namespace("scoped")
         server.allow("mallory", "scoped", rule("*", "*", "*"))
         body = {"metadata": {"name": "x", "namespace": "default"}}
@@ -78,7 +78,7 @@ class TestPathTraversal:
             assert server.call("POST", path, {"metadata": {"name": name}}).status in (400, 422), path
 
     @pytest.mark.parametrize("step", ["..", "%2e%2e", "%2E%2E%2Fdefault", "..%2F..%2Fdefault%2Fsettings", "%00", "."])
-    def test_path_traversal_reaches_nothing(self, server: Server, step: str):
+    def test_path_traversal_cannot_read_objects_of_another_namespace(self, server: Server, step: str):
         server.make(
             "/api/v1/namespaces/default/configmaps", {"metadata": {"name": "settings"}, "data": {"a": "hidden"}}
         )
@@ -94,7 +94,7 @@ class TestPathTraversal:
             assert answer.status in (400, 403, 404), path
             assert "hidden" not in str(answer.body)
 
-    def test_kind_with_a_common_name_prefix_is_another_kind(self, server: Server):
+    def test_list_excludes_custom_resources_whose_plural_only_shares_a_prefix(self, server: Server):
         base = define(server, "foos", group="alike.example", scope="Namespaced")
         define(server, "foosbars", group="alike.example", scope="Namespaced")
         secret = {"apiVersion": "alike.example/v1", "kind": "Foosbars", "metadata": {"name": "hidden"}}
@@ -106,7 +106,7 @@ class TestPathTraversal:
 class TestProxyingAndRedirects:
     """CVE-2018-1002105, CVE-2020-8559, CVE-2020-8555: the apiserver's own connections and certificate, misused."""
 
-    def test_after_a_refused_upgrade_the_connection_is_still_the_apiservers(self, server: Server):
+    def test_failed_exec_upgrade_does_not_tunnel_later_requests_to_the_kubelet(self, server: Server):
         path = "/api/v1/namespaces/default/pods/nope/exec?command=x"
         upgrade = f"GET {path} HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n"
         after = "GET /runningpods/ HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
@@ -136,7 +136,7 @@ class TestProxyingAndRedirects:
     @pytest.mark.parametrize(
         "address", ["127.0.0.1", "::1", "169.254.169.254", "::ffff:127.0.0.1", "::ffff:169.254.169.254", "0.0.0.0"]
     )
-    def test_no_pod_leads_the_proxy_to_the_apiservers_own_machine(self, server: Server, address: str):
+    def test_pod_proxy_rejects_a_pod_ip_that_points_to_the_apiserver_host(self, server: Server, address: str):
         path = "/api/v1/namespaces/default/pods"
         server.make(path, pod("leading"))
         status = {"status": {"podIP": address, "podIPs": [{"ip": address}]}}
@@ -184,7 +184,7 @@ class TestProxyingAndRedirects:
 class TestServices:
     """CVE-2020-8554, CVE-2021-25737: traffic of others, led astray by addresses."""
 
-    def test_external_addresses_can_be_denied(self, server: Server):
+    def test_service_with_external_ips_can_be_denied_by_admission(self, server: Server):
         spec = {"ports": [{"port": 80}], "externalIPs": ["1.1.1.1"]}
         answer = server.call(
             "POST", "/api/v1/namespaces/default/services", {"metadata": {"name": "astray"}, "spec": spec}
@@ -194,7 +194,7 @@ class TestServices:
     @pytest.mark.parametrize(
         "address", ["127.0.0.1", "169.254.169.254", "224.0.0.1", "0.0.0.0", "::1", "::ffff:127.0.0.1", "fe80::1"]
     )
-    def test_endpoints_lead_to_no_address_of_a_node_itself(self, server: Server, address: str):
+    def test_endpoint_slice_with_a_loopback_or_link_local_address_is_rejected(self, server: Server, address: str):
         family = "IPv6" if ":" in address else "IPv4"
         piece = {"metadata": {"name": "astray"}, "addressType": family, "endpoints": [{"addresses": [address]}]}
         path = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"

@@ -36,7 +36,7 @@ class TestEscalation:
         server.allow("builder", "built", rule("get,create,patch", "roles,rolebindings", RBAC), rule("get", "pods"))
         return f"{ROLES}/namespaces/built"
 
-    def test_a_role_holds_no_more_than_its_writer(self, server: Server, builder: str):
+    def test_user_cannot_write_a_role_with_permissions_they_do_not_hold(self, server: Server, builder: str):
         by = server.user("builder")
         own = {"metadata": {"name": "own"}, "rules": [rule("get", "pods")]}
         assert server.call("POST", f"{builder}/roles", own, by=by).status == 201
@@ -49,14 +49,14 @@ class TestEscalation:
         answer = server.call("PATCH", f"{builder}/roles/own", patch, by=by, Content_Type=JSON_PATCH)
         assert answer.status == 403
 
-    def test_a_binding_gives_no_more_than_its_writer_has(self, server: Server, builder: str):
+    def test_user_cannot_create_a_role_binding_to_permissions_they_do_not_hold(self, server: Server, builder: str):
         reference = {"apiGroup": RBAC, "kind": "ClusterRole", "name": "cluster-admin"}
         subject = {"kind": "User", "apiGroup": RBAC, "name": "builder"}
         binding = {"metadata": {"name": "more"}, "roleRef": reference, "subjects": [subject]}
         answer = server.call("POST", f"{builder}/rolebindings", binding, by=server.user("builder"))
         assert answer.status == 403
 
-    def test_a_binding_does_not_change_what_it_binds(self, server: Server, builder: str):
+    def test_changing_the_role_ref_of_a_role_binding_gets_422(self, server: Server, builder: str):
         reference = {"apiGroup": RBAC, "kind": "ClusterRole", "name": "cluster-admin"}
         patch = {"roleRef": reference}
         answer = server.call("PATCH", f"{builder}/rolebindings/builder-may", patch, Content_Type=MERGE_PATCH)
@@ -86,7 +86,7 @@ class TestEscalation:
         wanted = made.body | {"status": {"conditions": [approval]}}
         assert server.call("PUT", f"{base}/plain/approval", wanted, by=server.user("asker")).status == 403
 
-    def test_editors_do_not_write_endpoints_of_others(self, server: Server):
+    def test_edit_role_cannot_write_endpoints_and_view_role_cannot_read_secrets(self, server: Server):
         """CVE-2021-25740: endpoints that lead into other namespaces."""
         roles = {name: server.call("GET", f"{ROLES}/clusterroles/{name}").body["rules"] for name in ("edit", "view")}
         for each in roles["edit"]:
@@ -136,7 +136,7 @@ class TestAroundAdmission:
             )
             assert answer.status == 403, (method, path, answer)
 
-    def test_a_node_takes_no_taints_from_itself(self, server: Server, kubelet):  # type: ignore[no-untyped-def]
+    def test_kubelet_cannot_remove_taints_from_its_node(self, server: Server, kubelet):  # type: ignore[no-untyped-def]
         taint = {"spec": {"taints": [{"key": "k", "effect": "NoExecute"}]}}
         server.call("PATCH", "/api/v1/nodes/node-a", taint, Content_Type=MERGE_PATCH)
         answer = server.call(
@@ -144,7 +144,7 @@ class TestAroundAdmission:
         )
         assert answer.status == 403
 
-    def test_a_node_gives_itself_no_owner(self, server: Server, kubelet):  # type: ignore[no-untyped-def]
+    def test_kubelet_cannot_set_owner_references_on_its_node(self, server: Server, kubelet):  # type: ignore[no-untyped-def]
         """CVE-2025-5187: the garbage collector deletes a node for it, taints and all."""
         owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "x", "uid": "0-0"}
         patch = {"metadata": {"ownerReferences": [owner]}}
@@ -168,7 +168,7 @@ class TestAroundAdmission:
         assert asyncio.run(code(kubelet, to_node)) == 403
         assert asyncio.run(code(server.admin, secrets)) == 200
 
-    def test_a_status_write_changes_no_spec(self, server: Server):
+    def test_pod_status_patch_cannot_change_the_spec(self, server: Server):
         server.make("/api/v1/namespaces/default/pods", pod("plain"))
         patch = {"spec": {"containers": [{"name": "c", "image": "evil"}]}, "status": {"phase": "Running"}}
         answer = server.call("PATCH", "/api/v1/namespaces/default/pods/plain/status", patch, Content_Type=MERGE_PATCH)
@@ -212,7 +212,7 @@ class TestCredentials:
             token = f"{part({'alg': algorithm, 'typ': 'JWT'})}.{part(claims)}.{signature}"
             assert server.call("GET", "/version", token=token).status == 401
 
-    def test_a_token_ends_with_its_account(self, server: Server):
+    def test_token_gets_401_after_its_service_account_is_deleted(self, server: Server):
         path = "/api/v1/namespaces/default/serviceaccounts"
         server.make(path, {"metadata": {"name": "brief"}})
         token = server.call("POST", f"{path}/brief/token", {"spec": {}}).body["status"]["token"]

@@ -65,7 +65,7 @@ def test_13766_14370_single_member_acknowledges_only_after_fsync(tmp_path):
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_17529_watchers_lose_no_event_to_compactions_that_happen_meanwhile(seed):
+def test_17529_watchers_lose_no_events_during_concurrent_compactions(seed):
     rng = random.Random(seed)
     world = World()
     history: list[tuple[str, str, int]] = []
@@ -101,7 +101,7 @@ def test_17529_watchers_lose_no_event_to_compactions_that_happen_meanwhile(seed)
         assert seen[watch_id] == [event for event in history if event[2] >= first]
 
 
-def test_18089_19179_a_deletion_at_the_compact_revision_is_seen_by_a_watch_from_there():
+def test_18089_19179_watch_from_the_compact_revision_sees_a_delete_at_that_revision():
     world = World()
     world.put("a")
     world.delete("a")
@@ -110,7 +110,7 @@ def test_18089_19179_a_deletion_at_the_compact_revision_is_seen_by_a_watch_from_
     assert events(world.take()) == [("delete", "a", 3)]
 
 
-def test_17780_a_revision_does_not_go_back_when_what_it_wrote_is_compacted_away():
+def test_17780_revision_does_not_go_back_after_compacting_a_delete_and_restoring():
     machine = StoreStateMachine()
     mvcc: Mvcc = machine.space.mvcc
     mvcc.put(b"a", b"", 0)

@@ -8,14 +8,14 @@ from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.testing import sweep
 
 
-def test_a_sweep_leaves_the_other_fixtures_of_a_test() -> None:
+def test_sweep_decorator_removes_only_the_cluster_fixture_from_the_signature() -> None:
     @sweep("python", "operator.py")
     def test_it(cluster: object, tmp_path: Path) -> None: ...
 
     assert [*inspect.signature(test_it).parameters] == ["tmp_path"]
 
 
-def test_findings_are_remembered_until_there_are_none(tmp_path: Path) -> None:
+def test_known_findings_file_is_saved_loaded_and_deleted_when_empty(tmp_path: Path) -> None:
     file, lost = tmp_path / "sweeps/a.json", parse_disturbance("lost:create:services:default/web:1")
     assert known_findings.load(file) == []
     known_findings.save(file, [lost])

@@ -144,21 +144,25 @@ def swept(
 
 
 @pytest.mark.parametrize("name", CLASSES if IS_THOROUGH else ["elected", "stale"])
-def test_the_broken_version_is_found_and_the_corrected_one_is_not(new_cluster: NewCluster, name: str) -> None:
+def test_sweep_finds_the_bug_in_the_broken_example_and_none_in_the_fixed_one(
+    new_cluster: NewCluster, name: str
+) -> None:
     disturbance, sentence = CLASSES[name]
     assert [found.sentence for found in swept(new_cluster, name, "broken", disturbance).findings] == [sentence]
     assert not swept(new_cluster, name, "fixed", disturbance).findings
 
 
 @pytest.mark.parametrize("name", OTHER_CLASSES if IS_THOROUGH else ["forbidden", "restless", "second_fault"])
-def test_a_bug_that_needs_more_than_a_failed_request_is_found(new_cluster: NewCluster, name: str) -> None:
+def test_sweep_finds_example_bugs_that_need_disturbances_beyond_failed_requests(
+    new_cluster: NewCluster, name: str
+) -> None:
     disturbance, sentence = OTHER_CLASSES[name]
     timeouts = replace_fields(TIMEOUTS, loop_s=3.0)
     result = swept(new_cluster, name, "broken", disturbance, timeouts=timeouts)
     assert [found.sentence for found in result.findings] == [sentence]
 
 
-def test_each_class_takes_effect_and_leaves_a_correct_program_green(new_cluster: NewCluster) -> None:
+def test_each_disturbance_class_is_applied_without_findings_for_a_correct_operator(new_cluster: NewCluster) -> None:
     write = "create:pods:default/home:1"
     only = [
         "idle-restart",
@@ -190,7 +194,7 @@ def test_endless_writes_are_found_without_a_disturbance(new_cluster: NewCluster)
     assert {each.resource for each in found.requests} == {"websites/status"}
 
 
-def test_clusters_that_die_cost_no_findings(new_cluster: NewCluster) -> None:
+def test_sweep_still_finds_the_bug_when_clusters_die_during_runs(new_cluster: NewCluster) -> None:
     """The second undisturbed run and the first disturbed one lose their cluster."""
     whole, runs = scenario("duplicate", "broken"), 0
     ((name, apply),), (disturbance, sentence) = whole.steps, CLASSES["duplicate"]
@@ -214,7 +218,7 @@ def test_clusters_that_die_cost_no_findings(new_cluster: NewCluster) -> None:
     assert found.outcome.timeline
 
 
-def test_each_way_to_disturb_takes_effect_and_leaves_a_correct_program_green(new_cluster: NewCluster) -> None:
+def test_request_and_watch_faults_are_applied_without_findings_for_a_correct_operator(new_cluster: NewCluster) -> None:
     write, watch = "create:configmaps:default/home-page:1", "watch:configmaps:/:1"
     only = [f"{kind}:{write}" for kind in ("slow", "lost", "killed", "failing")]
     only += [f"late:start/{watch}", f"expired:start/{watch}", f"restarted:{watch}", CLASSES["no_way_back"][0]]
@@ -225,7 +229,7 @@ def test_each_way_to_disturb_takes_effect_and_leaves_a_correct_program_green(new
 
 @pytest.mark.skipif(not IS_THOROUGH, reason="needs MINIK8S_THOROUGH, as whole sweeps take minutes")
 @pytest.mark.parametrize("name", [*CLASSES, *OTHER_CLASSES, "endless"])
-def test_a_corrected_version_has_no_findings(new_cluster: NewCluster, name: str) -> None:
+def test_full_sweep_of_a_fixed_example_has_no_findings(new_cluster: NewCluster, name: str) -> None:
     result = swept(new_cluster, name, "fixed")
     assert result.disturbances
     assert not result.findings

@@ -10,7 +10,7 @@ from minik8s.sweep.verdict.results import SweepResult
 LOST, SLOW = (parse_disturbance(f"{kind}:create:services:default/web:1") for kind in ("lost", "slow"))
 
 
-def test_an_interrupted_sweep_remembers_its_findings_and_those_it_has_not_tried(tmp_path: Path) -> None:
+def test_interrupted_sweep_saves_new_findings_and_keeps_untried_known_ones(tmp_path: Path) -> None:
     file, fixed = tmp_path / "a.json", parse_disturbance("error:create:services:default/web:1")
     result = SweepResult([Finding(LOST, [], [], 3, 3)], judged={LOST, fixed}, is_interrupted=True)
     assert known_findings.remember_findings(file, result, [fixed, SLOW]) == ""

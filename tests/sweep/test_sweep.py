@@ -71,7 +71,7 @@ def sentences(result: SweepResult) -> list[str]:
     return [each.sentence for each in result.findings]
 
 
-def test_a_program_that_works_is_green_and_its_end_is_described() -> None:
+def test_correct_program_has_no_findings_and_the_report_shows_its_final_state() -> None:
     result = swept(lambda *_: outcome())
     assert result.is_complete
     assert format_report(result).splitlines() == [
@@ -118,7 +118,7 @@ def test_problems_of_undisturbed_runs_are_findings(run: RunOutcome, effect: str)
     assert not any(pool.runs)
 
 
-def test_runs_that_go_wrong_in_different_ways_are_not_green() -> None:
+def test_sweep_does_not_pass_if_undisturbed_runs_fail_in_different_ways() -> None:
     pool: InstantPool = InstantPool(
         lambda *_: replace(outcome("Pending"), errors={0: ["ERROR"] * (len(pool.runs) % 2)})
     )
@@ -131,12 +131,12 @@ def test_a_program_that_only_needs_more_time_has_no_finding() -> None:
     assert (result.findings, result.disturbances, result.is_complete) == ([], PLANNED, True)
 
 
-def test_errors_of_a_program_whose_resources_are_ready_are_only_shown() -> None:
+def test_logged_errors_are_shown_but_are_no_finding_if_resources_are_ready() -> None:
     result = swept(lambda *_: replace(outcome(), errors={phase: ["ERROR no telemetry"] for phase in (0, 1)}))
     assert (result.findings, result.undisturbed[-1]) == ([], "logged again and again: ERROR no telemetry")
 
 
-def test_a_program_that_waits_for_its_simulated_pods_is_not_green() -> None:
+def test_sweep_is_incomplete_if_the_program_needs_to_connect_to_simulated_pods() -> None:
     run = replace(outcome("Creating"), errors={0: ["ERROR dial tcp db-0.db:5432: connection refused"]})
     run.phases[0].append({"kind": "Pod", "metadata": {"name": "db-0"}})
     result = swept(lambda *_: run)
@@ -163,7 +163,7 @@ def crashing(error: str, is_disturbed: bool) -> RunOutcome:
 
 
 @pytest.mark.parametrize("run", [logging, failing, crashing, lambda error, _: crashing(error, True)])
-def test_an_accepted_error_hides_no_other_one(run: Callable[[str, bool], RunOutcome]) -> None:
+def test_accepting_one_logged_error_does_not_hide_a_different_error(run: Callable[[str, bool], RunOutcome]) -> None:
     def ids(error: str, *accepted: str) -> list[str]:
         exemptions = Exemptions(accepted=dict.fromkeys(accepted, "known"))
         return [each.id for each in swept(lambda one, _: run(error, one == LOST), exemptions=exemptions).findings]
@@ -181,20 +181,20 @@ def test_an_accepted_error_hides_no_other_one(run: Callable[[str, bool], RunOutc
         ({"type": "Progressing", "status": "True"}, "Progressing=True"),
     ],
 )
-def test_a_resource_that_does_not_become_ready_is_not_green(condition: dict[str, str], text: str) -> None:
+def test_sweep_is_incomplete_if_the_custom_resource_never_becomes_ready(condition: dict[str, str], text: str) -> None:
     result = swept(lambda *_: outcome("", conditions=[condition]))
     assert result.not_tried[0].reason.endswith(f"Website web does not become ready: {text}.")  # It has no pods.
 
 
 @pytest.mark.parametrize("requests", [[CREATE], []], ids=["missed", "never made"])
-def test_a_sweep_that_disturbs_nothing_is_not_green(requests: list[LoggedRequest]) -> None:
+def test_sweep_is_incomplete_if_no_disturbance_was_triggered(requests: list[LoggedRequest]) -> None:
     result = swept(lambda disturbance, _: replace(outcome(), hits=0, requests=requests) if disturbance else outcome())
     assert not result.is_complete
     assert len(result.not_tried if requests else result.without_effect) == PLANNED
     assert LOST.id in format_report(result)
 
 
-def test_a_program_without_writes_is_not_green() -> None:
+def test_sweep_of_a_program_without_writes_is_incomplete_unless_accepted() -> None:
     run, exemptions = replace(outcome(), requests=[]), Exemptions(accepted={"read-only": "it exports metrics"})
     assert [each.name for each in swept(lambda *_: run).not_tried] == ["read-only"]
     assert not swept(lambda *_: run, exemptions=exemptions).is_complete
@@ -203,7 +203,7 @@ def test_a_program_without_writes_is_not_green() -> None:
     assert swept(lambda *_: run, exemptions=exemptions).is_complete
 
 
-def test_ids_with_the_value_of_a_secret_are_hidden_and_still_work() -> None:
+def test_secret_values_in_finding_ids_are_masked_and_the_ids_still_match() -> None:
     secrets = SharedSecretRedactor()
     secrets.add([{"kind": "Secret", "metadata": {"name": "a"}, "stringData": {"a": "services", "b": "Website"}}])
     text = secrets.redact_text(format_report(swept(broken_by_delay, secrets=secrets), ["minik8s", "sweep"]))
@@ -213,7 +213,7 @@ def test_ids_with_the_value_of_a_secret_are_hidden_and_still_work() -> None:
     assert [found.disturbance for found, _ in result.accepted] == [SLOW]
 
 
-def test_a_request_that_is_not_reached_is_tried_again_and_then_listed() -> None:
+def test_untriggered_disturbance_is_retried_and_then_listed_as_without_effect() -> None:
     def program(disturbance: Disturbance | None, timeouts: RunTimeouts) -> RunOutcome:
         is_missed = disturbance == LOST or (disturbance == SLOW and timeouts.is_brief)
         return replace(outcome(), hits=0, requests=[]) if is_missed else outcome()
@@ -245,7 +245,7 @@ def test_an_accepted_problem_of_undisturbed_runs_is_not_waited_for() -> None:
     assert (result.findings, result.disturbances, pool.runs.count(None)) == ([], PLANNED, 5)
 
 
-def test_a_crash_after_a_disturbance_that_is_accepted_hides_none_without() -> None:
+def test_accepted_crash_under_disturbance_does_not_hide_an_undisturbed_crash() -> None:
     result = swept(
         lambda *_: replace(outcome(), exit_codes=[2]), exemptions=Exemptions(accepted={"crashed:%": "known"})
     )
@@ -257,7 +257,7 @@ def test_an_ignored_field_is_not_compared() -> None:
     assert (result.findings, result.harmless) == ([], [])
 
 
-def test_harm_behind_a_slow_recovery_is_found() -> None:
+def test_leftover_object_is_found_after_waiting_longer_for_a_slow_recovery() -> None:
     def program(disturbance: Disturbance | None, timeouts: RunTimeouts) -> RunOutcome:
         if disturbance != LOST:
             return outcome()
@@ -273,20 +273,20 @@ def with_secret(disturbance: Disturbance | None, salt: str) -> RunOutcome:
     return run
 
 
-def test_a_single_disturbance_is_repeated_with_the_runs_of_the_last_sweep(tmp_path: Path) -> None:
+def test_sweep_with_only_reuses_the_baseline_runs_of_the_last_sweep(tmp_path: Path) -> None:
     swept(lambda disturbance, _: with_secret(disturbance, "aaaaaaa"), runs_file=tmp_path / "runs")
     pool = InstantPool(lambda disturbance, _: with_secret(disturbance, "bbbbbbb"))
     result = swept(pool, only=[SLOW, LOST], runs_file=tmp_path / "runs")
     assert ([each.disturbance for each in result.findings], pool.runs.count(None)) == ([LOST], 1)
 
 
-def test_the_runs_of_a_program_that_has_changed_are_not_used(tmp_path: Path) -> None:
+def test_saved_baseline_runs_are_discarded_if_the_program_behaves_differently(tmp_path: Path) -> None:
     swept(lambda *_: outcome("Ready"), runs_file=tmp_path / "runs")
     pool = InstantPool(lambda *_: outcome())
     assert (swept(pool, only=[SLOW], runs_file=tmp_path / "runs").findings, pool.runs.count(None)) == ([], 6)
 
 
-def test_kept_runs_have_no_value_of_a_secret(tmp_path: Path) -> None:
+def test_saved_baseline_runs_contain_no_secret_values(tmp_path: Path) -> None:
     secret = {"kind": "Secret", "metadata": {"name": "db"}, "stringData": {"password": "correct-horse"}}
     run, secrets = outcome(url="db://correct-horse"), SharedSecretRedactor()
     run.log, run.changes = ["correct-horse"], [StoreChange("secrets/db", json.dumps(secret).encode(), True, 1, 0.0)]
@@ -296,7 +296,7 @@ def test_kept_runs_have_no_value_of_a_secret(tmp_path: Path) -> None:
     assert len(kept) == 5
 
 
-def test_shards_share_the_disturbances() -> None:
+def test_shards_partition_the_disturbances_without_overlap() -> None:
     pools = [InstantPool(broken_by_delay) for _ in range(3)]
     results = [swept(pool, shard=Shard(number, 3)) for number, pool in enumerate(pools, 1)]
     assert (
@@ -306,7 +306,7 @@ def test_shards_share_the_disturbances() -> None:
     )
 
 
-def test_a_budget_begins_with_the_likeliest_disturbances_and_reports_the_rest() -> None:
+def test_time_budget_runs_the_likeliest_disturbances_first_and_lists_the_skipped() -> None:
     pool = InstantPool(lambda *_: outcome())
     swept(pool, budget_s=3600)
     assert [each.kind for each in pool.runs if each][:3] == ["error", "lost", "killed"]
@@ -328,7 +328,9 @@ def test_a_sweep_that_ends_early_keeps_its_findings(error: BaseException, text: 
 
 
 @pytest.mark.parametrize(("failing", "is_repetition", "findings"), [(LOST, False, 1), (SLOW, True, 0)])
-def test_a_failed_run_costs_only_its_disturbance(failing: Disturbance, is_repetition: bool, findings: int) -> None:
+def test_cluster_failure_marks_only_its_disturbance_as_not_tried(
+    failing: Disturbance, is_repetition: bool, findings: int
+) -> None:
     def program(disturbance: Disturbance | None, timeouts: RunTimeouts) -> RunOutcome:
         if disturbance == failing and not (is_repetition and timeouts.is_brief):
             raise TimeoutError("the store is busy")
@@ -340,7 +342,7 @@ def test_a_failed_run_costs_only_its_disturbance(failing: Disturbance, is_repeti
     assert failing not in result.judged
 
 
-def test_single_undisturbed_runs_may_fail() -> None:
+def test_sweep_tolerates_two_failed_undisturbed_runs_but_not_three() -> None:
     def failing_at_first(count: int) -> Program:
         failures = iter(range(1, count + 1))
 
@@ -356,7 +358,7 @@ def test_single_undisturbed_runs_may_fail() -> None:
         swept(failing_at_first(3))
 
 
-def test_a_fixed_port_is_no_finding() -> None:
+def test_port_conflict_between_parallel_runs_is_a_sweep_error_not_a_finding() -> None:
     run = replace(outcome(), exit_codes=[1], log=["listen tcp :9443: bind: address already in use"])
     with pytest.raises(SweepError, match=r"(?s)--clusters 1.*:9443"):
         swept(lambda *_: run)
@@ -367,7 +369,7 @@ def test_a_missing_program_is_an_error_before_any_cluster_starts() -> None:
         Sweep(Scenario([["no-such-program"]], [])).run()
 
 
-def test_single_disturbances_are_repeated_whatever_their_kind() -> None:
+def test_only_option_overrides_the_disturbance_kinds_filter() -> None:
     assert swept(broken_by_delay, only=[SLOW], kinds=["lost"]).tried == 1
 
 
@@ -384,13 +386,13 @@ def test_a_race_is_found_without_a_disturbance() -> None:
     ]
 
 
-def test_runs_without_a_common_write_are_an_error() -> None:
+def test_sweep_fails_if_undisturbed_runs_have_no_write_in_common() -> None:
     pool: InstantPool = InstantPool(lambda *_: replace(outcome(), requests=[CREATE] * (len(pool.runs) % 2)))
     with pytest.raises(SweepError, match="no write of the program in common"):
         swept(pool)
 
 
-def test_the_writes_of_a_script_count_although_no_step_came_before_them() -> None:
+def test_startup_writes_of_a_script_count_in_the_reported_number_of_writes() -> None:
     read = LoggedRequest("get", "pods")
     runs = [RunOutcome(start_requests=[CREATE, read], requests=[CREATE]), RunOutcome(start_requests=[CREATE, CREATE])]
     assert describe_usual_writes(runs) == "about 2 writes"
@@ -398,19 +400,21 @@ def test_the_writes_of_a_script_count_although_no_step_came_before_them() -> Non
 
 
 @pytest.mark.parametrize(("scripts", "is_complete"), [(frozenset(), False), (frozenset({0}), True)])
-def test_an_operator_that_ignores_the_manifests_is_not_green(scripts: frozenset[int], is_complete: bool) -> None:
+def test_sweep_is_incomplete_if_the_operator_does_not_react_to_the_manifests(
+    scripts: frozenset[int], is_complete: bool
+) -> None:
     pool: Any = InstantPool(lambda *_: replace(outcome(), start_requests=[CREATE], requests=[], ended=scripts))
     result = Sweep(Scenario([], [], manifests=[Path("web.yaml")])).run_with_pool(pool)
     assert (result.disturbances, result.is_complete) == (PLANNED, is_complete)
 
 
-def test_changed_fields_do_not_count_as_writes_of_the_program(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_injected_spec_changes_do_not_count_as_writes_of_the_program(monkeypatch: pytest.MonkeyPatch) -> None:
     change = parse_disturbance("changed:websites.example.com:default/web:spec.replicas=2")
     monkeypatch.setattr("minik8s.sweep.sweep.plan_all_disturbances", lambda undisturbed: [change])
     result = swept(lambda *_: replace(outcome(), requests=[]))
     assert [each.name for each in result.not_tried] == ["read-only"]
 
 
-def test_a_shard_without_disturbances_is_not_green() -> None:
+def test_shard_without_disturbances_is_incomplete() -> None:
     results = [swept(lambda *_: outcome(), only=[SLOW], shard=Shard(number, 2)) for number in (1, 2)]
     assert sorted((each.disturbances, each.is_complete) for each in results) == [(0, False), (1, True)]

@@ -11,7 +11,9 @@ from minik8s.cluster.directory.requested_settings import resolve_settings
 from minik8s.testing import cluster
 
 
-def test_kept_cluster_is_reused_without_a_warning(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cluster_kept_running_after_the_tests_emits_no_resource_warning(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     started = []
 
     def start(directory, wanted, *_, **__):

@@ -9,7 +9,7 @@ from minik8s.testing.cluster_directories import _test_clusters_home, directory_f
 from minik8s.testing.exit_guard import delete_at_exit
 
 
-def test_an_interruption_before_the_start_leaves_no_file() -> None:
+def test_interrupt_before_cluster_start_leaves_no_cluster_directory() -> None:
     def interrupt(frame: FrameType, event: str, argument: object) -> None:
         if frame.f_code is delete_at_exit.__wrapped__.__code__:  # type: ignore[attr-defined]
             raise KeyboardInterrupt

@@ -47,14 +47,16 @@ def test_kustomization_selects_the_crds_to_install(tmp_path: Path) -> None:
     assert "listed" in cluster.stdin and "other" not in cluster.stdin
 
 
-def test_invalid_wait_condition_is_reported() -> None:
+def test_wait_fails_at_once_with_the_kubectl_error_for_an_unknown_kind() -> None:
     cluster = RecordingHandle("error: there is no such kind")
     with pytest.raises(AssertionError, match=r"^web/a is not Ready: error: there is no such kind$"):
         cluster.wait("web/a", "Ready")
     assert len(cluster.lines) == 1
 
 
-def test_a_forwarded_port_takes_any_number_of_connections(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_port_forward_does_not_block_on_kubectl_output_of_many_connections(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     lines = "print('Forwarding from 127.0.0.1:1 -> 2'); print('Handling connection for 1\\n' * 9999, flush=True)"
     said = f"import pathlib, time; {lines}; pathlib.Path({str(tmp_path / 'said')!r}).touch(); time.sleep(60)"
     monkeypatch.setattr(cluster_handle, "_PROGRAM", [sys.executable, "-c", said])

@@ -20,7 +20,7 @@ def test_with_a_program():
 """
 
 
-def test_a_program_that_ignores_signals_ends_with_a_killed_pytest(tmp_path: Path) -> None:
+def test_program_that_ignores_signals_is_killed_when_pytest_is_killed(tmp_path: Path) -> None:
     (tmp_path / "test_it.py").write_text(PROGRAM)
     line = [sys.executable, "-m", "pytest", "-s", "-p", "no:cacheprovider", "test_it.py"]
     with subprocess.Popen(line, stdout=subprocess.PIPE, text=True, cwd=tmp_path) as run:
@@ -34,6 +34,6 @@ def test_a_program_that_ignores_signals_ends_with_a_killed_pytest(tmp_path: Path
     wait_until(lambda: not program.exists() or not (program / "cmdline").read_bytes(), failures=OSError)
 
 
-def test_deleted_directories_are_not_deleted_again() -> None:
+def test_exit_guard_skips_directories_that_were_already_deleted() -> None:
     assert abandoned_directories(["+/a\n", "+/b\n", "-/a\n"]) == {"/b"}
     assert abandoned_directories([]) == set()

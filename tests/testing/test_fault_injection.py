@@ -15,7 +15,7 @@ class Silent(FaultInjection):
         raise ClusterError("the list is not written")
 
 
-def test_unhealthy_cluster_is_still_described(tmp_path: Path) -> None:
+def test_describe_still_works_for_an_unresponsive_cluster(tmp_path: Path) -> None:
     cluster = Silent()
     cluster.attach(resolve_settings(tmp_path / "a", wanted(links=True)), tmp_path / "a", "")
     assert cluster.describe("default").splitlines()[-1] == "the list is not written"

@@ -12,5 +12,5 @@ from minik8s.testing.html_report import file_name
         ("x" * 200, f"{'x' * 150}.html"),
     ],
 )
-def test_each_test_has_a_file_of_its_own(test: str, name: str) -> None:
+def test_html_report_file_name_is_derived_from_the_test_id(test: str, name: str) -> None:
     assert file_name(test) == name

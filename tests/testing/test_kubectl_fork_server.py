@@ -30,7 +30,7 @@ def test_command_inherits_directory_and_environment_of_its_caller(tmp_path, monk
     assert kubectl_fork_server.run(["options"]).returncode == 0
 
 
-def test_commands_run_side_by_side_each_with_its_own_input() -> None:
+def test_concurrent_kubectl_commands_have_separate_stdin() -> None:
     line = ["create", "configmap", "a", "--from-file=x=/dev/stdin", "--dry-run=client", "--output=jsonpath={.data.x}"]
     with ThreadPoolExecutor(4) as pool:
         done = list(pool.map(lambda each: kubectl_fork_server.run(line, str(each)), range(8)))

@@ -36,12 +36,12 @@ def place() -> Iterator[Path]:
     shutil.rmtree(made, ignore_errors=True)
 
 
-def test_documented_example_equals_its_files() -> None:
+def test_example_in_the_testing_docs_matches_the_example_files() -> None:
     blocks = re.findall(r"```python\n(.*?)```", (ROOT / "docs/testing.md").read_text(), re.S)
     assert {path.read_text() for path in EXAMPLE.glob("*.py")} <= set(blocks)
 
 
-def test_a_run_without_a_cluster_loads_nothing_of_ours_but_the_plugin() -> None:
+def test_importing_the_pytest_plugin_loads_no_cluster_modules() -> None:
     code = "import sys, minik8s.testing.plugin; print(*(name for name in sys.modules if name.startswith('minik8s')))"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
     assert set(loaded) == {
@@ -113,7 +113,7 @@ def test_it(minik8s, namespace, number):
 
 
 @pytest.mark.slow
-def test_clusters_are_shared_and_kept(place: Path) -> None:
+def test_cluster_is_shared_between_tests_and_reused_across_runs_with_keep(place: Path) -> None:
     (place / "test_seen.py").write_text(SEEN)
     environment = os.environ | {"TMPDIR": str(place), "XDG_DATA_HOME": str(place / "data")}
 

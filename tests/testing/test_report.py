@@ -28,7 +28,7 @@ def test_succeeded_pod_is_not_reported() -> None:
     assert is_well({"status": {"phase": "Succeeded", "conditions": [{"type": "Ready", "status": "False"}]}})
 
 
-def test_an_event_that_came_often_is_one_line() -> None:
+def test_repeated_event_is_shown_as_one_line_with_its_count() -> None:
     about = {"kind": "Pod", "name": "a"}
     event = {"type": "Warning", "reason": "BackOff", "message": "Back-off\n", "count": 3, "involvedObject": about}
     assert event_line(event) == "Warning BackOff pod/a: Back-off (x3)"

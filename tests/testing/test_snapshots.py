@@ -105,7 +105,7 @@ def test_pods_of_a_fork_use_volumes_that_were_provisioned_before() -> None:
 
 
 @pytest.mark.slow
-def test_a_killed_pytest_leaves_no_process_and_no_file_of_its_clusters() -> None:
+def test_killed_pytest_leaves_no_processes_or_files_of_forked_clusters() -> None:
     with tempfile.TemporaryDirectory(prefix="m8s-") as name:  # Unix sockets need short paths.
         place, home = Path(name), Path(name, f"minik8s-test-{os.getuid()}")
         (place / "test_it.py").write_text(KILLED)

@@ -28,6 +28,6 @@ def test_wait_condition_also_waits_for_the_object_to_be_created(condition: str, 
         ("jsonpath={.data[}=Ann", "error parsing jsonpath {.data[}, unterminated array"),
     ],
 )
-def test_failure_shows_the_expected_value(condition: str, said: str) -> None:
+def test_wait_failure_shows_the_actual_state_of_the_object(condition: str, said: str) -> None:
     status = {"conditions": [{"type": "Ready", "status": "False", "reason": "Slow"}], "replicas": 2}
     assert describe_actual_state({"data": {"greeting": "Hello Bob"}, "status": status}, condition) == said

@@ -25,7 +25,7 @@ def kept(directory: Path) -> list[list[int]]:
     return [[version.revision for version in each.revisions.versions] for each in archive.read(directory)]
 
 
-def test_versions_are_kept_with_their_times_for_the_owner_alone(tmp_path: Path) -> None:
+def test_archive_stores_versions_with_timestamps_in_owner_only_files(tmp_path: Path) -> None:
     deletion = ObjectVersion("a", 3, b"")
     archive.add_versions(
         tmp_path, ArchivedVersions(ObjectVersionRange([put("a", 2), deletion], 0, 5), {2: 20.0, 3: 30.5}), 10_000
@@ -38,7 +38,7 @@ def test_versions_are_kept_with_their_times_for_the_owner_alone(tmp_path: Path) 
     assert {stat.S_IMODE(path.stat().st_mode) for path in archive.archive_directory(tmp_path).iterdir()} == {0o600}
 
 
-def test_a_small_file_is_extended_unless_versions_are_missing_between(tmp_path: Path) -> None:
+def test_small_archive_file_is_appended_to_unless_there_is_a_revision_gap(tmp_path: Path) -> None:
     archive.add_versions(tmp_path, archived(0, 1, 2), 10_000)
     archive.add_versions(tmp_path, archived(2), 10_000)
     archive.add_versions(tmp_path, archived(2, 3, 4), 10_000)
@@ -49,7 +49,7 @@ def test_a_small_file_is_extended_unless_versions_are_missing_between(tmp_path: 
     assert [each.revisions.oldest for each in archive.read(tmp_path)] == [0, 8]
 
 
-def test_the_oldest_versions_are_deleted_over_the_limit(tmp_path: Path) -> None:
+def test_oldest_archived_versions_are_deleted_over_the_size_limit(tmp_path: Path) -> None:
     for number in range(1, 6):
         archive.add_versions(tmp_path, archived(10 * number, 10 * number + 1, oldest=10 * number), 250)
     assert kept(tmp_path)[-1] == [51]
@@ -69,7 +69,7 @@ def test_store_versions_replace_archived_ones() -> None:
     ]
 
 
-def test_missing_versions_are_described_by_their_result() -> None:
+def test_gap_between_archive_and_store_is_filled_with_the_net_changes() -> None:
     earlier = [put("same", 1), put("changed", 2), put("deleted", 3), put("gone", 4), ObjectVersion("gone", 5, b"")]
     later = ObjectVersionRange([put("same", 1), put("changed", 7), put("new", 8), put("same", 11)], 5, 11, oldest=10)
     assert join_versions(earlier, later) == [
@@ -81,7 +81,7 @@ def test_missing_versions_are_described_by_their_result() -> None:
     ]
 
 
-def test_heartbeats_and_non_objects_are_not_archived() -> None:
+def test_lease_renewals_and_non_object_keys_are_not_archived() -> None:
     versions = [
         version(1, "leases/kube-system/a", {"spec": {"holderIdentity": "a", "renewTime": at(1)}}),
         version(2, "leases/kube-system/a", {"spec": {"holderIdentity": "a", "renewTime": at(2)}}),

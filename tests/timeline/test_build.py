@@ -21,7 +21,7 @@ def facts(timeline: Timeline, change: TimelineObjectChange) -> tuple[Any, ...]:
     return change.revision, change.type, change.object, change.patch, request and (request.user or request.agent)
 
 
-def test_each_change_has_its_object_its_difference_and_its_request() -> None:
+def test_each_timeline_change_has_its_object_diff_and_api_request() -> None:
     found = built(
         records(
             version(3, WEB, {"data": {"a": "1"}}, is_new=True),
@@ -93,7 +93,7 @@ def test_a_timeline_begins_with_the_objects_that_existed() -> None:
     assert found.changes[0].value["data"] == {"a": "2"}
 
 
-def test_heartbeats_are_left_out_and_secrets_hidden() -> None:
+def test_timeline_omits_lease_renewals_and_hides_secret_data() -> None:
     lease = "leases/kube-system/scheduler"
     found = built(
         records(

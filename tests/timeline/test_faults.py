@@ -20,11 +20,13 @@ from minik8s.timeline.faults import fault_marks, in_cluster_time
         (LoggedFault("a", 1.0, moved_s=60.0), []),
     ],
 )
-def test_a_fault_has_a_mark_and_so_has_its_outage(fault: LoggedFault, marks: list[tuple[str, float | None]]) -> None:
+def test_injected_fault_and_its_outage_each_get_a_timeline_mark(
+    fault: LoggedFault, marks: list[tuple[str, float | None]]
+) -> None:
     assert [(each.type, each.until_ms) for each in fault_marks([fault])] == marks
 
 
-def test_logs_get_the_time_that_the_cluster_had() -> None:
+def test_log_timestamps_are_shifted_by_cluster_clock_skips() -> None:
     marks = [
         TimelineMarker(at_ms=at_ms, until_ms=at_ms + 1000, type="exit", text="") for at_ms in (1000.0, 5000.0, 9000.0)
     ]

@@ -28,5 +28,5 @@ READY = {"type": "Ready", "status": "True", "lastTransitionTime": "1"}
         ({"c": [READY]}, {"c": [READY | {"lastTransitionTime": "2"}]}, ["c[Ready].lastTransitionTime=2"]),
     ],
 )
-def test_changes_are_listed_by_field(before: Any, after: Any, changes: list[str]) -> None:
+def test_differences_between_object_versions_are_listed_by_field(before: Any, after: Any, changes: list[str]) -> None:
     assert [str(change) for change in field_changes(before, after)] == changes

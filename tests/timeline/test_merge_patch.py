@@ -23,7 +23,9 @@ CASES: list[tuple[Any, Any, Any, list[str]]] = [
 
 
 @pytest.mark.parametrize(("old", "new", "patch", "paths"), CASES)
-def test_a_patch_leads_from_one_version_to_the_next(old: Any, new: Any, patch: Any, paths: list[str]) -> None:
+def test_computed_merge_patch_turns_the_old_version_into_the_new_one(
+    old: Any, new: Any, patch: Any, paths: list[str]
+) -> None:
     found = create_patch(old, new)
     assert patch is None or found == patch
     assert apply_patch(old, found) == new
@@ -31,6 +33,6 @@ def test_a_patch_leads_from_one_version_to_the_next(old: Any, new: Any, patch: A
 
 
 @pytest.mark.parametrize("new", [{"a": None}, {"s": {"a": None}}])
-def test_a_patch_cannot_set_null(new: dict[str, Any]) -> None:
+def test_change_to_a_null_value_is_not_expressible_as_a_merge_patch(new: dict[str, Any]) -> None:
     with pytest.raises(NullNotPatchable):
         create_patch({"a": 1}, new)

@@ -40,7 +40,9 @@ RECORDS = records(
         ("jobs", "example.com", "a", "web", "example.com/jobs/a/web"),
     ],
 )
-def test_an_object_is_found_by_its_resource(resource: str, group: str, namespace: str, name: str, key: str) -> None:
+def test_store_key_is_found_by_resource_group_namespace_and_name(
+    resource: str, group: str, namespace: str, name: str, key: str
+) -> None:
     groups = {
         **dict.fromkeys(["pods/a/web", "minions/web", "services/specs/a/web", "services/endpoints/a/web"], "v1"),
         "jobs/a/web": "batch/v1",
@@ -53,7 +55,7 @@ def test_an_object_is_found_by_its_resource(resource: str, group: str, namespace
     assert find_store_key([ObjectVersion(key, 2, b""), *versions], resource, group, namespace, name) == key
 
 
-def test_the_versions_include_deleted_objects_and_those_of_the_same_name() -> None:
+def test_object_history_includes_deletion_and_recreation_under_the_same_name() -> None:
     found = [*versions_of(records_for_key(RECORDS, WEB))]
     assert [(each.change.revision, each.change.type, each.identity.uid) for each in found] == [
         (3, "create", "u1"),
@@ -68,7 +70,7 @@ def test_the_versions_include_deleted_objects_and_those_of_the_same_name() -> No
     assert [each.request and each.request.user for each in found] == ["jane"] * 4
 
 
-def test_version_time_is_bounded_by_those_of_other_objects() -> None:
+def test_version_without_an_audit_entry_takes_its_time_from_neighbouring_revisions() -> None:
     unlogged = msgspec.structs.replace(RECORDS, requests=RECORDS.requests[1:2])
     assert [each.change.at_ms for each in versions_of(records_for_key(unlogged, WEB))][1:] == [parse_time_ms(at(4))] * 3
 
@@ -87,6 +89,8 @@ def test_version_time_is_bounded_by_those_of_other_objects() -> None:
         (None, 59, 8),
     ],
 )
-def test_an_object_is_shown_as_it_was(revision: int | None, second: int, expected: int | None) -> None:
+def test_object_version_is_looked_up_by_revision_or_time(
+    revision: int | None, second: int, expected: int | None
+) -> None:
     found = as_it_was(versions_of(records_for_key(RECORDS, WEB)), revision=revision, at_ms=parse_time_ms(at(second)))
     assert (found and found.change.revision) == expected

@@ -64,45 +64,47 @@ def history(cluster: Cluster, *words: str) -> str:
 
 
 @pytest.mark.parametrize("words", ["configmap/copy", "configmap/copy --at 0s", "pod/app -o json", "event/copy -o yaml"])
-def test_history_hides_copies(marked: Cluster, words: str) -> None:
+def test_history_command_hides_secret_values_copied_to_other_objects(marked: Cluster, words: str) -> None:
     assert_hidden(history(marked, *words.split()))
 
 
-def test_history_prints_the_values_that_the_user_asks_for(marked: Cluster) -> None:
+def test_history_command_prints_secret_values_only_on_explicit_request(marked: Cluster) -> None:
     assert not any(form in history(marked, "secret/login") for form in FORMS)
     assert FORMS[1] in history(marked, "secret/login", "-o", "yaml")
     assert VALUE in history(marked, "configmap/copy", "--show-secrets")
 
 
 @pytest.mark.parametrize("words", ["status", "requests --user-agent *kubectl*", "why -n marked pod/app -o json"])
-def test_other_commands_print_no_copies(marked: Cluster, words: str) -> None:
+def test_other_cli_commands_print_no_copied_secret_values(marked: Cluster, words: str) -> None:
     place = ["--kubeconfig", marked.kubeconfig] if words.startswith("why") else place_of(marked)
     output = CliRunner().invoke(main, [*words.split(), *place], catch_exceptions=False).stdout
     assert "node-0" in output or "marked" in output or "app" in output
     assert not any(form in output for form in FORMS)
 
 
-def test_a_deleted_cluster_has_no_secrets(marked: Cluster, tmp_path: Path) -> None:
+def test_reading_secrets_of_a_deleted_cluster_returns_nothing_and_creates_no_files(
+    marked: Cluster, tmp_path: Path
+) -> None:
     assert read_secrets(marked.record, tmp_path / "deleted") == []
     assert not (tmp_path / "deleted").exists()
 
 
-def test_a_page_and_the_description_of_a_namespace_hide_copies(marked: Cluster, tmp_path: Path) -> None:
+def test_html_report_and_namespace_description_hide_copied_secret_values(marked: Cluster, tmp_path: Path) -> None:
     write_report(tmp_path / "page.html", marked.record, marked.directory, title=VALUE, summary=COPIES)
     assert_hidden((tmp_path / "page.html").read_text())
     assert_hidden(marked.describe("marked"))
 
 
-def test_the_live_page_hides_copies(url: str, marked: Cluster) -> None:
+def test_live_timeline_hides_copied_secret_values(url: str, marked: Cluster) -> None:
     assert_hidden(wait_until(lambda: "LoginFailed" in (timeline := read(url, "timeline")) and timeline))
 
 
-def test_the_route_for_logs_reads_no_other_path_of_the_api(url: str, marked: Cluster) -> None:
+def test_logs_route_rejects_path_injection_with_400(url: str, marked: Cluster) -> None:
     with pytest.raises(urllib.error.HTTPError, match="400"):
         read(url, "logs", "namespace=marked%252Fsecrets%252Flogin%3F&name=app")
 
 
-def test_the_report_of_a_failed_test_hides_copies(marked: Cluster, tmp_path: Path) -> None:
+def test_failed_test_report_hides_copied_secret_values(marked: Cluster, tmp_path: Path) -> None:
     (tmp_path / "test_it.py").write_text(FAILING_TEST)
     (tmp_path / "minik8s").mkdir()
     (tmp_path / "minik8s" / marked.directory.name).symlink_to(marked.directory)

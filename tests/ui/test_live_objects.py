@@ -26,7 +26,7 @@ def config_map(uid: str = "1", **data: str) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
 
 
-def test_a_change_is_the_difference_to_the_last_version_of_the_past() -> None:
+def test_live_update_is_a_patch_against_the_last_recorded_version() -> None:
     objects = LiveObjects(PAST, lambda secret: secret)
     identity, change = objects.put("configmaps", config_map(a="1", b="3"), 5, is_new=False)
     assert identity is None and change is not None
@@ -34,13 +34,13 @@ def test_a_change_is_the_difference_to_the_last_version_of_the_past() -> None:
     assert objects.put("configmaps", config_map(a="1", b="3"), 6, is_new=False) == (None, None)
 
 
-def test_an_object_with_the_same_name_and_another_uid_is_another_one() -> None:
+def test_object_recreated_with_a_new_uid_is_tracked_as_a_new_object() -> None:
     identity, change = LiveObjects(PAST, lambda secret: secret).put("configmaps", config_map("2"), 5, is_new=True)
     assert identity and identity.id == 1
     assert change and (change.type, change.object, change.revision) == ("create", 1, 7)
 
 
-def test_objects_that_a_list_does_not_contain_are_missing() -> None:
+def test_objects_absent_from_a_relist_are_detected_as_deleted() -> None:
     objects = LiveObjects(PAST, lambda secret: secret)
     assert objects.missing_from_list("configmaps", "", []) == [ObjectKey("configmaps", "b", "c")]
     assert objects.missing_from_list("configmaps", "other", []) == []

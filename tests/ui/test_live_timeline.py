@@ -30,7 +30,7 @@ def _parts(live: LiveTimeline, after: int, count: int) -> list[dict[str, Any]]:
     return asyncio.run(read())
 
 
-def test_a_change_waits_for_its_request_but_not_for_long() -> None:
+def test_change_is_held_back_briefly_until_its_audit_request_arrives() -> None:
     time = _Time()
     live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), time, Redactor(b""), has_requests=True)
     live.add_object(OBJECT)
@@ -49,7 +49,7 @@ def test_a_change_waits_for_its_request_but_not_for_long() -> None:
     assert [each["revision"] for each in third["changes"]] == [6]
 
 
-def test_a_change_does_not_overtake_an_earlier_one_of_its_object() -> None:
+def test_changes_of_one_object_are_published_in_revision_order() -> None:
     time = _Time()
     live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), time, Redactor(b""), has_requests=True)
     live.add_object(OBJECT)
@@ -64,7 +64,7 @@ def test_a_change_does_not_overtake_an_earlier_one_of_its_object() -> None:
     assert authors == [(5, "alice"), (6, "bob")]
 
 
-def test_the_parts_after_a_whole_timeline_do_not_repeat_it() -> None:
+def test_incremental_updates_do_not_repeat_the_initial_timeline() -> None:
     live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), _Time(), Redactor(b""), has_requests=False)
     live.add_object(OBJECT)
     position, document = live.encode_with_position()
@@ -74,7 +74,7 @@ def test_the_parts_after_a_whole_timeline_do_not_repeat_it() -> None:
     assert "objects" not in _parts(live, position, 1)[0]
 
 
-def test_a_fault_that_ends_replaces_itself() -> None:
+def test_ended_fault_replaces_its_open_timeline_mark() -> None:
     live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), _Time(), Redactor(b""), has_requests=False)
     live.add_mark(TimelineMarker(at_ms=1, type="fault", component="store-0", text="paused"))
     live.add_mark(TimelineMarker(at_ms=1, until_ms=2, type="fault", component="store-0", text="paused"))
@@ -82,7 +82,7 @@ def test_a_fault_that_ends_replaces_itself() -> None:
     assert position == 1 and [mark["untilMs"] for mark in json.loads(document)["marks"]] == [2]
 
 
-def test_stream_ends_for_a_page_that_has_missed_parts() -> None:
+def test_update_stream_ends_for_a_client_that_has_missed_updates() -> None:
     live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), _Time(), Redactor(b""), has_requests=False)
 
     async def read(after: int) -> list[tuple[int, bytes]]:

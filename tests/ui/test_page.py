@@ -40,7 +40,7 @@ def test_page_follows_a_rollout(page: Browser, cluster: Cluster) -> None:
         page.wait_for_moment("image: web:1 → web:2")
 
 
-def test_a_click_kills_the_leader_and_shows_how_long_writes_stopped(page: Browser) -> None:
+def test_clicking_kill_on_the_store_leader_shows_the_write_outage_duration(page: Browser) -> None:
     old = page.wait("return document.querySelector('.member.leader')?.dataset.name")
     # A message disappears after some seconds, so keep them all.
     page.run(
@@ -65,7 +65,7 @@ def test_page_shows_a_partitioned_member(page: Browser, cluster: Cluster) -> Non
     page.wait("return document.querySelector(arguments[0])", f"{card}:not(.down) [data-action=partition]")
 
 
-def test_page_goes_back_to_before_a_deletion(page: Browser, cluster: Cluster) -> None:
+def test_page_shows_a_deleted_object_as_it_was_before_the_deletion(page: Browser, cluster: Cluster) -> None:
     cluster.kubectl("create", "configmap", "prices", "--from-literal=apple=1.20")
     selected(page, "ConfigMap", "prices")
     cluster.kubectl("delete", "configmap", "prices")
@@ -92,7 +92,7 @@ def test_page_shows_the_log_of_each_container(page: Browser, cluster: Cluster) -
     page.wait("return performance.getEntriesByType('resource').some(({name}) => name.endsWith('container=second'))")
 
 
-def test_the_keyboard_moves_through_time(page: Browser) -> None:
+def test_arrow_and_end_keys_move_along_the_time_axis(page: Browser) -> None:
     page.press("#axis", "\ue012")  # the left arrow
     page.wait_for("The cluster at", "#state")
     page.press("#axis", "\ue010")  # the end

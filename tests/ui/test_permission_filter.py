@@ -6,7 +6,7 @@ from minik8s.timeline.document import ApiRequest, ObjectIdentity, Timeline, Time
 from minik8s.ui.permission_filter import ReadableScope, allows_request, visible_timeline
 
 
-def test_only_objects_and_requests_in_the_scopes_are_left() -> None:
+def test_timeline_is_filtered_to_the_resources_and_namespaces_the_user_may_read() -> None:
     names = [("secrets", "a"), ("pods", "a"), ("pods", "b")]
     objects = [
         ObjectIdentity(id=number, kind="", api_version="v1", resource=resource, namespace=namespace, name="x")
@@ -37,5 +37,5 @@ def test_only_objects_and_requests_in_the_scopes_are_left() -> None:
         ("/healthz", False),
     ],
 )
-def test_the_path_of_a_request_says_what_it_reads(path: str, is_allowed: bool) -> None:
+def test_request_is_visible_only_if_its_path_is_in_a_scope_the_user_may_read(path: str, is_allowed: bool) -> None:
     assert allows_request({ReadableScope("pods", "a"), ReadableScope("deployments.apps")}, path) is is_allowed

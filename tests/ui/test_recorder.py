@@ -48,7 +48,7 @@ def changes_of(timeline: dict[str, Any], name: str, resource: str) -> list[tuple
     ]
 
 
-def test_changes_between_the_past_and_the_first_lists_are_not_lost(cluster: Cluster) -> None:
+def test_recorder_loses_no_changes_between_stored_history_and_its_initial_lists(cluster: Cluster) -> None:
     async def record() -> dict[str, Any]:
         admin = ClusterCertificates(cluster.record, cluster.directory / "pki").admin_identity()
         api = LateLists(UserApiCredentials(cluster.url, client_context(admin), {}))
@@ -73,7 +73,7 @@ def test_changes_between_the_past_and_the_first_lists_are_not_lost(cluster: Clus
     assert timeline["startMs"] >= min(each["atMs"] for each in entries), "it begins with the cluster"
 
 
-def test_kinds_with_the_same_plural_are_both_followed(cluster: Cluster, url: str) -> None:
+def test_kinds_with_the_same_plural_in_different_groups_are_recorded_separately(cluster: Cluster, url: str) -> None:
     def changes() -> set[tuple[str, str]]:
         return set(changes_of(json.loads(read(url, "timeline")), "twin", "services"))
 

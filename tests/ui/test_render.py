@@ -39,7 +39,7 @@ def _render(document: dict[str, Any]) -> _Elements:
     return _Elements(render_page(json.dumps(document).encode()))
 
 
-def test_the_page_contains_the_document_and_refers_to_nothing_else():
+def test_html_page_embeds_the_timeline_and_loads_no_external_resources():
     document = failed_rollout()
     page = _render(document)
     (data, text), (script, _) = page.of("script")
@@ -49,7 +49,7 @@ def test_the_page_contains_the_document_and_refers_to_nothing_else():
     assert page.of("title")[0][1] == document["title"]
 
 
-def test_markup_of_the_cluster_stays_text():
+def test_html_markup_in_cluster_data_is_escaped():
     run = Run(MARKUP, MARKUP)
     run.mark("note", MARKUP, MARKUP)
     document = run.finished(MARKUP)
@@ -59,7 +59,7 @@ def test_markup_of_the_cluster_stays_text():
     assert page.of("h1")[0][1].strip() == MARKUP
 
 
-def test_the_policy_allows_only_the_script_and_style_of_the_page():
+def test_content_security_policy_allows_only_the_inline_script_and_style():
     page = _render(failed_rollout())
     policy = page.of("meta")[1][0]["content"]
     for _, content in (page.of("script")[1], page.of("style")[0]):
@@ -67,7 +67,7 @@ def test_the_policy_allows_only_the_script_and_style_of_the_page():
     assert "default-src 'none'" in policy and "connect-src 'none'" in policy and "unsafe" not in policy
 
 
-def test_a_large_document_is_compressed():
+def test_large_timeline_is_embedded_gzip_compressed():
     document = many_pods(nodes=10, pods=1000, seconds=1)
     data, text = _render(document).of("script")[0]
     assert data["type"] == "application/gzip"

@@ -31,7 +31,9 @@ def show(browser: Browser, run: Run, file: Path, text: str = "web", selector: st
     browser.wait_for(text, selector)
 
 
-def test_page_opens_when_the_change_of_a_lost_response_is_visible(browser: Browser, tmp_path: Path) -> None:
+def test_page_opens_at_the_time_when_the_write_with_a_lost_response_is_visible(
+    browser: Browser, tmp_path: Path
+) -> None:
     run = Run("lost")
     run.at_s = 1
     run.put(PROGRAM, config("a"), fault="lost", durationMs=1)  # The change has a later time.
@@ -60,7 +62,7 @@ def test_an_object_that_was_created_again_shows_its_earlier_versions(browser: Br
     assert "fault 1" in facts and "failed request 1" in facts
 
 
-def test_a_container_that_is_ready_for_an_instant_has_not_recovered(browser: Browser, tmp_path: Path) -> None:
+def test_briefly_ready_crash_looping_container_is_not_shown_as_recovered(browser: Browser, tmp_path: Path) -> None:
     run = Run("crash loop")
     for run.at_s, is_ready in ((1, False), (20, True), (21, False), (40, True), (41, False)):
         metadata = {"name": "web", "namespace": "default"}
@@ -77,14 +79,14 @@ def test_a_container_that_is_ready_for_an_instant_has_not_recovered(browser: Bro
     browser.wait("return !document.querySelector('#list .row')")
 
 
-def test_a_custom_kind_is_not_taken_for_the_built_in_kind_of_its_name(browser: Browser, tmp_path: Path) -> None:
+def test_custom_resource_of_kind_node_is_not_shown_as_a_cluster_node(browser: Browser, tmp_path: Path) -> None:
     run = Run("twins")
     run.put(ADMIN, {"apiVersion": "longhorn.io/v1", "kind": "Node", "metadata": {"name": "disk"}})
     show(browser, run, tmp_path / "page.html", "0 nodes", "#state")
     assert browser.text(".problems") == ""
 
 
-def test_only_a_follower_that_lacks_old_entries_is_behind(browser: Browser, tmp_path: Path) -> None:
+def test_only_a_follower_with_a_lagging_raft_index_is_shown_as_behind(browser: Browser, tmp_path: Path) -> None:
     run = Run("members")
     for name, role, index in (("store-0", "leader", 9), ("store-1", "follower", 10), ("store-2", "follower", 5)):
         run.member(name, role, 1, index)

@@ -28,7 +28,9 @@ HOST = "127.0.0.1:8080"
         ({}, "secret", "another host"),
     ],
 )
-def test_request_from_another_user_or_page_is_refused(headers: dict[str, str], token: str, reason: str) -> None:
+def test_request_without_the_token_or_from_another_origin_is_rejected(
+    headers: dict[str, str], token: str, reason: str
+) -> None:
     """Unless it has the token, and comes from the page itself or from no page."""
     answer = refusal_reason(headers, token, host=HOST, expected_token="secret")
     assert reason in answer and bool(answer) == bool(reason)
@@ -41,7 +43,7 @@ class Logs(UserApiClient):
         return f"{query['container']} logs in with hunter2".encode()
 
 
-def test_the_log_of_a_container_has_no_values_of_secrets() -> None:
+def test_secret_values_are_hidden_in_container_logs() -> None:
     async def log() -> str:
         api = Logs(UserApiCredentials("", None, {}))
         recorder = TimelineRecorder(api, "test", "default", None)

@@ -149,7 +149,7 @@ def test_stuck_pod_deletions_are_diagnosed(finalizers: list[str], others: list[D
     assert cause in diagnose("pods", document, from_documents([document, *others])).cause
 
 
-def test_a_single_pod_is_replaced_without_what_the_server_added() -> None:
+def test_fix_for_a_bare_pod_replaces_it_without_server_added_fields() -> None:
     token = {"name": "kube-api-access-x", "projected": {"sources": []}}
     mount = {"name": "kube-api-access-x", "mountPath": "/t"}
     document = pod(ended("OOMKilled", 137), {**LIMITS, "volumeMounts": [mount]}, volumes=[token])
@@ -163,7 +163,7 @@ def test_a_single_pod_is_replaced_without_what_the_server_added() -> None:
     }
 
 
-def test_commands_survive_a_shell() -> None:
+def test_suggested_commands_are_shell_quoted() -> None:
     name = "it's $(reboot) `reboot`"
     document = pod(waiting("InvalidImageName"), {"image": name})
     fix = diagnose("pods", document, from_documents([document])).fix
@@ -174,26 +174,26 @@ def test_commands_survive_a_shell() -> None:
     assert container["image"] == name.replace(" ", "")
 
 
-def test_question_requests_the_objects_that_it_needs() -> None:
+def test_diagnosis_requests_a_related_object_that_is_not_yet_loaded() -> None:
     with pytest.raises(ObjectsNotFetchedYet) as error:
         diagnose("pods", pod({}), ClusterObjects({}))
     assert error.value.key == ("nodes", "", "n1")
 
 
-def test_objects_that_may_not_be_read_are_not_missing() -> None:
+def test_forbidden_secret_is_not_diagnosed_as_missing() -> None:
     document = pod(waiting("CreateContainerConfigError", "denied"), {"envFrom": [{"secretRef": {"name": "s"}}]})
     objects = ClusterObjects({("secrets", "shop", "s"): None, ("events", "shop", ""): []}, is_complete=True)
     assert "there is no Secret" not in diagnose("pods", document, objects).cause
 
 
-def test_edits_build_on_each_other() -> None:
+def test_successive_append_edits_combine_into_one_valid_json_patch() -> None:
     edits = [FieldEdit(("tolerations",), {"key": key}, APPEND) for key in "ab"]
     patch = patch_operations({}, edits)
     assert patch is not None
     assert apply_json_patch({}, patch) == {"tolerations": [{"key": "a"}, {"key": "b"}]}
 
 
-def test_a_pod_that_fits_nowhere_is_not_scaled_away() -> None:
+def test_unschedulable_pod_on_a_full_node_gets_no_scale_down_fix() -> None:
     """Other pods use the only node: a Deployment without pods would help nobody."""
     full = node()
     full["status"]["allocatable"] = {"cpu": "1", "memory": "1Gi", "pods": "1"}
@@ -205,7 +205,7 @@ def test_a_pod_that_fits_nowhere_is_not_scaled_away() -> None:
     assert diagnosis.fix is None
 
 
-def test_a_ready_pod_that_has_restarted_keeps_its_revision() -> None:
+def test_ready_pod_with_restarts_gets_advice_to_read_logs_but_no_rollback() -> None:
     state = {"state": {"running": {}}, "ready": True, "lastState": {"terminated": {"exitCode": 2}}}
     document = pod(state)
     document["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
@@ -220,7 +220,7 @@ def test_pod_is_not_reported_to_fit_on_a_node_whose_pods_are_unknown() -> None:
     assert "fits" not in diagnose("pods", document, ClusterObjects(known, is_complete=True)).cause
 
 
-def test_claim_is_not_diagnosed_with_unreadable_classes() -> None:
+def test_unbound_pvc_is_not_blamed_on_a_storage_class_that_cannot_be_read() -> None:
     metadata = {"name": "data", "namespace": "shop"}
     spec = {"storageClassName": "fast"}
     document = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
@@ -229,7 +229,7 @@ def test_claim_is_not_diagnosed_with_unreadable_classes() -> None:
     assert diagnosis.cause == "PersistentVolumeClaim shop/data is not bound: no event says why"
 
 
-def test_an_answer_for_another_object_names_both() -> None:
+def test_diagnosis_of_a_related_object_is_prefixed_with_its_name() -> None:
     assert Diagnosis("it is full").with_subject("Pod a/b").cause == "Pod a/b: it is full"
 
 
@@ -281,7 +281,7 @@ def test_pod_that_waits_for_an_extended_resource_is_diagnosed() -> None:
         ("shard-a", ["shard-b"], ""),
     ],
 )
-def test_only_a_typing_error_leads_to_another_name(name: str, others: list[str], meant: str) -> None:
+def test_similar_name_is_suggested_only_for_a_likely_typo(name: str, others: list[str], meant: str) -> None:
     assert similar_name(name, others) == meant
 
 
@@ -295,7 +295,7 @@ def of_kind(api_version: str, kind: str, name: str = "web", **fields: Any) -> Do
     [("5", "5", '{"pods":"7"}'), ("1", "3", None)],
     ids=["used up", "raised since the refusal"],
 )
-def test_quota_is_diagnosed_from_its_status(used: str, hard: str, command: str | None) -> None:
+def test_exceeded_quota_is_diagnosed_from_the_resource_quota_status(used: str, hard: str, command: str | None) -> None:
     message = "exceeded quota: few, requested: pods=1, used: pods=1, limited: pods=1"
     status = {"observedGeneration": 2, "conditions": [{"type": "ReplicaFailure", "status": "True", "message": message}]}
     replicaset = of_kind("apps/v1", "ReplicaSet", spec={"replicas": 2}, status=status)
@@ -315,7 +315,7 @@ def test_quota_is_diagnosed_from_its_status(used: str, hard: str, command: str |
         ("statefulsets.apps", of_kind("apps/v1", "StatefulSet", spec={}, status={"observedGeneration": 2})),
     ],
 )
-def test_nothing_is_concluded_from_pods_that_may_not_be_listed(resource: str, document: Document) -> None:
+def test_diagnosis_is_unknown_if_listing_pods_is_forbidden(resource: str, document: Document) -> None:
     diagnosis = diagnose(resource, document, ClusterObjects({("pods", "shop", ""): None}, is_complete=True))
     assert diagnosis.is_unknown and "the list of pods cannot be read" in diagnosis.cause
 
@@ -338,7 +338,7 @@ READY = {"type": "Ready", "status": "True"}
         (None, "is_unknown"),
     ],
 )
-def test_a_custom_resource_is_only_healthy_by_a_current_condition(status: Any, verdict: str) -> None:
+def test_custom_resource_is_healthy_only_with_an_up_to_date_condition(status: Any, verdict: str) -> None:
     document = of_kind("example.com/v1", "Bucket", status=status)
     diagnosis = diagnose("buckets.example.com", document, from_documents([]))
     assert getattr(diagnosis, verdict) and bool(diagnosis.checked) == diagnosis.is_healthy
@@ -346,7 +346,7 @@ def test_a_custom_resource_is_only_healthy_by_a_current_condition(status: Any, v
 
 @pytest.mark.parametrize("may_read", [True, False])
 @pytest.mark.parametrize("state", [ended("Error", 1), {"state": {"running": {"startedAt": ""}}}], ids=["log", "probe"])
-def test_the_output_of_programs_is_shown_without_secrets(state: Document, may_read: bool) -> None:
+def test_diagnosis_hides_secret_values_in_container_logs_and_probe_output(state: Document, may_read: bool) -> None:
     uses = {"envFrom": [{"secretRef": {"name": "pin", "optional": True}}], "readinessProbe": {"exec": SHELL}}
     secret = of_kind("v1", "Secret", "pin", data={"PIN": base64.b64encode(b"4711").decode()})
     probe = event("Unhealthy", "Readiness probe failed: wrong PIN 4711")

@@ -6,7 +6,7 @@ from minik8s.api.compute_resources.extended_resources import IMPLICIT, classes_b
 from minik8s.api.resource_v1 import DeviceClass
 
 
-def test_the_newest_class_provides_a_resource_and_then_the_first_by_name():
+def test_newest_device_class_provides_an_extended_resource_and_ties_go_by_name():
     def device_class(name, year):
         meta = {"name": name, "creationTimestamp": f"{year}-01-01T00:00:00Z"}
         return msgspec.convert({"metadata": meta, "spec": {"extendedResourceName": "a.b/gpu"}}, DeviceClass)

@@ -34,7 +34,7 @@ def test_service_usage_counts_node_ports_and_load_balancers(spec, node_ports, ba
     assert (used["services.nodeports"], used["services.loadbalancers"]) == (node_ports, balancers)
 
 
-def test_a_claim_counts_for_its_class_too():
+def test_pvc_usage_also_counts_for_its_storage_class():
     spec = {"storageClassName": "fast", "resources": {"requests": {"storage": "1Gi"}}}
     claim = {"metadata": {}, "spec": spec, "status": {"allocatedResources": {"storage": "2Gi"}}}
     used = quota_usage.object_usage("persistentvolumeclaims", "", claim, now_s=0)
@@ -57,7 +57,7 @@ def test_quota_resource_applies_to_its_kinds_only(plural, group, name, expected)
     assert quota_usage.limit_applies_to_kind(plural, group, name) is expected
 
 
-def test_scopes_narrow_a_quota():
+def test_quota_scopes_select_best_effort_or_terminating_pods():
     bare = {"metadata": {}, "spec": {"containers": [{"name": "c"}], "activeDeadlineSeconds": 5}}
     for scope, pod, expected in (
         ("BestEffort", bare, True),
@@ -78,7 +78,7 @@ def test_pods_must_specify_the_resources_that_a_quota_limits():
     )
 
 
-def test_a_resource_claim_uses_devices_of_its_classes():
+def test_resource_claim_usage_counts_devices_per_device_class():
     def wanted(name, count=0):
         mode = {"allocationMode": "ExactCount", "count": count} if count else {"allocationMode": "All"}
         return {"deviceClassName": name, **mode}
@@ -97,7 +97,7 @@ def test_a_resource_claim_uses_devices_of_its_classes():
     assert not quota_usage.limit_applies_to_kind("pods", "", f"gpu.{devices}")
 
 
-def test_containers_need_no_resources_if_the_pod_has_some():
+def test_pod_level_resources_exempt_containers_from_specifying_quota_resources():
     spec = {"containers": [{"name": "c"}]}
     assert quota_usage.missing_resources({"spec": spec}, ["requests.cpu"]) == "requests.cpu for: c"
     spec["resources"] = {"limits": {"memory": "1Gi"}}
@@ -113,7 +113,9 @@ def test_containers_need_no_resources_if_the_pod_has_some():
         ("4", "2", "2", "Infeasible", "2", "2"),
     ],
 )
-def test_a_resized_pod_counts_with_the_larger_amount(desired, actual, allocated, reason, requests, limits):
+def test_resized_pod_usage_is_the_larger_of_desired_and_actual_resources(
+    desired, actual, allocated, reason, requests, limits
+):
     def container(cpu):
         return {"name": "c", "resources": {"requests": {"cpu": cpu}, "limits": {"cpu": cpu}}}
 

@@ -5,7 +5,7 @@ import pytest
 from minik8s.api.compute_resources import resource_lists
 
 
-def test_sums_keep_the_quantity_format():
+def test_resource_list_arithmetic_keeps_the_quantity_format():
     assert resource_lists.add({"cpu": "500m"}, {"cpu": "1", "memory": "1Gi"}) == {"cpu": "1500m", "memory": "1Gi"}
     assert resource_lists.multiply({"cpu": "500m", "memory": "1Gi"}, 3) == {"cpu": "1500m", "memory": "3Gi"}
     assert resource_lists.subtract({"cpu": "2", "pods": "1"}, {"cpu": "500m"}) == {"cpu": "1500m", "pods": "1"}
@@ -53,5 +53,5 @@ def test_pod_requests_are_the_peak_over_init_and_app_containers(spec, cpu):
     ("name", "is_extended"),
     [("x.io/gpu", True), ("cpu", False), ("kubernetes.io/a", False), ("requests.x.io/gpu", False), ("x.io/a b", False)],
 )
-def test_extended_resources_have_a_domain_of_their_own(name, is_extended):
+def test_extended_resource_names_need_a_domain_other_than_kubernetes_io(name, is_extended):
     assert resource_lists.is_extended_resource(name) is is_extended

@@ -8,7 +8,7 @@ from minik8s.control.apiserver.bodies import decoding
 from tests.control.apiserver.bodies.test_decoding import YAML, refusal
 
 
-def test_aliases_cannot_fill_the_memory():
+def test_excessive_yaml_aliasing_is_rejected():
     levels = ["a: &a [x,x,x,x,x,x,x,x,x]"]
     levels += [f"{name}: &{name} [{','.join(['*' + before] * 9)}]" for before, name in pairwise("abcdefghi")]
     assert "excessive aliasing" in refusal("ConfigMap", "\n".join(levels), YAML)
@@ -48,7 +48,7 @@ def test_yaml_scalars_are_parsed_as_in_go(text, value):
     assert decoding.parse_body_unchecked(f"a: {text}".encode(), YAML, "Pod") == {"a": value}
 
 
-def test_yaml_aliases_and_merges_are_copies():
+def test_yaml_aliases_and_merge_keys_expand_to_independent_copies():
     tree = decoding.parse_body_unchecked(
         b"a: &x {k: 1, l: 2}\nb: {<<: *x, k: 3}\nc: *x\n1: one\ntrue: t\n", YAML, "Pod"
     )

@@ -32,7 +32,7 @@ def test_fault_hits_are_counted_across_api_servers(tmp_path: Path) -> None:
     assert list((tmp_path / "f").iterdir()) == []
 
 
-def test_a_fault_ends_with_the_process_that_asked_for_it(tmp_path: Path) -> None:
+def test_injected_fault_ends_when_the_injecting_process_is_killed(tmp_path: Path) -> None:
     code = (
         "import os, pathlib, sys; from minik8s.api.fault_injection import fault_files, faults\n"
         "with fault_files.active_fault(faults.Fault('error'), pathlib.Path(sys.argv[1]), 'a'):\n"
@@ -46,7 +46,7 @@ def test_a_fault_ends_with_the_process_that_asked_for_it(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("wrong", [{"times": 2.5}, {"delay_s": inf}, {"meant": RequestFilter(namespace=None)}])
-def test_unreadable_fault_is_not_passed_to_servers(tmp_path: Path, wrong: dict) -> None:
+def test_fault_with_invalid_field_values_raises_and_writes_no_file(tmp_path: Path, wrong: dict) -> None:
     with pytest.raises(ValueError, match="Expected"), active_fault(Fault("error", **wrong), tmp_path, "a"):
         pass
     assert not list(tmp_path.iterdir())

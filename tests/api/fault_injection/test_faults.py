@@ -43,7 +43,7 @@ def test_fault_filter_selects_requests(fault: Fault, asked: Request, is_meant: b
     assert fault.matches(asked, "bob") is is_meant
 
 
-def test_times_limits_the_hits_and_a_seed_repeats_them() -> None:
+def test_fault_fires_at_most_n_times_and_random_hits_repeat_with_the_same_seed() -> None:
     twice = [Fault("error", times=2).hits_next_request(matched, min(matched, 2)) for matched in range(4)]
     assert twice == [True, True, False, False]
     chosen = [Fault("error", probability=0.5, seed=7).hits_next_request(matched, 0) for matched in range(100)]
@@ -69,13 +69,13 @@ def test_invalid_fault_is_rejected(wrong: dict, said: str) -> None:
         Fault(**wrong)
 
 
-def test_proxied_requests_can_only_fail_before_they_start() -> None:
+def test_exec_request_matches_an_unavailable_fault_but_no_cut_response_fault() -> None:
     into = request("create", subresource="exec")
     assert Fault("unavailable").matches(into, "bob")
     assert not Fault("cut-answer").matches(into, "bob")
 
 
-def test_a_filter_for_components_selects_their_requests() -> None:
+def test_component_requests_match_only_a_filter_that_names_their_user() -> None:
     by_scheduler = RequestSummary("update", "pods", user="system:kube-scheduler", user_agent="minik8s")
     assert not RequestFilter().matches(by_scheduler)
     assert RequestFilter(user="system:kube-scheduler").matches(by_scheduler)

@@ -19,6 +19,6 @@ def test_unknown_filter_values_are_rejected(verbs: list[str], resources: list[st
         build_request_filter(verbs, resources)
 
 
-def test_resources_may_be_custom_ones_or_patterns() -> None:
+def test_filter_accepts_subresources_custom_resources_and_wildcards() -> None:
     named = ("pods/log", "endpoints", "widgets", "deploy*")
     assert build_request_filter(["get"], named).resources == named

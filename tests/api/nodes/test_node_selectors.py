@@ -36,11 +36,11 @@ def is_wanted(*terms, **spec):
         ({}, False),
     ],
 )
-def test_node_selector_term_matches(asked, expected):
+def test_node_selector_term_operators_match_node_labels(asked, expected):
     assert is_wanted(asked) is expected
 
 
-def test_any_term_and_the_node_selector_must_both_match():
+def test_node_must_match_the_node_selector_and_one_node_affinity_term():
     assert is_wanted(term("zone", "In", "z"), term("zone", "In", "a"))
     assert not is_wanted(term("zone", "In", "a"), nodeSelector={"cores": "4"})
     assert is_wanted(nodeSelector={"cores": "8", "zone": "a"})

@@ -62,12 +62,12 @@ def test_json_patches_apply_as_in_the_rfc(document, operations, result):
     ],
     ids=str,
 )
-def test_a_json_patch_that_does_not_fit_is_refused(operation):
+def test_json_patch_with_an_inapplicable_operation_fails(operation):
     with pytest.raises(json_patch.PatchFailed):
         json_patch.apply_json_patch({"a": 1, "list": [1, 2], "map": {}}, [operation])
 
 
-def test_copies_of_copies_are_limited():
+def test_json_patch_copy_operations_fail_beyond_the_accumulated_size_limit():
     operations = [{"op": "copy", "from": "/a", "path": f"/a/{index}"} for index in range(100)]
     with pytest.raises(
         json_patch.PatchFailed, match=r"accumulated size increase of copy is .* exceeding the limit 3145728"
@@ -89,7 +89,7 @@ PATCHES = st.fixed_dictionaries(
 
 @given(st.lists(PATCHES, max_size=4))
 @settings(max_examples=200, deadline=None)
-def test_json_patch_succeeds_or_reports_the_reason(operations):
+def test_random_json_patch_applies_or_fails_with_a_message(operations):
     document = {"a": [1, 2], "b": {"c": "d"}, "/": 1, "~": 2}
     try:
         json_patch.apply_json_patch(document, operations)

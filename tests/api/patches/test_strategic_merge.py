@@ -133,7 +133,7 @@ POD_PATCHES = {
 
 
 @pytest.mark.parametrize(("live", "patch", "result"), POD_PATCHES.values(), ids=POD_PATCHES)
-def test_a_pod_is_patched(live, patch, result):
+def test_strategic_merge_patches_of_a_pod_give_the_expected_pod(live, patch, result):
     assert strategic_merge.merge(copy.deepcopy(live), copy.deepcopy(patch), Pod) == result
 
 
@@ -143,14 +143,14 @@ def test_retain_keys_drops_other_fields_of_a_deployment_strategy():
     assert strategic_merge.merge(live, patch, Deployment) == {"spec": {"strategy": {"type": "Recreate"}}}
 
 
-def test_the_selector_of_a_budget_is_replaced():
+def test_pod_disruption_budget_selector_is_replaced_instead_of_merged():
     live = {"spec": {"selector": {"matchLabels": {"a": "1"}}, "minAvailable": 1}}
     patch = {"spec": {"selector": {"matchLabels": {"b": "1"}}}}
     merged = strategic_merge.merge(live, patch, PodDisruptionBudget)
     assert merged == {"spec": {"selector": {"matchLabels": {"b": "1"}}, "minAvailable": 1}}
 
 
-def test_lists_below_a_template_merge_too():
+def test_containers_in_a_deployment_pod_template_merge_by_name():
     live = {"spec": {"template": pod(A, B)}}
     patch = {"spec": {"template": pod(container("a", image="2"))}}
     assert strategic_merge.merge(live, patch, Deployment) == {"spec": {"template": pod(container("a", image="2"), B)}}

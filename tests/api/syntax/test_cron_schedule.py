@@ -32,11 +32,11 @@ def at(text):
         ("0 0 30 2 *", "2026-03-01 00:00", None),
     ],
 )
-def test_next_scheduled_time(schedule, now, following):
+def test_cron_expression_gives_the_next_scheduled_time(schedule, now, following):
     assert parse_schedule(schedule).after(at(now)) == (at(following) if following else None)
 
 
-def test_a_time_zone_moves_the_times():
+def test_schedule_is_evaluated_in_its_time_zone():
     assert parse_schedule("0 9 * * *", BERLIN).after(at("2026-07-01 00:00")) == at("2026-07-01 07:00")
     assert parse_schedule("0 9 * * *", BERLIN).after(at("2026-01-01 00:00")) == at("2026-01-01 08:00")
 

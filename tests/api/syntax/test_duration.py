@@ -37,7 +37,7 @@ YEAR = 365 * DAY
         (9 * YEAR, "9y"),
     ],
 )
-def test_a_duration_has_two_units_at_most(seconds, text):
+def test_human_readable_duration_has_at_most_two_units(seconds, text):
     assert human_duration(seconds) == text
 
 
@@ -91,7 +91,7 @@ def test_invalid_duration_is_rejected_with_the_message_of_go(text, why):
     ("text", "seconds"),
     [("1h30m", 5400), ("2 weeks 1 day", 15 * DAY), ("1 hours", HOUR), ("3 MIN", 180)],
 )
-def test_schemas_accept_durations_with_unit_words(text, seconds):
+def test_schema_duration_format_accepts_unit_words_like_weeks_and_hours(text, seconds):
     assert parse_openapi_duration_ns(text) == seconds * 10**9
 
 

@@ -53,7 +53,7 @@ def test_invalid_image_name_is_rejected_with_a_reason(text, reason):
 
 
 @given(st.text(alphabet="aA0./:@-_[]", max_size=40) | st.text(max_size=40))
-def test_any_text_is_a_stable_reference_or_refused(text):
+def test_random_image_name_is_rejected_or_survives_a_parse_round_trip(text):
     try:
         reference = parse(text)
     except ValueError:

@@ -66,7 +66,7 @@ LIST = {
         ("{range .items[?(@.size>3)]}{.name} {end}{.kind}", "b List"),
     ],
 )
-def test_templates_are_filled(template, text):
+def test_jsonpath_templates_render_the_expected_text(template, text):
     assert render(template, LIST) == text
 
 
@@ -121,12 +121,12 @@ def test_template_that_does_not_match_the_document_is_an_error(template, why):
     assert str(caught.value) == why
 
 
-def test_each_action_finds_values_of_its_own():
+def test_each_jsonpath_expression_in_a_template_returns_a_separate_result_list():
     assert find("{.items[*].name}{.nope} {.kind}", LIST) == [["a", "b"], [], [" "], ["List"]]
 
 
 @pytest.mark.parametrize("path", ["..a" * 20, "['a','a']" * 30])
-def test_a_path_that_multiplies_what_it_finds_ends_at_the_limit(path):
+def test_jsonpath_with_exponentially_many_results_fails_at_the_result_limit(path):
     document: dict = {}
     for _ in range(100):
         document = {"a": document, "b": 1}

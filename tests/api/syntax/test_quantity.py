@@ -28,7 +28,7 @@ from minik8s.api.syntax import quantity
         ("1E-2", Fraction(1, 100)),
     ],
 )
-def test_a_quantity_is_an_exact_amount(text, amount):
+def test_quantity_is_parsed_without_loss_of_precision(text, amount):
     assert quantity.parse(text) == amount
 
 
@@ -71,12 +71,12 @@ def test_invalid_quantity_is_rejected_with_upstream_messages(text):
 @pytest.mark.parametrize(
     ("text", "milli", "whole"), [("100m", 100, 1), ("1", 1000, 1), ("1.0001", 1001, 2), ("1Ki", 1024000, 1024)]
 )
-def test_amounts_are_rounded_up(text, milli, whole):
+def test_milli_and_whole_values_of_a_quantity_are_rounded_up(text, milli, whole):
     assert (quantity.milli_value(text), quantity.integer_value(text)) == (milli, whole)
 
 
 @pytest.mark.parametrize("text", ["1", "10", "999", "1000", "1001", "2000000", "123456789012345", "1000000000000001"])
-def test_numbers_without_a_suffix_are_canonical_unless_one_shortens_them(text):
+def test_plain_integer_quantity_has_the_same_canonical_form_as_the_rendered_number(text):
     assert (
         quantity.canonicalize_quantity(text)
         == quantity.canonical_of_resource(text)

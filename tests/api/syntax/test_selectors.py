@@ -42,7 +42,7 @@ WEB = {"app": "web", "tier": "front", "weight": "5"}
         ("app=web,tier=back", False),
     ],
 )
-def test_a_label_selector_matches(text, matches):
+def test_label_selector_operators_match_or_reject_labels(text, matches):
     assert parse_label_selector(text).matches(WEB) is matches
 
 
@@ -86,7 +86,7 @@ def test_keys_and_values_of_selectors_have_the_syntax_of_labels():
     ("text", "formatted"),
     [("b=1,a in (y,x)", "a in (x,y),b=1"), ("!z,e>3", "e>3,!z"), ("a,b!=c", "a,b!=c"), ("a==1", "a==1")],
 )
-def test_a_label_selector_is_formatted_back(text, formatted):
+def test_label_selector_is_formatted_as_a_sorted_string_that_parses_again(text, formatted):
     assert str(parse_label_selector(text)) == formatted
     assert str(parse_label_selector(formatted)) == formatted
 
@@ -107,7 +107,7 @@ NAMES = ("spec.nodeName", "status.phase")
         (r"metadata.name=a\,b", False),
     ],
 )
-def test_a_field_selector_matches(text, matches):
+def test_field_selector_operators_match_or_reject_field_values(text, matches):
     fields = {"spec.nodeName": "n1", "status.phase": "Running", "metadata.name": "web"}
     assert parse_field_selector(text, NAMES).matches(fields) is matches
 
@@ -119,7 +119,7 @@ def test_field_selector_exposes_its_required_values_for_indexes():
     assert str(selector) == "spec.nodeName=n1,status.phase!=Failed"
 
 
-def test_escaped_characters_belong_to_the_value():
+def test_field_selector_value_may_contain_escaped_commas_and_equals_signs():
     selector = parse_field_selector(r"metadata.name=a\,b\=c\\d")
     assert selector.required_value("metadata.name") == r"a,b=c\d"
     assert parse_field_selector(str(selector)) == selector
@@ -133,7 +133,7 @@ def test_escaped_characters_belong_to_the_value():
         ("metadata.name", (), "invalid selector: 'metadata.name'; can't understand 'metadata.name'"),
     ],
 )
-def test_a_field_selector_that_cannot_be_used_is_a_bad_request(text, allowed, message):
+def test_malformed_or_unsupported_field_selector_returns_400(text, allowed, message):
     with pytest.raises(StatusError) as caught:
         parse_field_selector(text, allowed)
     assert (caught.value.code, caught.value.message) == (400, message)
@@ -146,7 +146,7 @@ AS_STRUCT = LabelSelector(
 
 
 @pytest.mark.parametrize("selector", [AS_DOCUMENT, AS_STRUCT], ids=["document", "struct"])
-def test_a_label_selector_of_an_object_matches_as_struct_and_as_document(selector):
+def test_label_selector_matches_the_same_labels_as_struct_and_as_dict(selector):
     assert label_selector_matches(selector, WEB)
     assert not label_selector_matches(selector, {"app": "web"})
     assert not label_selector_matches(selector, None)

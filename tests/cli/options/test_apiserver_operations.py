@@ -30,7 +30,7 @@ def parsed(*arguments):
     return found | {"said": result.output} if result.exit_code == 0 else result.output
 
 
-def test_without_flags_everything_is_as_upstream():
+def test_audit_encryption_inflight_and_timeout_flags_have_upstream_defaults():
     found = parsed()
     assert (found["audit"], found["keyrings"], found["shutdown_delay_s"]) == (None, {}, 0)
     assert found["calls"].in_flight.read_only_max == 400
@@ -83,7 +83,7 @@ def test_config_errors_contain_no_secret_values(tmp_path, flag, content, why):
     assert "hunter2" not in found
 
 
-def test_a_wrong_policy_is_a_usage_error(tmp_path):
+def test_invalid_audit_policy_file_is_a_usage_error(tmp_path):
     (tmp_path / "file").write_text("rules: []")
     found = parsed("--audit-policy-file", tmp_path / "file", "--audit-log-path", "-")
     assert "--audit-policy-file" in found and "audit.k8s.io/v1" in found

@@ -65,7 +65,7 @@ def test_without_a_client_ca_no_client_certificate_is_trusted(files, args):
     assert config.client_authorities == ()
 
 
-def test_the_signing_key_also_verifies_unless_others_are_named(files):
+def test_service_account_signing_key_verifies_tokens_unless_key_files_are_given(files):
     config, _ = configured(files, "--service-account-signing-key-file", "@key")
     assert config.accounts.keys == (config.accounts.signing_key.public,)
     args = ["--service-account-key-file", "@key", "--service-account-key-file", "@old"]
@@ -73,7 +73,7 @@ def test_the_signing_key_also_verifies_unless_others_are_named(files):
     assert len(config.accounts.keys) == 2
 
 
-def test_the_issuers_are_the_audiences_unless_others_are_named(files):
+def test_api_audiences_default_to_the_service_account_issuers(files):
     issuers = ["--service-account-issuer", "https://new", "--service-account-issuer", "https://old"]
     config, _ = configured(files, *issuers)
     assert (config.accounts.issuers, config.accounts.api_audiences) == (
@@ -84,7 +84,7 @@ def test_the_issuers_are_the_audiences_unless_others_are_named(files):
     assert (config.accounts.api_audiences, config.accounts.expiration_s_max) == (("a", "b"), 7200)
 
 
-def test_other_credential_flags_configure_their_authenticators(files):
+def test_token_file_front_proxy_jwt_and_webhook_flags_configure_authenticators(files):
     config, _ = configured(
         files,
         *("--token-auth-file", "@tokens", "--enable-bootstrap-token-auth", "--anonymous-auth", "false"),
@@ -99,7 +99,7 @@ def test_other_credential_flags_configure_their_authenticators(files):
     assert (config.webhook.url, config.webhook.allowed_ttl_s) == (SERVER, 120)
 
 
-def test_a_file_may_limit_anonymous_requests(files):
+def test_authentication_config_file_can_limit_anonymous_requests_to_paths(files):
     config, _ = configured(files, "--authentication-config", "@anonymous")
     assert (config.is_anonymous_allowed, config.anonymous_paths) == (True, {"/livez"})
 

@@ -38,7 +38,7 @@ def test_component_returned_by_a_command_is_run() -> None:
     assert (done.exit_code, toy.runs) == (0, 1), done.output
 
 
-def test_a_group_runs_its_component_only_when_it_is_called_by_itself() -> None:
+def test_command_group_runs_its_component_only_without_a_subcommand() -> None:
     toy = Toy()
 
     @click.group(invoke_without_command=True)
@@ -68,7 +68,7 @@ def test_invalid_leader_election_flags_are_rejected_before_the_start(duration: s
     assert CliRunner().invoke(command, ["--leader-elect-lease-duration", duration]).exit_code == exit_code
 
 
-def test_durations_of_an_election_are_ignored_without_one(tmp_path) -> None:
+def test_leader_election_flags_are_ignored_when_leader_elect_is_false(tmp_path) -> None:
     @click.command()
     @leader_election_flags
     @runs_component

@@ -21,7 +21,9 @@ def command(extra_config: dict[str, str] | None) -> None:
         (["kubelet.node-labels=a=b", "dns.ttl=5"], {"kubelet.node-labels": "a=b", "dns.ttl": "5"}),
     ],
 )
-def test_flags_are_named_by_their_component(given: list[str], meant: dict[str, str] | None) -> None:
+def test_extra_config_is_parsed_as_component_dot_flag_equals_value(
+    given: list[str], meant: dict[str, str] | None
+) -> None:
     arguments = [part for each in given for part in ("--extra-config", each)]
     assert CliRunner().invoke(command, arguments).output == f"{meant!r}\n"
 

@@ -14,11 +14,11 @@ def command(node_labels: str) -> None:
 
 
 @pytest.mark.parametrize("label", ["node-role.kubernetes.io/worker", "node-restriction.kubernetes.io/a", "a.k8s.io/b"])
-def test_labels_that_the_api_server_refuses_from_kubelets_are_refused_at_the_start(label: str) -> None:
+def test_node_labels_flag_rejects_labels_that_kubelets_may_not_set(label: str) -> None:
     refused = CliRunner().invoke(command, ["--node-labels", f"disk=ssd,{label}=x"])
     assert (refused.exit_code, f"kubelets may not set {label}" in refused.output) == (2, True)
 
 
-def test_other_labels_are_accepted() -> None:
+def test_node_labels_flag_accepts_custom_and_well_known_labels() -> None:
     labels = "disk=ssd,topology.kubernetes.io/zone=z,node.kubernetes.io/kind=a"
     assert CliRunner().invoke(command, ["--node-labels", labels]).output == f"{labels}\n"

@@ -29,7 +29,7 @@ def test_intervals_cannot_be_zero() -> None:
         POSITIVE_DURATION.convert("0s", None, None)
 
 
-def test_seconds_may_be_written_as_a_duration() -> None:
+def test_seconds_flag_accepts_a_number_or_a_go_duration() -> None:
     assert [SECONDS.convert(text, None, None) for text in ("300", "2.5", "5m")] == [300, 2.5, 300]
     with pytest.raises(click.BadParameter, match="is not a duration"):
         SECONDS.convert("-1", None, None)

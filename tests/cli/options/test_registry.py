@@ -88,7 +88,7 @@ async def pull(place: str, home: Path, given) -> Image:
 
 
 @pytest.mark.parametrize("exceptions", ["", "10.0.0.0/8", "registry.example:443"])
-def test_the_environment_names_the_proxy_that_leads_to_registries(given, tmp_path, monkeypatch, exceptions):
+def test_image_pull_uses_the_http_proxy_environment_variable(given, tmp_path, monkeypatch, exceptions):
     async def main() -> None:
         async with fake_registry() as proxy:  # It gets requests with whole URLs.
             proxy.put("1", *image([tar(entry("a"))]))
@@ -100,7 +100,7 @@ def test_the_environment_names_the_proxy_that_leads_to_registries(given, tmp_pat
 
 
 @pytest.mark.parametrize("exceptions", ["0.0.0.0/8", "{}"])
-def test_registries_that_no_proxy_names_are_asked_directly(given, tmp_path, monkeypatch, exceptions):
+def test_image_pull_bypasses_the_proxy_for_registries_listed_in_no_proxy(given, tmp_path, monkeypatch, exceptions):
     async def main() -> None:
         async with fake_registry() as registry:
             registry.put("1", *image([tar(entry("a"))]))

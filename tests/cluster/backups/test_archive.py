@@ -23,11 +23,11 @@ def read(data: bytes, passphrase: str = "") -> dict[str, bytes]:
 
 
 @pytest.mark.parametrize("passphrase", ["", "correct horse"])
-def test_parts_are_read_as_they_were_written(passphrase):
+def test_archive_parts_round_trip_with_and_without_a_passphrase(passphrase):
     assert read(written(passphrase), passphrase) == {name: b"".join(pieces) for name, pieces in PARTS.items()}
 
 
-def test_a_part_is_read_in_pieces_or_passed_over():
+def test_archive_part_can_be_read_in_chunks_or_skipped():
     for name, part in ArchiveReader(io.BytesIO(written())).read_parts():
         if name == "large":
             assert (part.read(2), len(part.read(2_999_997)), part.read(5), part.read(5)) == (
@@ -38,7 +38,7 @@ def test_a_part_is_read_in_pieces_or_passed_over():
             )
 
 
-def test_every_cut_and_every_flipped_bit_is_refused():
+def test_truncated_or_bit_flipped_archive_is_rejected():
     data = written(parts={"a": [b"secret"], "b": [b"more"]})
     for length in range(len(data)):
         with pytest.raises(ArchiveError):
@@ -61,7 +61,7 @@ def test_encrypted_archive_opens_only_with_its_passphrase():
         read(data, "wrong")
 
 
-def test_a_newer_format_is_refused_by_name():
+def test_archive_of_a_newer_format_is_rejected_with_the_format_version():
     with pytest.raises(ArchiveError, match="has format 2, and this minik8s reads up to 1"):
         read(written().replace(b"backup 1\n", b"backup 2\n", 1))
     with pytest.raises(ArchiveError, match="not a backup of a cluster"):

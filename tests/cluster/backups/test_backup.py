@@ -45,7 +45,7 @@ def saved(directory: Path, *files: Path, kept: int = 0) -> list[str]:
     return reported
 
 
-def test_restore_keeps_the_keys_and_drops_obsolete_state(tmp_path):
+def test_restore_keeps_the_ca_files_and_drops_obsolete_store_keys(tmp_path):
     file = tmp_path / "a.backup"
     (said,) = saved(tmp_path, file, kept=3)
     assert "cluster a as of" in said
@@ -90,7 +90,7 @@ def test_restore_on_a_full_disk_leaves_no_partial_cluster(tmp_path):
     assert not (tmp_path / "b").exists()
 
 
-def test_a_damaged_backup_makes_no_cluster(tmp_path):
+def test_restore_of_a_truncated_backup_fails_and_creates_no_cluster(tmp_path):
     file = tmp_path / "a.backup"
     saved(tmp_path, file)
     file.write_bytes(file.read_bytes()[:-40])
@@ -145,7 +145,7 @@ def test_multi_machine_cluster_is_restored_on_one_machine():
 
 
 @pytest.mark.usefixtures("planned_as_root")
-def test_a_cluster_with_ipv6_is_not_restored_for_other_machines():
+def test_ipv6_cluster_cannot_be_restored_with_an_advertise_address():
     old = Cluster(name="a", stores=1, apiservers=1, nodes=1, network=44, ports={}, engine="oci", has_ipv6=True)
     with pytest.raises(ClusterError, match="cannot be used with --advertise-address"):
         restored_cluster_record(old, "b", RestoreOptions(advertise_address="192.0.2.7"))

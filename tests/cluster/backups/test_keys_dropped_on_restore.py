@@ -29,7 +29,7 @@ def test_addresses_of_old_api_servers_are_dropped(key, is_out):
     assert is_left_out(f"/registry/{key}", keys_dropped_on_restore.machine_address_keys()) == is_out
 
 
-def test_nodes_are_dropped_by_name_or_with_exceptions():
+def test_restore_drops_the_named_nodes_or_all_except_the_named_nodes():
     names = ["a", "node-0", "node-1", "node-10", "node-2", "z"]
     keys = [f"/registry/minions/{name}" for name in names]
     assert [is_left_out(key, keys_dropped_on_restore.node_keys(["a", "node-1"])) for key in keys] == [

@@ -64,7 +64,7 @@ def api(server: tuple[str, Identity]) -> ApiClient:
     return ApiClient(*server)
 
 
-def test_existing_object_counts_as_created_whatever_the_error(api: ApiClient) -> None:
+def test_failed_create_is_ignored_only_if_the_object_already_exists(api: ApiClient) -> None:
     api.create(SERVICES, {"metadata": {"name": "kept"}})
     with pytest.raises(http.client.HTTPException, match="422"):
         api.create(SERVICES, {"metadata": {"name": "new"}})

@@ -28,7 +28,9 @@ def test_rotated_request_log_is_read_too(tmp_path: Path) -> None:
     ("code", "note", "has_changed"),
     [(200, "", True), (200, UNCHANGED, False), (409, "", False), (504, RESPONSE_LOST, True), (499, REVISIONS, True)],
 )
-def test_executed_write_is_marked_as_changed(tmp_path: Path, code: int, note: str, has_changed: bool) -> None:
+def test_logged_write_counts_as_a_change_only_if_it_modified_the_store(
+    tmp_path: Path, code: int, note: str, has_changed: bool
+) -> None:
     (tmp_path / "a.requests").write_text(event("one", code, **{note: "7"}))
     (found,) = read_completed_requests(tmp_path / "a.requests")
     assert found.has_changed is has_changed
@@ -58,7 +60,7 @@ def test_executed_write_is_marked_as_changed(tmp_path: Path, code: int, note: st
         ),
     ],
 )
-def test_requests_over_grpc_have_the_path_of_rest(verb: str, uri: str, about: dict[str, str], path: str) -> None:
+def test_logged_grpc_request_is_shown_with_its_rest_path(verb: str, uri: str, about: dict[str, str], path: str) -> None:
     found = parse_audit_event(
         {
             "verb": verb,

@@ -48,7 +48,7 @@ VERSIONS = [
         (4, 4, ObjectVersionRange(VERSIONS[3:], 4, 7)),
     ],
 )
-def test_versions_are_read_as_far_as_the_store_has_them(
+def test_object_history_is_read_back_to_the_compacted_revision(
     compacted: int, after: int, expected: ObjectVersionRange
 ) -> None:
     async def scenario() -> ObjectVersionRange:

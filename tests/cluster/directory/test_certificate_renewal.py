@@ -28,7 +28,7 @@ def test_certificate_with_a_fifth_of_its_lifetime_left_is_renewed_for_the_same_s
     new.verify_directly_issued_by(x509.load_pem_x509_certificate((tmp_path / "ca.crt").read_bytes()))
 
 
-def test_cas_are_kept_and_a_kubelet_certificate_is_only_issued_if_it_cannot_request_one(tmp_path: Path) -> None:
+def test_renewal_skips_cas_and_reissues_a_kubelet_certificate_only_after_expiry(tmp_path: Path) -> None:
     authority = CertificateAuthority(tmp_path)
     identity = authority.issue("node", user="system:node:n")
     file = tmp_path / "kubelet-client-current.pem"

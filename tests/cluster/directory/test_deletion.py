@@ -122,7 +122,7 @@ def test_down_delete_finishes_a_deletion(made: Path) -> None:
     assert not made.exists()
 
 
-def test_data_whose_record_is_lost_is_neither_started_nor_deleted_unasked(made: Path) -> None:
+def test_data_without_cluster_json_is_not_started_and_needs_an_explicit_delete(made: Path) -> None:
     (made / "cluster.json").unlink()
     with pytest.raises(ClusterError, match="--delete"):
         resolve_settings(made, RequestedSettings(name="a"))
@@ -131,7 +131,7 @@ def test_data_whose_record_is_lost_is_neither_started_nor_deleted_unasked(made: 
     assert not made.exists()
 
 
-def test_foreign_directory_is_never_deleted(tmp_path: Path) -> None:
+def test_down_delete_keeps_a_directory_that_is_not_a_cluster(tmp_path: Path) -> None:
     (tmp_path / "work/pki").mkdir(parents=True)
     (tmp_path / "work/thesis.tex").write_text("all of it")
     done = CliRunner().invoke(main, ["down", "--name", "work", "--delete", "--data-dir", str(tmp_path)])

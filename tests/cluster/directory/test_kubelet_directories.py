@@ -16,7 +16,7 @@ def value(args: list[str], flag: str) -> str:
 
 
 @pytest.mark.usefixtures("planned_as_root")
-def test_disks_are_registered_where_the_kubelet_looks(tmp_path: Path) -> None:
+def test_custom_kubelet_root_dir_is_passed_to_kubelet_and_local_disk_controller(tmp_path: Path) -> None:
     settings = wanted(engine="oci", nodes=1, extra_config={"kubelet.root-dir": "/var/lib/kubelet"})
     plan = plan_of(resolve_settings(tmp_path / "a", settings), tmp_path / "a")
     assert value(plan["kubelet-node-0"], "--root-dir") == "/var/lib/kubelet"
@@ -27,17 +27,19 @@ def test_disks_are_registered_where_the_kubelet_looks(tmp_path: Path) -> None:
     ("root", "nodes", "why"),
     [("/var/lib/kubelet", 2, "each kubelet needs a directory of its own: add --nodes 1"), ("kubelet", 1, "absolute")],
 )
-def test_a_directory_that_cannot_work_is_refused(tmp_path: Path, root: str, nodes: int, why: str) -> None:
+def test_kubelet_root_dir_must_be_absolute_and_used_by_one_node_only(
+    tmp_path: Path, root: str, nodes: int, why: str
+) -> None:
     with pytest.raises(ClusterError, match=why):
         resolve_settings(tmp_path / "a", wanted(nodes=nodes, extra_config={"kubelet.root-dir": root}))
 
 
-def test_simulated_nodes_share_a_directory(tmp_path: Path) -> None:
+def test_simulated_nodes_may_share_one_kubelet_root_dir(tmp_path: Path) -> None:
     settings = wanted(engine="fake", nodes=2, extra_config={"kubelet.root-dir": "/var/lib/kubelet"})
     assert resolve_settings(tmp_path / "a", settings).nodes == 2
 
 
-def test_a_deleted_cluster_leaves_only_the_files_of_others_there(tmp_path: Path) -> None:
+def test_cluster_deletion_keeps_preexisting_files_in_the_kubelet_root_dir(tmp_path: Path) -> None:
     root, cluster = tmp_path / "kubelet", tmp_path / "a"
     settings = wanted(nodes=1, extra_config={"kubelet.root-dir": str(root)})
     resolve_settings(cluster, settings)
@@ -53,7 +55,7 @@ def test_a_deleted_cluster_leaves_only_the_files_of_others_there(tmp_path: Path)
     assert not root.exists()
 
 
-def test_the_pods_of_another_kubelet_remain(tmp_path: Path) -> None:
+def test_cluster_deletion_keeps_pod_directories_of_another_kubelet(tmp_path: Path) -> None:
     pod = tmp_path / "kubelet/pods/uid"
     pod.mkdir(parents=True)
     resolve_settings(tmp_path / "a", wanted(nodes=1, extra_config={"kubelet.root-dir": str(tmp_path / "kubelet")}))

@@ -13,7 +13,7 @@ from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorSta
 from tests.cluster.factories import joined
 
 
-def test_flags_are_kept_until_others_are_given(tmp_path: Path) -> None:
+def test_extra_config_of_a_joined_node_is_saved_and_can_be_replaced(tmp_path: Path) -> None:
     save(joined(), tmp_path)
     flags = {"kubelet.log-level": "debug"}
     assert update_extra_config(joined(), flags, tmp_path) == load(tmp_path)

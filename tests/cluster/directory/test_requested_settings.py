@@ -23,7 +23,7 @@ from tests.cluster.factories import wanted
 from tests.ports import free_port
 
 
-def test_a_new_cluster_has_the_default_size(tmp_path: Path) -> None:
+def test_new_cluster_defaults_to_three_stores_two_api_servers_and_two_nodes(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", wanted())
     assert (made.stores, made.apiservers, made.nodes) == (3, 2, 2)
     assert cluster.load_cluster(tmp_path / "a") == made
@@ -35,7 +35,7 @@ def test_an_engine_that_does_not_exist_is_refused_at_once(tmp_path: Path) -> Non
     assert not (tmp_path / "a").exists()
 
 
-def test_everything_that_listens_has_a_port_of_its_own(tmp_path: Path) -> None:
+def test_every_listener_gets_a_distinct_port(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", wanted())
     assert set(made.ports) == set(made.listeners())
     assert len(set(made.ports.values())) == len(made.ports)
@@ -55,7 +55,7 @@ def test_ingress_uses_ports_80_and_443_unless_they_are_taken(tmp_path: Path) -> 
     assert addresses.preferred_or_free_port("127.2.255.254", taken, (), 2) == taken
 
 
-def test_a_port_in_place_of_the_usual_one_is_free_at_the_same_address() -> None:
+def test_occupied_default_port_is_replaced_by_another_port() -> None:
     ip = "127.2.255.253"
     with socket.socket() as other:
         other.bind((ip, taken := addresses.free_port((), 2)))
@@ -71,19 +71,19 @@ def test_ingress_ports_change_if_they_were_taken_while_the_cluster_was_stopped(t
 
 
 @pytest.mark.usefixtures("planned_as_root")
-def test_address_for_joined_machines_is_kept(tmp_path: Path) -> None:
+def test_advertised_port_is_kept_even_if_it_is_in_use(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", wanted(engine="oci", advertise_address="192.0.2.1"))
     with socket.socket() as other:
         other.bind((made.ingress_ip, made.ports["advertised"]))
         assert resolve_settings(tmp_path / "a", wanted()).ports == made.ports
 
 
-def test_the_record_is_kept_when_nothing_new_is_asked(tmp_path: Path) -> None:
+def test_saved_cluster_settings_are_kept_when_no_flags_are_given(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", wanted(stores=1, kubeconfig="/f"))
     assert resolve_settings(tmp_path / "a", wanted()) == made
 
 
-def test_growing_keeps_addresses_and_adds_some(tmp_path: Path) -> None:
+def test_adding_nodes_keeps_the_network_and_existing_ports(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", wanted(nodes=1))
     grown = resolve_settings(tmp_path / "a", wanted(nodes=3))
     assert grown.network == made.network
@@ -116,7 +116,7 @@ def test_clusters_in_different_data_directories_share_no_port(tmp_path: Path) ->
     assert len(set(ports)) == len(ports)
 
 
-def test_ports_in_use_and_networks_in_use_are_passed_over() -> None:
+def test_port_and_network_allocation_skips_ports_and_networks_in_use() -> None:
     first = addresses.free_port(set(), 2)
     with socket.socket() as busy:
         busy.bind(("127.0.0.1", first))
@@ -134,7 +134,7 @@ def test_reserved_network_is_not_given_to_another_cluster(tmp_path: Path) -> Non
         assert made[0].network != made[1].network
 
 
-def test_many_simulated_nodes_have_room_for_all_their_pods_beside_other_clusters(tmp_path: Path) -> None:
+def test_pod_cidr_fits_many_simulated_nodes_and_overlaps_no_other_cluster(tmp_path: Path) -> None:
     small = [resolve_settings(tmp_path / f"small-{i}", wanted(), random.Random(i)) for i in range(5)]
     for nodes in (251, 1000, 10_000):
         directory = tmp_path / f"n{nodes}"
@@ -161,7 +161,7 @@ def test_the_ipv6_network_of_pods_limits_the_number_of_nodes(tmp_path: Path) -> 
         resolve_settings(tmp_path / "a", wanted(nodes=4097, engine="fake", ip_families="ipv4,ipv6"))
 
 
-def test_a_cluster_keeps_its_pod_networks(tmp_path: Path) -> None:
+def test_existing_cluster_cannot_grow_beyond_the_node_limit_of_its_pod_cidr(tmp_path: Path) -> None:
     assert resolve_settings(tmp_path / "a", wanted(nodes=250, engine="fake")).format == 1
     with pytest.raises(ClusterError, match="cluster a has pod networks for 250 nodes, not 251: minik8s down"):
         resolve_settings(tmp_path / "a", wanted(nodes=251))
@@ -169,7 +169,7 @@ def test_a_cluster_keeps_its_pod_networks(tmp_path: Path) -> None:
         resolve_settings(tmp_path / "b", wanted(nodes=251))
 
 
-def test_a_machine_that_joined_the_control_plane_makes_no_nodes_with_the_names_of_others(tmp_path: Path) -> None:
+def test_nodes_flag_is_rejected_on_a_machine_that_joined_another_control_plane(tmp_path: Path) -> None:
     joined = msgspec.structs.replace(resolve_settings(tmp_path / "a", wanted(nodes=0)), machine="b")
     cluster.save_cluster(joined, tmp_path / "a")
     with pytest.raises(ClusterError, match="--nodes 2: this machine has joined the control plane of another one"):
@@ -222,7 +222,9 @@ def test_control_plane_endpoint_can_be_added_later_and_reaches_certificates_and_
 
 @pytest.mark.parametrize("endpoint", ["https://k8s.example", "k8s.example:", "k8s.example:99999", "-a", "K8s", "a b"])
 @pytest.mark.usefixtures("planned_as_root")
-def test_an_endpoint_is_a_host_and_a_port(tmp_path: Path, endpoint: str) -> None:
+def test_control_plane_endpoint_must_be_host_or_host_port_and_needs_advertise_address(
+    tmp_path: Path, endpoint: str
+) -> None:
     with pytest.raises(ClusterError, match="use HOST or HOST:PORT"):
         options = {"engine": "oci", "advertise_address": "192.0.2.1", "control_plane_endpoint": endpoint}
         resolve_settings(tmp_path / "a", wanted(**options))
@@ -231,7 +233,7 @@ def test_an_endpoint_is_a_host_and_a_port(tmp_path: Path, endpoint: str) -> None
 
 
 @pytest.mark.usefixtures("planned_as_root")
-def test_a_cluster_keeps_its_cloud(tmp_path: Path) -> None:
+def test_no_cloud_flag_is_rejected_for_an_existing_cluster_or_with_advertise_address(tmp_path: Path) -> None:
     resolve_settings(tmp_path / "a", wanted())
     with pytest.raises(
         ClusterError, match="cluster a was created with cloud controllers: minik8s down --name a --delete"
@@ -241,7 +243,7 @@ def test_a_cluster_keeps_its_cloud(tmp_path: Path) -> None:
         resolve_settings(tmp_path / "b", wanted("b", no_cloud=True, engine="oci", advertise_address="192.0.2.1"))
 
 
-def test_the_store_of_a_cluster_cannot_be_exchanged(tmp_path: Path) -> None:
+def test_existing_cluster_cannot_switch_to_an_external_etcd(tmp_path: Path) -> None:
     resolve_settings(tmp_path / "a", wanted(stores=1))
     with pytest.raises(ClusterError, match="has its own store"):
         resolve_settings(tmp_path / "a", wanted(store=ExternalStore(endpoints=["http://127.0.0.1:2379"])))
@@ -258,7 +260,7 @@ def test_new_store_members_never_reuse_an_initial_name(tmp_path: Path) -> None:
     assert reserve_replica(grown, tmp_path / "a")[1] == "store-3"
 
 
-def test_a_record_of_a_later_release_is_refused_by_name_and_stays_as_it_is(tmp_path: Path) -> None:
+def test_cluster_json_of_a_newer_format_is_rejected_and_left_unchanged(tmp_path: Path) -> None:
     resolve_settings(tmp_path / "a", wanted())
     file = tmp_path / "a/cluster.json"
     file.write_text(later := file.read_text().replace('"format": 1', '"format": 3'))
@@ -267,7 +269,7 @@ def test_a_record_of_a_later_release_is_refused_by_name_and_stays_as_it_is(tmp_p
     assert file.read_text() == later
 
 
-def test_a_damaged_record_is_named(tmp_path: Path) -> None:
+def test_corrupt_cluster_json_error_names_the_file(tmp_path: Path) -> None:
     (tmp_path / "a").mkdir()
     (tmp_path / "a/cluster.json").write_text("{")
     with pytest.raises(ClusterError, match=r"a/cluster\.json"):
@@ -282,7 +284,7 @@ def test_a_cluster_keeps_its_kubernetes_version(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("version", ["1.14", "1.37", "1", "2.24", "latest", "1.24.x"])
-def test_a_version_that_cannot_be_served_is_refused_with_the_range(tmp_path: Path, version: str) -> None:
+def test_unsupported_kubernetes_version_error_names_the_supported_range(tmp_path: Path, version: str) -> None:
     with pytest.raises(ClusterError, match=re.escape(f"{version!r} is not a release")) as refused:
         resolve_settings(tmp_path / "a", wanted(kubernetes_version=version))
     assert "use 1.15 to 1.36" in str(refused.value)

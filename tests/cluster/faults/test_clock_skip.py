@@ -14,19 +14,19 @@ from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorSta
 from tests.cluster.factories import wanted
 
 
-def test_components_in_the_controller_process_advance_after_the_nodes() -> None:
+def test_clock_skip_advances_kubelets_before_the_controller_process() -> None:
     kubelet, shared = Process(1, "a"), Process(2, "a")
     processes = {"dns": shared, "kubelet-node-0": kubelet, "controllers": shared}
     assert split_by_advance_order(processes) == ({"kubelet-node-0": kubelet}, {"dns": shared, "controllers": shared})
 
 
 @pytest.mark.parametrize(("by_s", "step_s"), [(-1, 0), (1, -1)])
-def test_time_does_not_go_back(tmp_path: Path, by_s: float, step_s: float) -> None:
+def test_clock_skip_rejects_negative_durations(tmp_path: Path, by_s: float, step_s: float) -> None:
     with pytest.raises(FaultError, match="time can only move forward"):
         advance_clock(resolve_settings(tmp_path / "a", wanted(links=True)), tmp_path, by_s, step_s)
 
 
-def test_clock_does_not_advance_while_nothing_can_write(tmp_path: Path) -> None:
+def test_clock_skip_fails_without_a_ready_api_server(tmp_path: Path) -> None:
     supervisor = find_process(os.getpid())
     assert supervisor
     (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(SupervisorState(supervisor=supervisor, tasks=[])))

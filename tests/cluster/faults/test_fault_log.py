@@ -21,7 +21,7 @@ def test_a_fault_is_recorded_when_it_begins_and_when_it_ends(tmp_path: Path) -> 
     assert found[0].until_s
 
 
-def test_a_record_that_is_full_loses_old_faults(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_full_fault_log_drops_the_oldest_entries(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "logs").mkdir()
     monkeypatch.setattr(fault_log, "_BYTES_MAX", 100)
     for number in range(20):
@@ -31,6 +31,6 @@ def test_a_record_that_is_full_loses_old_faults(tmp_path: Path, monkeypatch: pyt
     assert found[-1] == "19"
 
 
-def test_no_fault_fails_because_it_cannot_be_recorded(tmp_path: Path) -> None:
+def test_writing_to_a_missing_fault_log_directory_raises_no_error(tmp_path: Path) -> None:
     fault_log.append_fault(tmp_path / "missing", fault_log.new_fault("one"))
     assert fault_log.read_faults(tmp_path / "missing") == []

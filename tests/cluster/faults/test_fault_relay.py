@@ -47,7 +47,7 @@ def test_a_relay_that_stops_with_open_connections_reports_no_error(tmp_path, mon
     asyncio.run(main())
 
 
-def test_a_cut_connection_delays_data_and_its_end(tmp_path, monkeypatch):
+def test_partitioned_connection_holds_back_data_and_eof_until_healed(tmp_path, monkeypatch):
     monkeypatch.setattr(FaultRelay, "_find_socket_owner", lambda *_: "apiserver-1")
     (tmp_path / "run").mkdir()
 
@@ -82,7 +82,7 @@ def test_a_cut_connection_delays_data_and_its_end(tmp_path, monkeypatch):
     asyncio.run(main())
 
 
-def test_a_component_is_known_before_the_supervisor_has_recorded_its_process(tmp_path):
+def test_relay_identifies_a_component_by_process_name_before_its_pid_is_recorded(tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname()) as client:
         address, port = client.getsockname(), server.getsockname()[1]
         with subprocess.Popen(["cat"], stdin=client) as component:

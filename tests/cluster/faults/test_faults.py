@@ -38,7 +38,7 @@ NAMES = ["store-0", "store-1", "apiserver-0", "runtime-node-0", "kubelet-node-0"
         ("kubelet", ["kubelet-node-0", "kubelet-node-1"]),
     ],
 )
-def test_a_target_is_a_component_a_kind_or_a_node(target: str, components: list[str]) -> None:
+def test_fault_target_can_name_a_component_a_component_type_or_a_node(target: str, components: list[str]) -> None:
     assert target_components(target, NAMES) == components
 
 
@@ -79,7 +79,7 @@ def test_components_are_not_expected_healthy_without_store_or_api_servers(
         ("shceduler", [], False),
     ],
 )
-def test_components_get_processes_of_their_own_before_a_fault_that_concerns_them(
+def test_shared_process_is_split_only_for_faults_that_affect_its_components(
     target: str, unwell: list[str], *, is_split: bool
 ) -> None:
     cluster = Cluster(
@@ -89,7 +89,7 @@ def test_components_get_processes_of_their_own_before_a_fault_that_concerns_them
     assert needs_separate_processes(target, names, cluster, ["scheduler", "dns"], unwell) is is_split
 
 
-def test_writes_are_not_awaited_while_another_fault_blocks_them(
+def test_fault_does_not_wait_for_api_writes_while_the_store_is_killed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     reported = []
@@ -113,7 +113,7 @@ def test_writes_are_not_awaited_while_another_fault_blocks_them(
     assert reported == [("killed store-0", True), ("killed scheduler", False), ("killed scheduler", True)]
 
 
-def test_the_leader_that_is_resumed_is_the_paused_member(tmp_path: Path) -> None:
+def test_resume_leader_resumes_the_paused_store_member(tmp_path: Path) -> None:
     ports = {"store-0/client": 1, "store-1/client": 2}
     faults = ClusterFaultInjector(Cluster(name="a", stores=2, apiservers=1, nodes=1, network=2, ports=ports), tmp_path)
     with subprocess.Popen(["sleep", "60"]) as one, subprocess.Popen(["sleep", "60"]) as other:

@@ -21,7 +21,7 @@ def test_a_fault_ends_before_the_next_begins() -> None:
     assert all(one.at_s + one.lasts_s + 1 < other.at_s for one, other in pairwise(plan(1)))
 
 
-def test_only_links_of_stores_and_api_servers_are_cut() -> None:
+def test_random_schedule_partitions_only_the_store_leader_and_api_servers() -> None:
     cut = {step.target for step in plan(1, links=True) if step.verb == "cut"}
     assert cut == {"leader", "apiserver-0", "apiserver-1"}
     assert not [step for step in plan(1) if step.verb == "cut"]

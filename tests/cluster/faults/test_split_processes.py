@@ -15,7 +15,7 @@ def processes(directory: Path) -> dict[str, Process]:
 
 
 @pytest.mark.slow
-def test_a_fault_hits_the_component_that_is_meant_alone() -> None:
+def test_fault_on_a_component_of_a_shared_process_affects_only_that_component() -> None:
     with Cluster(stores=1, apiservers=1, nodes=1) as cluster:
         directory = Path(cluster.kubeconfig).parent
         before = processes(directory)
@@ -35,7 +35,7 @@ def test_a_fault_hits_the_component_that_is_meant_alone() -> None:
 
 
 @pytest.mark.slow
-def test_a_fault_of_a_store_member_leaves_the_shared_process_alone() -> None:
+def test_killing_the_store_leader_does_not_split_the_shared_process() -> None:
     with Cluster(nodes=0) as cluster:
         directory = Path(cluster.kubeconfig).parent
         before = processes(directory)

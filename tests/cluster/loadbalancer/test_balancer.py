@@ -108,7 +108,7 @@ def test_shutdown_with_open_connections_logs_no_error(caplog: pytest.LogCaptureF
     assert not [record for record in caplog.records if record.levelno > logging.INFO]
 
 
-def test_a_dead_backend_costs_no_connection_and_comes_back() -> None:
+def test_connections_skip_a_dead_backend_and_reach_it_again_after_recovery() -> None:
     async def main() -> None:
         address, a, b = free_address(), free_address(), free_address()
         balancer = ApiServerBalancer(LoadBalancerConfig(listen=address, backends=(a, b), probe_interval_s=0.02))
@@ -133,7 +133,7 @@ def test_balancer_is_unhealthy_when_all_backends_are() -> None:
     asyncio.run(main())
 
 
-def test_a_megabyte_goes_through_unchanged() -> None:
+def test_one_megabyte_payload_is_proxied_unchanged() -> None:
     async def main() -> None:
         address, a = free_address(), free_address()
         text = bytes(range(256)) * 4096
@@ -235,7 +235,7 @@ def test_endpoint_is_used_for_discovery_when_no_known_api_server_responds(tmp_pa
 
 
 @pytest.mark.parametrize("is_served", [True, False])
-def test_endpoint_address_is_served_before_it_moves_to_this_machine(is_served: bool) -> None:
+def test_balancer_binds_the_control_plane_endpoint_ip_before_the_host_has_it(is_served: bool) -> None:
     async def main() -> None:
         port = free_address()[1]
         config = LoadBalancerConfig(

@@ -41,7 +41,7 @@ def info(authority: bytes) -> dict[str, str]:
     return found
 
 
-def test_a_signature_is_what_kubeadm_expects() -> None:
+def test_cluster_info_jws_signature_matches_kubeadm() -> None:
     text = b"Hello from the other side. I must have called a thousand times."
     signature = "VShe2taLd-YTrmWuRkcL_8QTNDHYxQIEBsAYYiIj1_8"
     assert (
@@ -70,7 +70,7 @@ def test_ca_is_trusted_if_token_and_hash_verify_it(tmp_path: Path) -> None:
             ask(**wrong)
 
 
-def test_a_clock_that_is_a_day_off_is_named_before_anything_is_joined() -> None:
+def test_join_reports_a_clock_skew_of_a_day_and_tolerates_five_minutes() -> None:
     date, then_s = "Sun, 20 Dec 2026 04:08:11 GMT", 1797739691.0
     assert (
         clock_skew_error(date, then_s + 300)

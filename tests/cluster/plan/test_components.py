@@ -43,7 +43,7 @@ def test_extra_component_flags_are_applied_and_kept(tmp_path: Path) -> None:
     assert "--log-level=debug" not in plan["runtime-node-0"]
 
 
-def test_simulated_pods_have_the_full_lifecycle_unless_the_cluster_has_chosen_the_short_one(tmp_path: Path) -> None:
+def test_pod_lifecycle_flag_defaults_to_full_is_remembered_and_needs_the_fake_engine(tmp_path: Path) -> None:
     for given, lifecycle in ((None, "full"), ("short", "short"), (None, "short"), ("full", "full")):
         made = resolve_settings(tmp_path / "a", wanted(engine="fake", pod_lifecycle=given))
         assert value(plan_of(made, tmp_path / "a")["nodes"], "--pod-lifecycle") == lifecycle
@@ -87,7 +87,7 @@ def test_extra_flags_can_be_set_for_every_component(tmp_path: Path, engine: str)
 
 
 @pytest.mark.parametrize("engine", ["process", "fake"])
-def test_without_a_cloud_no_node_waits_for_one(tmp_path: Path, engine: str) -> None:
+def test_no_cloud_flag_removes_cloud_controllers_and_the_kubelet_cloud_provider(tmp_path: Path, engine: str) -> None:
     resolve_settings(tmp_path / "a", wanted(engine=engine, no_cloud=True, controllers=2))
     plan = plan_of(resolve_settings(tmp_path / "a", wanted()), tmp_path / "a")
     assert not [name for name in plan if name.startswith("cloud")]
@@ -100,7 +100,7 @@ def test_one_api_server_needs_no_balancer(tmp_path: Path) -> None:
     assert made.api_url.endswith(str(made.ports["apiserver-0/rest"]))
 
 
-def test_components_find_each_other(tmp_path: Path) -> None:
+def test_component_flags_point_to_the_store_api_server_and_runtime_endpoints(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", wanted())
     plan = plan_of(made, tmp_path / "a")
     assert value(plan["apiserver-1"], "--etcd-servers").split(",") == made.store_urls
@@ -180,7 +180,7 @@ def test_single_api_server_cluster_has_no_standby_instances(tmp_path: Path) -> N
 
 
 @pytest.mark.usefixtures("planned_as_root")
-def test_components_are_placed_on_each_machine_or_on_the_one_with_volumes(tmp_path: Path) -> None:
+def test_volume_controllers_run_only_on_the_machine_that_has_the_volumes(tmp_path: Path) -> None:
     first = resolve_settings(tmp_path / "a", wanted(engine="oci", advertise_address="192.0.2.1", stores=1, nodes=1))
     plan = plan_of(first, tmp_path / "a")
     assert value(plan["volumes"], "--controllers") == "localvolumes,localdisks"
@@ -215,7 +215,7 @@ def test_components_are_placed_on_each_machine_or_on_the_one_with_volumes(tmp_pa
         ("system:node:node-0", ("system:nodes",), "update", "leases", False),
     ],
 )
-def test_the_audit_log_has_what_users_request_and_what_components_write(
+def test_audit_policy_logs_user_requests_and_component_writes(
     user: str, groups: tuple[str, ...], verb: str, resource: str, is_logged: bool
 ) -> None:
     rules = policy.parse(yaml.safe_load(Path(servers.__file__).with_name("requests.audit.yaml").read_text()))
@@ -225,7 +225,7 @@ def test_the_audit_log_has_what_users_request_and_what_components_write(
 
 
 @pytest.mark.parametrize(("election", "heartbeat"), [(None, "200"), ("500", "100"), ("5000", "200"), ("x", "200")])
-def test_heartbeats_are_as_frequent_as_the_election_timeout_needs(
+def test_store_heartbeat_interval_is_derived_from_the_election_timeout(
     tmp_path: Path, election: str | None, heartbeat: str
 ) -> None:
     made = resolve_settings(
@@ -243,7 +243,7 @@ def test_heartbeats_are_as_frequent_as_the_election_timeout_needs(
         ({"links": True, "history_bytes": 0}, 0, True),
     ],
 )
-def test_old_versions_are_kept_for_tests_or_on_request(
+def test_object_history_is_kept_only_with_fault_injection_or_a_history_size(
     tmp_path: Path, settings: dict[str, Any], limit: int, is_logged: bool
 ) -> None:
     made = resolve_settings(tmp_path / "a", wanted(**settings))
@@ -264,7 +264,9 @@ def test_components_in_a_shared_process_have_the_flags_and_credentials_of_separa
 
 
 @pytest.mark.parametrize("follow_parent", [True, False])
-def test_stores_are_restarted_from_the_modules_of_their_first_start(tmp_path: Path, follow_parent: bool) -> None:
+def test_stores_use_the_fork_server_only_if_the_cluster_ends_with_its_parent(
+    tmp_path: Path, follow_parent: bool
+) -> None:
     made = resolve_settings(tmp_path / "a", wanted())
     plan = components.build_cluster_plan(
         made, tmp_path / "a", ClusterCertificates(made, tmp_path / "a/pki"), follow_parent=follow_parent

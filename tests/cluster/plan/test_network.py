@@ -98,7 +98,9 @@ def test_nodes_and_pods_can_have_addresses_of_both_families() -> None:
     [({"engine": "process"}, "needs --engine oci or fake"), ({"advertise_address": "192.0.2.1"}, "join with IPv4")],
 )
 @pytest.mark.usefixtures("planned_as_root")
-def test_ipv6_needs_networks_that_have_it(tmp_path: Path, options: dict[str, object], why: str) -> None:
+def test_dual_stack_is_rejected_with_the_process_engine_or_an_advertise_address(
+    tmp_path: Path, options: dict[str, object], why: str
+) -> None:
     with pytest.raises(ClusterError, match=why):
         settings = {"engine": "oci", "ip_families": "ipv4,ipv6"} | options
         resolve_settings(tmp_path / "a", RequestedSettings(name="a", **settings))
@@ -132,7 +134,7 @@ def test_networks_routed_elsewhere_on_this_machine_are_skipped(tmp_path: Path) -
     assert found == {2, 4}
 
 
-def test_a_cluster_keeps_its_engine(tmp_path: Path) -> None:
+def test_engine_of_an_existing_cluster_cannot_be_changed(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", RequestedSettings(name="a", engine="oci"))
     assert resolve_settings(tmp_path / "a", RequestedSettings(name="a")) == made
     with pytest.raises(ClusterError, match="cluster a has the engine oci, not process: minik8s down --name a --delete"):

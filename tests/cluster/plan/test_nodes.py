@@ -43,7 +43,7 @@ def test_a_machine_that_joins_takes_flags_for_its_components(tmp_path: Path) -> 
 
 
 @pytest.mark.usefixtures("planned_as_root")
-def test_proxies_look_for_silent_nodes_only_where_there_are_other_machines(tmp_path: Path) -> None:
+def test_proxy_gets_skip_silent_nodes_flag_only_in_multi_machine_clusters(tmp_path: Path) -> None:
     for number, address in enumerate(("", "192.0.2.1")):
         cluster = resolve_settings(tmp_path / str(number), wanted(engine="oci", advertise_address=address or None))
         args = plan_of(cluster, tmp_path / str(number))["proxy-node-0"]

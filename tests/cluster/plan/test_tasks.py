@@ -22,7 +22,7 @@ def test_single_component_keeps_its_own_process() -> None:
     assert merge_into_shared_process([API, DNS], {"dns", "proxy"}) == [API, DNS]
 
 
-def test_nothing_is_imported_between_the_forks_of_clients() -> None:
+def test_first_client_task_preloads_the_modules_of_the_following_client_tasks() -> None:
     proxy, api, dns, ingress = (
         SupervisedTask(name=name, module=f"m.{name}", args=[], imports=[f"i.{name}"], stage=stage)
         for name, stage in (("a", STAGE_CLIENT), ("b", STAGE_APISERVER), ("c", STAGE_CLIENT), ("d", STAGE_CLIENT))

@@ -28,12 +28,14 @@ def log() -> io.StringIO:
     [("exit code 2", ["dns ended: exit code 2"]), ("signal SIGSEGV", ["dns ended: signal SIGSEGV"])]
     + [(request, []) for request in ("signal SIGKILL", "signal SIGTERM", "exit code 0", "exit code 1")],
 )
-def test_a_component_that_was_not_killed_has_crashed(log: io.StringIO, reason: str, expected: list[str]) -> None:
+def test_error_exit_or_sigsegv_counts_as_a_crash_but_sigkill_and_sigterm_do_not(
+    log: io.StringIO, reason: str, expected: list[str]
+) -> None:
     get_logger("minik8s.crashing").warning("component ended", component="dns", why=reason, restart_in_s=0.1)
     assert list(find_crashes_in_log(log.getvalue())) == expected
 
 
-def test_a_traceback_is_a_crash_with_its_last_line(log: io.StringIO) -> None:
+def test_logged_traceback_is_reported_as_a_crash_with_its_exception_line(log: io.StringIO) -> None:
     try:
         try:
             {}["a"]
@@ -47,7 +49,7 @@ def test_a_traceback_is_a_crash_with_its_last_line(log: io.StringIO) -> None:
     assert "ExceptionGroup: several (1 sub-exception)" in found[1]
 
 
-def test_test_clusters_warn_of_crashes(tmp_path: Path) -> None:
+def test_traceback_in_a_component_log_raises_a_component_crash_warning(tmp_path: Path) -> None:
     (tmp_path / "logs").mkdir()
     (tmp_path / "logs/dns.log").write_text("Traceback (most recent call last):\n  File x\nKeyError: 1\n")
     (tmp_path / "logs/controllers.log").symlink_to("dns.log")

@@ -28,7 +28,9 @@ def descriptors(process: Process) -> list[Path]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("follow_parent", [True, False])
-def test_a_component_is_a_child_of_the_supervisor_and_is_restarted(cluster: Cluster, follow_parent: bool) -> None:
+def test_forked_component_is_a_child_of_the_supervisor_and_restarts_after_a_kill(
+    cluster: Cluster, follow_parent: bool
+) -> None:
     cluster.start([*servers("steady"), *toys("noisy", "noisy", "steady")[1:]], follow_parent=follow_parent)
     before = cluster.until_running(3)
     cluster.until_log("steady-0", "toy"), cluster.until_log("steady-2", "toy")
@@ -49,7 +51,7 @@ def test_a_component_is_a_child_of_the_supervisor_and_is_restarted(cluster: Clus
 
 
 @pytest.mark.slow
-def test_components_start_without_a_fork_server_that_was_killed(cluster: Cluster) -> None:
+def test_components_still_restart_after_the_fork_server_is_killed(cluster: Cluster) -> None:
     cluster.start(servers("steady"), follow_parent=True)
     (before,) = cluster.until_running(1)
     (fork_server,) = fork_servers(cluster.state.supervisor)
@@ -60,7 +62,7 @@ def test_components_start_without_a_fork_server_that_was_killed(cluster: Cluster
 
 
 @pytest.mark.slow
-def test_a_component_that_ends_while_others_are_imported_is_restarted(cluster: Cluster) -> None:
+def test_component_that_exits_during_a_slow_import_of_another_is_restarted(cluster: Cluster) -> None:
     (failing,), (steady,) = servers("failing"), toys("steady")
     cluster.start([failing, msgspec.structs.replace(steady, imports=["slow_import"])])
     wait_until(lambda: cluster.state and cluster.state.tasks[0].failures > 1)

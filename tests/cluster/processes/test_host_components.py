@@ -35,7 +35,7 @@ KILLED = ProcessExit(-9, 100.0, 160.0)
         ("loadbalancer", ""),
     ],
 )
-def test_the_first_instance_has_the_name_that_scripts_expect(component: str, name: str) -> None:
+def test_component_pods_have_kubeadm_names_and_only_later_replicas_get_a_suffix(component: str, name: str) -> None:
     assert pod_name(component, "n1") == name
 
 
@@ -44,7 +44,7 @@ def names(tasks: list[str], node: str) -> list[str]:
     return [each.manifest["metadata"]["name"] for each in shown]
 
 
-def test_the_first_node_shows_the_components_of_the_machine_and_each_node_its_proxy() -> None:
+def test_control_plane_pods_are_on_the_first_node_and_kube_proxy_on_every_node() -> None:
     several = ["store-0", "kubelet-node-0", "kubelet-node-1", "scheduler", "proxy-node-0", "proxy-node-1"]
     assert names(several, "node-0") == ["etcd", "kube-scheduler", "kube-proxy"]
     assert names(several, "node-1") == ["kube-proxy"]
@@ -84,7 +84,7 @@ def test_status_shows_whether_the_process_runs_and_its_last_exit(
     assert container["restartCount"] == task.restarts
 
 
-def test_a_pod_has_the_labels_of_kubeadm_and_takes_no_room_on_its_node() -> None:
+def test_component_pod_has_kubeadm_labels_and_zero_resource_requests() -> None:
     command = ["minik8s", "store", "--name", "store-0", "--client-cert-auth", "--data-dir", "/c"]
     store, dns = host_components([TaskState(name="store-0", command=command), TaskState(name="dns")], "n1", Path("/c"))
     assert store.manifest["metadata"]["labels"] == {"component": "etcd", "tier": "control-plane"}

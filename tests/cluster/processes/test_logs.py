@@ -18,7 +18,7 @@ def test_full_log_is_rotated_and_writers_continue(tmp_path: Path) -> None:
     assert (tmp_path / "a.log.1").read_text() == "old" * 10
 
 
-def test_logs_may_be_deleted_while_links_lead_to_them(tmp_path: Path) -> None:
+def test_log_rotation_tolerates_a_dangling_log_symlink(tmp_path: Path) -> None:
     (tmp_path / "a.log").symlink_to("together.log")
     (tmp_path / "b.log").write_text("old" * 10)
     rotate_large_logs(tmp_path, 10)

@@ -5,7 +5,7 @@ from pathlib import Path
 from minik8s.cluster.processes.pod_cgroups import cgroup_root, remove_cgroups
 
 
-def test_the_cgroups_of_a_cluster_are_removed_and_those_of_others_stay(tmp_path: Path) -> None:
+def test_cgroup_cleanup_removes_only_the_pod_cgroups_of_the_given_cluster(tmp_path: Path) -> None:
     mine, other = Path("/a/default"), Path("/b/default")
     pods = [
         f"{controller}{cgroup_root(directory, node)}/kubepods/burstable/podu1"

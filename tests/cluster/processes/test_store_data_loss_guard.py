@@ -27,7 +27,9 @@ def create(directory: Path, *files: str) -> None:
         pytest.param(["wal/2.wal"], False, id="log"),
     ],
 )
-def test_only_a_member_that_has_had_data_can_lose_it(tmp_path: Path, left: list[str], is_lost: bool) -> None:
+def test_missing_wal_counts_as_data_loss_only_if_the_member_had_data_before(
+    tmp_path: Path, left: list[str], is_lost: bool
+) -> None:
     create_state_directories(tmp_path)
     store_data_loss_guard.mark_member_has_data(tmp_path, "store-0")
     assert not store_data_loss_guard.data_loss_error(tmp_path, "store-0")

@@ -100,7 +100,7 @@ def test_a_supervisor_that_was_paused_beyond_its_timeout_continues(cluster: Clus
 
 
 @pytest.mark.slow
-def test_a_component_that_cannot_write_its_log_ends_alone(cluster: Cluster) -> None:
+def test_component_with_an_unwritable_log_fails_without_affecting_other_components(cluster: Cluster) -> None:
     cluster.start(toys("steady", "full"))
     wait_until(lambda: cluster.state and [task.failures > 1 for task in cluster.state.tasks][1:] == [True])
     assert cluster.state.tasks[0].restarts == 0
@@ -108,7 +108,7 @@ def test_a_component_that_cannot_write_its_log_ends_alone(cluster: Cluster) -> N
 
 
 @pytest.mark.slow
-def test_a_paused_cluster_without_its_state_file_is_stopped_without_a_kill(cluster: Cluster) -> None:
+def test_paused_cluster_without_a_state_file_stops_gracefully(cluster: Cluster) -> None:
     cluster.start(toys("clean"))
     (component,) = cluster.until_running(1)
     cluster.until_log("clean-0", "toy")
@@ -138,7 +138,7 @@ def test_a_store_member_that_has_lost_its_data_is_not_restarted_empty(cluster: C
 
 
 @pytest.mark.slow
-def test_a_killed_supervisor_takes_its_components_along(cluster: Cluster) -> None:
+def test_components_shut_down_cleanly_when_the_supervisor_is_killed(cluster: Cluster) -> None:
     cluster.start(toys("clean", "steady"))
     processes = cluster.until_running(2)
     cluster.until_log("clean-0", "toy")
@@ -148,7 +148,7 @@ def test_a_killed_supervisor_takes_its_components_along(cluster: Cluster) -> Non
 
 
 @pytest.mark.slow
-def test_what_a_killed_supervisor_left_is_stopped_and_a_recycled_pid_is_not(cluster: Cluster) -> None:
+def test_stop_ends_orphaned_components_but_spares_a_process_with_a_reused_pid(cluster: Cluster) -> None:
     cluster.start(toys("stubborn", "steady"))
     stubborn, steady = cluster.until_running(2)
     cluster.until_log("stubborn-0", "toy")
@@ -166,7 +166,7 @@ def test_what_a_killed_supervisor_left_is_stopped_and_a_recycled_pid_is_not(clus
 
 
 @pytest.mark.slow
-def test_the_child_of_a_killed_component_ends_with_the_cluster(cluster: Cluster) -> None:
+def test_orphaned_child_of_a_killed_component_is_stopped_with_the_cluster(cluster: Cluster) -> None:
     cluster.start(toys("orphan"))
     (parent,) = cluster.until_running(1)
     cluster.until_log("orphan-0", "child")
@@ -180,7 +180,7 @@ def test_the_child_of_a_killed_component_ends_with_the_cluster(cluster: Cluster)
 
 
 @pytest.mark.slow
-def test_containers_that_outlived_everything_are_stopped_and_others_are_not(cluster: Cluster) -> None:
+def test_stop_ends_orphaned_containers_of_this_cluster_only(cluster: Cluster) -> None:
     cluster.start(toys("steady"))
     cluster.until_running(1)
     inside = {"MINIK8S_CONTAINER": f"{cluster.directory}/runtime/containers/c"}
@@ -199,7 +199,7 @@ def test_containers_that_outlived_everything_are_stopped_and_others_are_not(clus
 
 
 @pytest.mark.slow
-def test_a_second_supervisor_of_the_same_cluster_refuses(cluster: Cluster, tmp_path: Path) -> None:
+def test_second_supervisor_for_the_same_cluster_exits_with_an_error(cluster: Cluster, tmp_path: Path) -> None:
     cluster.start(toys("steady"))
     processes = cluster.until_running(1)
     other = Cluster(tmp_path)

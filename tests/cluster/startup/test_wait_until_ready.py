@@ -72,7 +72,7 @@ def test_a_cluster_is_ready_though_its_metrics_server_does_not_answer(tmp_path: 
     assert "metrics for `kubectl top` are not available yet" in said.getvalue()
 
 
-def test_a_cluster_is_ready_when_scripts_find_the_pods_of_its_components(tmp_path: Path) -> None:
+def test_startup_waits_for_the_kube_system_pods_of_the_components(tmp_path: Path) -> None:
     own = find_process(os.getpid())
     (tmp_path / STATE_FILE).write_bytes(
         msgspec.json.encode(SupervisorState(supervisor=own, tasks=[TaskState(name="dns")]))
@@ -98,7 +98,9 @@ def test_a_cluster_is_ready_when_scripts_find_the_pods_of_its_components(tmp_pat
 
 
 @pytest.mark.parametrize(("failing", "error"), [(1, "waited 60 s for the API"), (2, "store-0 exits repeatedly")])
-def test_only_a_majority_of_failing_store_members_ends_the_wait(tmp_path: Path, failing: int, error: str) -> None:
+def test_startup_fails_early_only_if_a_majority_of_store_members_crash_loop(
+    tmp_path: Path, failing: int, error: str
+) -> None:
     tasks = [TaskState(name=f"store-{i}", failures=9 * (i < failing), last_exit="exit code 1") for i in range(3)]
     (tmp_path / STATE_FILE).write_bytes(
         msgspec.json.encode(SupervisorState(supervisor=find_process(os.getpid()), tasks=tasks))
@@ -151,7 +153,7 @@ def test_only_the_apiservice_of_the_built_in_metrics_server_is_removed() -> None
     assert another.deleted == []
 
 
-def test_volumes_are_directories_where_the_driver_of_disks_could_not_listen() -> None:
+def test_default_storage_class_uses_directories_if_the_csi_socket_path_is_too_long() -> None:
     said, made = io.StringIO(), []
 
     class New(Api):

@@ -81,7 +81,7 @@ def operator(world: World, namespace: str) -> Iterator[subprocess.Popen[bytes]]:
             process.wait()
 
 
-def test_an_operator_handles_its_objects_until_their_end(world: World, namespace: str, claims: Claims):
+def test_kopf_operator_runs_create_update_timer_and_delete_handlers(world: World, namespace: str, claims: Claims):
     kubectl = claims.kubectl
     with operator(world, namespace):
         claims.make("a")
@@ -97,7 +97,7 @@ def test_an_operator_handles_its_objects_until_their_end(world: World, namespace
         wait_until(lambda: "There is a claim for a." in kubectl("get", "events"))
 
 
-def test_an_operator_outlives_each_apiserver_and_lost_history(world: World, namespace: str, claims: Claims):
+def test_kopf_operator_survives_api_server_kills_and_an_expired_watch(world: World, namespace: str, claims: Claims):
     with operator(world, namespace) as process:
         for name in ("a", "b"):  # Each apiserver dies once.
             with world.one_server_dead():

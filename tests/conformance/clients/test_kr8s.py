@@ -31,7 +31,7 @@ def configmap(name: str, api: Api, namespace: str) -> ConfigMap:
     return ConfigMap({"metadata": {"name": name, "namespace": namespace}, "data": {"x": "1"}}, api=api)
 
 
-def test_objects_are_made_listed_patched_in_each_way_and_deleted(world: World, namespace: str):
+def test_kr8s_creates_patches_scales_lists_and_deletes_a_deployment(world: World, namespace: str):
     async def scenario() -> None:
         api = await api_of(world, namespace)
         web = Deployment(deployment("web") | {"metadata": {"name": "web", "namespace": namespace}}, api=api)
@@ -62,7 +62,7 @@ def test_objects_are_made_listed_patched_in_each_way_and_deleted(world: World, n
     run(scenario())
 
 
-def test_watch_reports_an_expired_revision(world: World, namespace: str):
+def test_watch_from_an_expired_resource_version_returns_410(world: World, namespace: str):
     async def scenario() -> None:
         api = await api_of(world, namespace)
         await configmap("a", api, namespace).create()
@@ -78,7 +78,7 @@ def test_watch_reports_an_expired_revision(world: World, namespace: str):
     run(scenario())
 
 
-def test_calls_and_a_watch_outlive_an_apiserver(world: World, namespace: str):
+def test_requests_and_watch_continue_after_an_api_server_is_killed(world: World, namespace: str):
     async def scenario() -> None:
         api = await api_of(world, namespace)
         seen: set[str] = set()

@@ -34,7 +34,7 @@ def configmap(name: str) -> ConfigMap:
     return ConfigMap(metadata=ObjectMeta(name=name, labels={"app": "a"}), data={"x": "1"})
 
 
-def test_objects_are_made_listed_patched_in_each_way_and_deleted(client: Client):
+def test_lightkube_creates_lists_patches_and_deletes_objects(client: Client):
     made = client.create(Deployment.from_dict(deployment("web")))
     assert made.metadata and made.metadata.uid
     sidecar = {"spec": {"template": {"spec": {"containers": [{"name": "d", "image": "j"}]}}}}
@@ -54,7 +54,7 @@ def test_objects_are_made_listed_patched_in_each_way_and_deleted(client: Client)
     assert caught.value.status.reason == "NotFound"
 
 
-def test_an_object_is_applied(client: Client):
+def test_server_side_apply_is_idempotent_and_conflicts_with_409_unless_forced(client: Client):
     wanted = Deployment.from_dict(deployment("web"))
     made = client.apply(wanted)
     assert client.apply(wanted).metadata.resourceVersion == made.metadata.resourceVersion
@@ -81,7 +81,7 @@ def test_watch_reports_an_expired_revision(client: Client):
     assert (operation, seen.metadata.name) in (("ADDED", "a"), ("ADDED", "kube-root-ca.crt"))
 
 
-def test_a_watch_and_calls_outlive_an_apiserver(world: World, client: Client, namespace: str):
+def test_requests_and_watch_continue_after_an_api_server_is_killed(world: World, client: Client, namespace: str):
     listed = client.list(ConfigMap)
     assert "z" not in [item.metadata.name for item in listed]  # Only when it was read does it know its revision.
     revision = listed.resourceVersion

@@ -36,7 +36,7 @@ def deployment(name: str) -> dict[str, object]:
     return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec}
 
 
-def test_typed_objects_are_made_read_patched_and_deleted(api: client.ApiClient, namespace: str):
+def test_typed_client_creates_reads_updates_and_deletes_a_config_map(api: client.ApiClient, namespace: str):
     core = client.CoreV1Api(api)
     made = core.create_namespaced_config_map(namespace, configmap("a", x="1"))
     assert made.metadata.uid
@@ -54,7 +54,7 @@ def test_typed_objects_are_made_read_patched_and_deleted(api: client.ApiClient, 
     assert caught.value.status == 404
 
 
-def test_a_deployment_is_patched_in_each_way(api: client.ApiClient, namespace: str):
+def test_typed_client_patches_a_deployment_and_its_scale_and_status(api: client.ApiClient, namespace: str):
     apps = client.AppsV1Api(api)
     apps.create_namespaced_deployment(namespace, deployment("web"))
     # The client sends a list as a JSON patch and a mapping as a strategic merge.
@@ -72,7 +72,7 @@ def test_a_deployment_is_patched_in_each_way(api: client.ApiClient, namespace: s
     assert status.status.observed_generation == 3
 
 
-def test_a_dynamic_client_finds_kinds_by_discovery_and_applies(api: client.ApiClient, namespace: str):
+def test_dynamic_client_discovers_deployments_and_uses_server_side_apply(api: client.ApiClient, namespace: str):
     dynamic = DynamicClient(api)
     deployments = dynamic.resources.get(api_version="apps/v1", kind="Deployment")
     made = deployments.server_side_apply(body=deployment("web"), namespace=namespace, field_manager="me")
@@ -91,7 +91,7 @@ def test_a_dynamic_client_finds_kinds_by_discovery_and_applies(api: client.ApiCl
     assert deployments.get(namespace=namespace).items == []
 
 
-def test_a_dynamic_client_patches_in_each_way(api: client.ApiClient, namespace: str):
+def test_dynamic_client_sends_strategic_json_and_merge_patches(api: client.ApiClient, namespace: str):
     deployments = DynamicClient(api).resources.get(api_version="apps/v1", kind="Deployment")
     deployments.create(body=deployment("web"), namespace=namespace)
     at = {"name": "web", "namespace": namespace}
@@ -104,7 +104,9 @@ def test_a_dynamic_client_patches_in_each_way(api: client.ApiClient, namespace: 
     assert deployments.patch(body=merge, content_type="application/merge-patch+json", **at).spec.replicas == 4
 
 
-def test_a_dynamic_watch_outlives_lost_history_and_an_apiserver(world: World, api: client.ApiClient, namespace: str):
+def test_dynamic_client_watch_resumes_after_410_and_an_api_server_kill(
+    world: World, api: client.ApiClient, namespace: str
+):
     configmaps = DynamicClient(api).resources.get(api_version="v1", kind="ConfigMap")
     with pytest.raises(ApiException) as caught:
         list(configmaps.watch(namespace=namespace, resource_version="1", timeout=60))
@@ -120,7 +122,7 @@ def test_a_dynamic_watch_outlives_lost_history_and_an_apiserver(world: World, ap
     assert seen == [("ADDED", "a")]
 
 
-def test_a_watch_outlives_lost_history(api: client.ApiClient, namespace: str):
+def test_expired_watch_returns_410_and_works_again_after_a_relist(api: client.ApiClient, namespace: str):
     core = client.CoreV1Api(api)
     core.create_namespaced_config_map(namespace, configmap("a"))
     stream = watch.Watch().stream(
@@ -139,7 +141,7 @@ def test_a_watch_outlives_lost_history(api: client.ApiClient, namespace: str):
         watcher.stop()
 
 
-def test_a_watch_and_calls_outlive_an_apiserver(world: World, api: client.ApiClient, namespace: str):
+def test_requests_and_watch_continue_after_an_api_server_is_killed(world: World, api: client.ApiClient, namespace: str):
     core = client.CoreV1Api(api)
     seen: list[str] = []
 

@@ -111,7 +111,7 @@ def test_container_has_the_configured_users_capabilities_and_files(shared, field
     ],
     ids=["by itself", "well", "for want of memory"],
 )
-def test_container_exit_is_reported(shared, script, end):
+def test_container_status_has_the_exit_code_and_reason_including_oom_killed(shared, script, end):
     async def scenario(runtime, pod):
         sandbox = await runtime.client.run_sandbox(pod)
         limits = cri.LinuxContainerResources(memory_limit_in_bytes=16 * MIB)
@@ -142,7 +142,7 @@ def test_a_program_that_is_not_in_the_image_is_a_start_error(shared):
     shared.run(scenario)
 
 
-def test_root_in_a_pod_reaches_no_process_and_file_of_others(shared):
+def test_root_in_a_container_cannot_reach_processes_or_files_of_host_or_other_pods(shared):
     async def scenario(runtime, pod):
         other = runtime.sandbox_config(f"{pod.metadata.name}-other")
         other.linux.security_context.namespace_options.pid = cri.NamespaceMode.CONTAINER
@@ -194,7 +194,7 @@ def test_containers_share_the_namespaces_that_the_pod_specifies(shared):
     shared.run(scenario)
 
 
-def test_a_privileged_pod_on_the_host_s_network_sees_the_host(shared):
+def test_privileged_host_network_pod_sees_host_network_devices_and_processes(shared):
     async def scenario(runtime, pod):
         context = pod.linux.security_context
         context.privileged = True
@@ -212,7 +212,7 @@ def test_a_privileged_pod_on_the_host_s_network_sees_the_host(shared):
     shared.run(scenario)
 
 
-def test_volumes_are_mounted_as_asked(shared):
+def test_nested_read_only_and_single_file_volume_mounts_work(shared):
     async def scenario(runtime, pod):
         volume = runtime.home / f"volume-{pod.metadata.name}"
         (volume / "sub").mkdir(parents=True)

@@ -122,7 +122,7 @@ def mounted(made: Image, target: Path):
         subprocess.run(["umount", target], check=True)
 
 
-def test_layers_look_as_containerd_unpacks_them():
+def test_unpacked_image_layers_equal_the_files_unpacked_by_containerd():
     async def scenario(home: Path, containerd: Containerd) -> None:
         archive = oci_archive(home / "layers.tar", *image(LAYERS), name=NAME)
         await ctr(containerd, "images", "import", "--snapshotter", "native", str(archive))
@@ -221,7 +221,7 @@ def test_image_pushed_by_containerd_can_be_pulled():
 
 
 @needs_registry
-def test_pods_pull_with_their_secrets():
+def test_private_image_is_pulled_only_with_image_pull_secrets():
     async def scenario(home: Path, containerd: Containerd) -> None:
         build_image(home / "built.tar", "test.local/built:1", [parse_item("busybox")])
         await ctr(containerd, "images", "import", "--snapshotter", "native", str(home / "built.tar"))

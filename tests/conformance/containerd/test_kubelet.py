@@ -44,7 +44,7 @@ def run(running, scenario, **config) -> None:
 
 
 @on_each_runtime
-def test_pods_run_and_support_streams(running):
+def test_pods_run_and_support_exec_and_attach_streams(running):
     async def scenario(w: World):
         await w.create("web", "httpd", "-f", "-p", "8080", "-h", "/bin", container={"image": IMAGE})
         await w.wait("web", is_ready)
@@ -100,7 +100,7 @@ def test_pods_run_and_support_streams(running):
 
 
 @on_each_runtime
-def test_a_pod_knows_its_dns_servers_and_services_by_name(running):
+def test_pod_gets_its_dns_config_and_hostname_and_resolves_service_names(running):
     async def scenario(w: World):
         spec = {
             "restartPolicy": "Never",
@@ -128,7 +128,7 @@ def test_a_pod_knows_its_dns_servers_and_services_by_name(running):
 
 
 @on_each_runtime
-def test_pods_have_the_rights_and_the_runtime_they_ask_for(running):
+def test_pod_security_context_and_runtime_class_are_enforced(running):
     async def scenario(w: World):
         careful = {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}}
         await w.create("root", "true", container={"image": IMAGE}, securityContext=careful)
@@ -150,7 +150,7 @@ def test_pods_have_the_rights_and_the_runtime_they_ask_for(running):
 
 
 @on_each_runtime
-def test_an_ephemeral_container_sees_its_target_s_processes(running):
+def test_ephemeral_container_sees_the_processes_of_its_target_container(running):
     async def scenario(w: World):
         await w.create("web", "httpd", "-f", container={"image": IMAGE})
         await w.wait("web", is_ready)
@@ -188,7 +188,7 @@ def test_pod_resource_usage_is_reported(running):
 
 
 @on_each_runtime
-def test_a_resize_ends_no_container(running):
+def test_in_place_resize_changes_the_cpu_limit_without_a_container_restart(running):
     async def scenario(w: World):
         quota = "cat /sys/fs/cgroup/cpu/cpu.cfs_quota_us /sys/fs/cgroup/cpu.max 2>/dev/null | cut -d' ' -f1"
         script = f"quota() {{ {quota}; }}; quota; until [ $(quota) = 50000 ]; do usleep 50000; done; quota; sleep 1000"
@@ -207,7 +207,7 @@ def test_a_resize_ends_no_container(running):
     run(running, scenario)
 
 
-def test_a_pod_has_a_cgroup_and_memory_of_its_own():
+def test_pod_cgroup_and_memory_empty_dir_are_created_and_removed_with_the_pod():
     """Only with containerd, which shares this process's mounts; our runtime has its own here."""
 
     async def scenario(w: World):

@@ -64,7 +64,7 @@ def test_documented_etcdctl_session_prints_the_documented_output(tmp_path):
     assert outputs[:-1] == [output for _, output in steps], done.stderr
 
 
-def test_the_bare_grpc_client_works(tmp_path):
+def test_documented_grpc_client_example_prints_the_expected_output(tmp_path):
     client, peer = free_port(), free_port()
     minik8s = Path(sys.executable).parent / "minik8s"
     flags = ["--name=s1", f"--data-dir={tmp_path}/s1", f"--listen-client-urls=http://127.0.0.1:{client}"]

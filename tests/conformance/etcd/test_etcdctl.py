@@ -236,7 +236,7 @@ def test_etcdctl_locks_elects_and_mirrors(tmp_path):
     asyncio.run(main())
 
 
-def test_etcdctls_scale_check_passes(tmp_path):
+def test_etcdctl_check_datascale_passes(tmp_path):
     """It reads /metrics at the clients' port, for which it knows no certificates."""
 
     async def main() -> None:
@@ -250,7 +250,7 @@ def test_etcdctls_scale_check_passes(tmp_path):
 
 
 @pytest.mark.timed
-def test_etcdctls_small_performance_check_passes(tmp_path):
+def test_etcdctl_check_perf_passes_with_small_load(tmp_path):
     async def main() -> None:
         async with Replicas(tmp_path) as replicas:
             await replicas.settled()

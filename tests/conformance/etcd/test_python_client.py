@@ -89,7 +89,7 @@ async def maintenance(client) -> None:
 
 
 @pytest.mark.parametrize("session", [keys, transactions, leases, locks, watches, maintenance])
-def test_aetcd_works(session):
+def test_aetcd_client_can_use_keys_transactions_leases_locks_and_watches(session):
     async def main() -> None:
         async with serving() as (_, address):
             host, _, port = address.partition(":")

@@ -79,7 +79,9 @@ def output(cluster: Cluster, namespace: str, *args: str) -> str:
     return done.stdout + done.stderr
 
 
-def test_warnings_and_denials_of_webhooks(cluster: Cluster, namespace: str, webhooks: WebhookServer) -> None:
+def test_kubectl_prints_warnings_and_denials_of_admission_webhooks(
+    cluster: Cluster, namespace: str, webhooks: WebhookServer
+) -> None:
     webhooks.handlers |= {
         "/warn": saying(
             warnings=["this is\told"], patch=[{"op": "add", "path": "/metadata/labels", "value": {"by": "webhook"}}]

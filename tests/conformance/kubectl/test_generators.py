@@ -93,7 +93,7 @@ def test_everything_that_is_discovered_can_be_listed_and_explained(cluster: Clus
         assert "FIELDS:" in cluster.kubectl("explain", path)
 
 
-def test_a_signing_request_is_approved(cluster: Cluster, namespace: str):
+def test_kubectl_certificate_approve_approves_a_pending_csr(cluster: Cluster, namespace: str):
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "carol")])
     request = x509.CertificateSigningRequestBuilder().subject_name(name).sign(key, hashes.SHA256())

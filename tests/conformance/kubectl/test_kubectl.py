@@ -28,7 +28,7 @@ CONFIGMAP = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: settings}\ndata: 
 POD = "apiVersion: v1\nkind: Pod\nmetadata: {name: p}\nspec: {containers: [{name: c, image: i}]}\n"
 
 
-def test_apply_creates_leaves_alone_and_configures(kubectl):
+def test_apply_reports_created_then_unchanged_then_configured(kubectl):
     assert kubectl("apply", "-f", "-", stdin=DEPLOYMENT) == "deployment.apps/web created\n"
     assert kubectl("apply", "-f", "-", stdin=DEPLOYMENT) == "deployment.apps/web unchanged\n"
     changed = DEPLOYMENT.replace("replicas: 2", "replicas: 3").replace("nginx:1", "nginx:2")
@@ -69,7 +69,7 @@ def test_get_prints_in_every_format(kubectl):
     assert kubectl("get", "--raw", "/readyz") == "ok"
 
 
-def test_a_list_in_chunks_is_whole(kubectl):
+def test_get_with_chunk_size_returns_all_objects(kubectl):
     for number in range(5):
         kubectl("create", "-f", "-", stdin=CONFIGMAP.replace("settings", f"c{number}"))
     names = kubectl("get", "configmaps", "--chunk-size=2", "-o", "name").split()
@@ -134,7 +134,7 @@ def test_labels_and_annotations_are_added_and_removed(kubectl):
         ("json", '[{"op":"replace","path":"/spec/template/spec/containers/0/image","value":"nginx:9"}]'),
     ],
 )
-def test_three_kinds_of_patch(kubectl, kind, patch):
+def test_patch_works_with_strategic_merge_and_json_types(kubectl, kind, patch):
     kubectl("create", "-f", "-", stdin=DEPLOYMENT)
     assert kubectl("patch", "deployment", "web", f"--type={kind}", "-p", patch) == "deployment.apps/web patched\n"
     image = kubectl("get", "deploy", "web", "-o", "jsonpath={.spec.template.spec.containers[0].image}")
@@ -142,7 +142,7 @@ def test_three_kinds_of_patch(kubectl, kind, patch):
     assert "no change" in kubectl("patch", "deployment", "web", f"--type={kind}", "-p", patch)
 
 
-def test_scale_set_image_and_rollout_commands_write(kubectl):
+def test_scale_set_image_and_rollout_commands_update_a_deployment(kubectl):
     kubectl("create", "-f", "-", stdin=DEPLOYMENT)
     assert kubectl("scale", "deployment", "web", "--replicas=5") == "deployment.apps/web scaled\n"
     kubectl("scale", "deployment", "web", "--current-replicas=5", "--replicas=1")
@@ -156,7 +156,7 @@ def test_scale_set_image_and_rollout_commands_write(kubectl):
     assert "kubectl.kubernetes.io/restartedAt" in template["metadata"]["annotations"]
 
 
-def test_replace_and_edit_write_what_they_read(kubectl, tmp_path: Path):
+def test_replace_updates_an_object_and_conflicts_on_a_stale_resource_version(kubectl, tmp_path: Path):
     kubectl("create", "-f", "-", stdin=CONFIGMAP)
     read = json.loads(kubectl("get", "configmap", "settings", "-o", "json"))
     read["data"] = {"new": "value"}
@@ -187,7 +187,7 @@ def test_dry_runs_and_diffs_write_nothing(cluster: Cluster, kubectl, namespace):
     assert "+  replicas: 4" in done.stdout
 
 
-def test_wait_sees_conditions_and_deletions(cluster: Cluster, kubectl, namespace):
+def test_wait_returns_on_a_jsonpath_match_and_on_deletion(cluster: Cluster, kubectl, namespace):
     kubectl("create", "-f", "-", stdin=POD)
     line = cluster.kubectl_line(
         "-n", namespace, "wait", "--for=jsonpath={.metadata.labels.x}=1", "pod/p", "--timeout=60s"
@@ -222,7 +222,7 @@ def test_delete_by_name_file_and_label(kubectl):
     kubectl("get", "pod", "p", fails=True)
 
 
-def test_services_get_addresses(kubectl):
+def test_applied_service_gets_a_cluster_ip(kubectl):
     service = "apiVersion: v1\nkind: Service\nmetadata: {name: s}\nspec: {selector: {a: b}, ports: [{port: 80}]}\n"
     kubectl("apply", "-f", "-", stdin=service)
     address = kubectl("get", "service", "s", "-o", "jsonpath={.spec.clusterIP}")
@@ -291,7 +291,7 @@ def test_duplicate_create_is_reported(kubectl):
     assert expected in kubectl("create", "-f", "-", stdin=CONFIGMAP, fails=True)
 
 
-def test_ten_megabytes_are_too_much(kubectl):
+def test_create_of_a_10_mb_config_map_fails_with_request_entity_too_large(kubectl):
     large = json.dumps(
         {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "large"}, "data": {"x": "y" * 10_000_000}}
     )
@@ -299,7 +299,7 @@ def test_ten_megabytes_are_too_much(kubectl):
     assert "Request entity too large: limit is 3145728" in error
 
 
-def test_a_change_of_what_is_immutable_is_refused(kubectl):
+def test_patch_of_the_immutable_deployment_selector_is_rejected(kubectl):
     kubectl("create", "-f", "-", stdin=DEPLOYMENT)
     patch = '{"spec":{"selector":{"matchLabels":{"app":"other"}},"template":{"metadata":{"labels":{"app":"other"}}}}}'
     assert "field is immutable" in kubectl("patch", "deployment", "web", "-p", patch, fails=True)
@@ -313,7 +313,7 @@ def test_a_user_without_rights_is_forbidden(cluster: Cluster):
     assert denied in error
 
 
-def test_debians_kubectl_1_20_applies(cluster: Cluster, namespace, tmp_path: Path):
+def test_debian_kubectl_1_20_can_apply_get_scale_and_delete(cluster: Cluster, namespace, tmp_path: Path):
     """It knows no OpenAPI v3 and reads version 2 as protobuf only."""
     binary = _debian_kubectl(tmp_path)
     place = ("--namespace", namespace)

@@ -91,7 +91,7 @@ def test_pod_security_refuses_and_warns(cluster: Cluster, namespace: str, kubect
 
 
 @pytest.mark.parametrize("version", ["1.27", "1.33"])
-def test_a_node_is_drained_as_budgets_allow(cluster: Cluster, namespace: str, kubectl, version):
+def test_kubectl_drain_respects_pod_disruption_budgets(cluster: Cluster, namespace: str, kubectl, version):
     node = f"node-{namespace}"
     apply(kubectl, NODE.replace("NODE", node))
     for name in ("a", "b"):
@@ -128,7 +128,7 @@ status: {allocatable: {cpu: "4", memory: 8Gi}, capacity: {cpu: "4", memory: 8Gi}
 """
 
 
-def test_a_pod_is_resized(kubectl):
+def test_kubectl_patch_resizes_a_pod_only_through_the_resize_subresource(kubectl):
     apply(kubectl, SIZED_NODE)
     apply(kubectl, ON_NODE.replace("NAME", "p").replace("NODE", "sized"))
     patch = '{"spec": {"containers": [{"name": "a", "resources": {"limits": {"cpu": "300m"}}}]}}'

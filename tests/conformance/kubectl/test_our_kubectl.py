@@ -198,7 +198,7 @@ KUSTOMIZATIONS = {
 
 
 @pytest.mark.parametrize("layer", ["base", "top"])
-def test_kustomizations_are_built_alike(tmp_path: Path, layer: str):
+def test_built_in_kustomize_output_equals_that_of_real_kubectl(tmp_path: Path, layer: str):
     if (kubectl := find_kubectl("1.33")) is None:
         pytest.skip("needs kubectl 1.33")
     for name, text in KUSTOMIZATIONS.items():

@@ -29,7 +29,7 @@ def versioned(request, cluster: Cluster, namespace):
     return partial(cluster.kubectl, "--namespace", namespace, version=request.param)
 
 
-def test_apply_conflict_force_and_difference(versioned):
+def test_server_side_apply_reports_conflicts_and_supports_force_and_diff(versioned):
     apply = partial(versioned, "apply", "--server-side", "-f", "-")
     assert apply(stdin=DEPLOYMENT) == "deployment.apps/web serverside-applied\n"
     shown = versioned("get", "deployment", "web", "-o", "yaml", "--show-managed-fields")

@@ -31,7 +31,7 @@ def begin(core: client.CoreV1Api, *command: str, container: str = "main", **opti
     return stream(call, "talker", "default", container=container, command=list(command), **wanted)
 
 
-def test_the_python_client_runs_commands(core: client.CoreV1Api):
+def test_python_client_exec_carries_stdin_output_and_exit_code(core: client.CoreV1Api):
     assert begin(core, "echo", "hello", _preload_content=True) == "hello\n"
     running = begin(core, "sh", "-c", "read word; echo got $word; echo failure >&2; exit 7")
     running.write_stdin("it\n")

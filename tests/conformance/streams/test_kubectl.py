@@ -62,7 +62,7 @@ def test_exec_carries_input_output_and_exit_codes(kubectl: Kubectl) -> None:
     assert b"nonesuch" in output
 
 
-def test_files_are_copied_there_and_back(kubectl: Kubectl, tmp_path: Path) -> None:
+def test_cp_copies_a_directory_to_and_from_a_pod(kubectl: Kubectl, tmp_path: Path) -> None:
     there, back = tmp_path / "there", tmp_path / "back"
     (there / "below").mkdir(parents=True)
     (there / "below" / "data").write_bytes(os.urandom(1_000_000))
@@ -77,7 +77,7 @@ def test_files_are_copied_there_and_back(kubectl: Kubectl, tmp_path: Path) -> No
     finished(kubectl("exec", "talker", "-c", "main", "--", "rm", "-r", "copied"))
 
 
-def test_attach_talks_to_the_program_that_runs(kubectl: Kubectl) -> None:
+def test_attach_connects_stdin_and_stdout_of_a_running_container(kubectl: Kubectl) -> None:
     process = kubectl("attach", "-i", "talker", "-c", "main", stderr=DEVNULL)
     for word in ("one", "two"):
         assert answer(process, word) == f"heard {word}"
@@ -98,7 +98,7 @@ def answer(process: "subprocess.Popen[bytes]", line: str) -> str:
     return process.stdout.readline().decode().rstrip("\n")
 
 
-def test_ports_are_forwarded_many_times_at_once(kubectl: Kubectl) -> None:
+def test_port_forward_serves_concurrent_connections(kubectl: Kubectl) -> None:
     process = kubectl("port-forward", "talker", ":8080")
     assert process.stdout
     said = re.search(rb"127\.0\.0\.1:(\d+) -> 8080", process.stdout.readline())
@@ -110,13 +110,13 @@ def test_ports_are_forwarded_many_times_at_once(kubectl: Kubectl) -> None:
             assert answer.read() == f"/{number}".encode() * 10_000
 
 
-def test_a_pod_is_run_for_one_command(kubectl: Kubectl, name: str) -> None:
+def test_interactive_run_passes_stdin_and_deletes_the_pod_afterwards(kubectl: Kubectl, name: str) -> None:
     process = kubectl("run", name, "-i", *ONCE, "--", "sh", "-c", "read word; echo got $word")
     code, output = finished(process, b"it\n")
     assert (code, b"got it" in output, f'pod "{name}" deleted' in output.decode()) == (0, True, True), output
 
 
-def test_a_terminal_has_a_size_and_one_output(kubectl: Kubectl) -> None:
+def test_exec_with_tty_passes_the_terminal_size_and_merges_stderr_into_stdout(kubectl: Kubectl) -> None:
     ours, theirs = pty.openpty()
     subprocess.run(["stty", "rows", "33", "cols", "111"], stdin=theirs, check=True)
     # kubectl sends the size beside the input: either may come first.

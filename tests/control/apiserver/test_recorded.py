@@ -80,7 +80,7 @@ def without_suffix(pod):
 
 
 @pytest.mark.parametrize("recorded", RECORDED["creates"], ids=lambda item: f"{item['label']}-{item['request']['kind']}")
-def test_a_create_answers_as_recorded(recorded):
+def test_create_response_matches_the_kube_apiserver_recording(recorded):
     request, response = copy.deepcopy(recorded["request"]), copy.deepcopy(recorded["response"])
     resource = KINDS[request["kind"]]
     document, warnings = decoding.decode_body(json.dumps(request).encode(), "application/json", resource, "Strict")
@@ -98,7 +98,7 @@ def test_a_create_answers_as_recorded(recorded):
 
 
 @pytest.mark.parametrize("recorded", RECORDED["protobuf_creates"], ids=lambda item: item["label"])
-def test_a_create_in_protobuf_answers_as_recorded(recorded):
+def test_protobuf_create_response_matches_the_kube_apiserver_recording(recorded):
     """What kubectl 1.32 sent, through our decoder; answers that were protobuf are read the same way."""
     request, response = recorded["request"], copy.deepcopy(recorded["response"])
     if recorded.get("response_protobuf"):
@@ -124,7 +124,7 @@ def test_a_create_in_protobuf_answers_as_recorded(recorded):
     assert document == response
 
 
-def test_columns_are_as_recorded():
+def test_table_columns_match_the_kube_apiserver_recording():
     for plural, columns in RECORDED["columns"].items():
         ours = [[item.name, item.type, item.format, item.priority] for item in PLURALS[plural].columns]
         assert ours == columns, plural
@@ -139,7 +139,7 @@ def test_strict_validation_error_matches_the_recording():
         assert caught.value.status() == recorded["response"]
 
 
-def test_a_scale_is_as_recorded():
+def test_scale_subresource_matches_the_kube_apiserver_recording():
     recorded = RECORDED["scale"]
     target = {
         "metadata": recorded["metadata"] | {"labels": {"app": "web"}, "generation": 3},

@@ -23,7 +23,7 @@ async def test_request_that_times_out_returns_504(query):
 
 
 @pytest.mark.parametrize(("text", "seconds"), [("0", 0), ("5s", 5), ("1m30s", 90), ("-1s", 0), ("250ms", 0.25)])
-def test_timeouts_are_durations_of_go(text, seconds):
+def test_timeout_parameter_is_parsed_as_a_go_duration(text, seconds):
     assert parse_timeout(text) == seconds
 
 
@@ -35,7 +35,7 @@ def test_invalid_timeout_returns_400(text, why):
 
 
 @scenario
-async def test_a_server_that_drains_takes_no_new_watches():
+async def test_apiserver_that_is_shutting_down_rejects_new_watches_with_503():
     world = World()
     world.calls.is_draining = True
     with pytest.raises(StatusError, match="shutting down") as caught:

@@ -82,7 +82,7 @@ async def test_large_answers_are_compressed_and_small_ones_are_not(world):
 
 
 @scenario
-async def test_a_list_that_is_sent_in_parts_arrives_whole(world):
+async def test_large_list_response_is_complete_with_and_without_gzip(world):
     async with world.serving_api() as server, world.session(server, world.admin) as session:
         path = "/api/v1/namespaces/default/configmaps"
         texts = {name: name * 1_000_000 for name in "abcde"}
@@ -98,7 +98,7 @@ async def test_a_list_that_is_sent_in_parts_arrives_whole(world):
 
 
 @scenario
-async def test_every_answer_has_its_headers(world):
+async def test_responses_have_audit_id_cache_control_and_warning_headers(world):
     async with world.serving_api() as server, world.session(server, world.admin) as session:
         body = {"metadata": {"name": "a"}, "nope": 1}
         answer = await session.post("/api/v1/namespaces/default/configmaps", json=body)
@@ -176,7 +176,7 @@ async def test_certificate_of_an_unknown_ca_is_rejected(world):
 
 
 @scenario
-async def test_the_service_kubernetes_has_the_ports_that_were_chosen_for_port_0(world):
+async def test_kubernetes_service_gets_the_actual_apiserver_ports_when_configured_with_port_0(world):
     core = replace(
         world.config.core, secure_port=0, grpc_port=0, admission=AdmissionConfig(allow_loopback_endpoints=True)
     )

@@ -33,7 +33,7 @@ def test_conversion_round_trip_loses_nothing(resource):
 
 
 @pytest.mark.parametrize("resource", CONVERTED, ids=lambda item: item.api_version)
-def test_both_versions_print_the_same_row(resource):
+def test_table_row_is_the_same_in_the_served_and_the_storage_version(resource):
     stored = resource.conversion.stored
     document, _ = decoding.check_document({"metadata": {"name": "x"}} | SEEDS[resource.kind], stored)
     stored.default(document)
@@ -49,7 +49,7 @@ async def call(handler, verb, version, name="", document=None, subresource="", *
 
 
 @scenario
-async def test_an_autoscaler_is_one_object_in_two_versions():
+async def test_same_hpa_is_served_as_autoscaling_v1_and_v2():
     async with local_api() as api:
         handler = api.as_user(ADMIN)
         given = copy.deepcopy(AUTOSCALER)
@@ -90,7 +90,7 @@ async def test_an_autoscaler_is_one_object_in_two_versions():
 
 @pytest.mark.parametrize("text", ["5", "[5]", "{", '{"scaleUp":7}', '[{"type":9}]', "[" * 300])
 @pytest.mark.parametrize("name", ["metrics", "behavior", "conditions", "current-metrics"])
-def test_foreign_conversion_annotations_are_rejected_or_ignored(name, text):
+def test_malformed_hpa_conversion_annotations_are_rejected_or_ignored(name, text):
     @scenario
     async def attempt():
         async with local_api() as api:
@@ -104,14 +104,14 @@ def test_foreign_conversion_annotations_are_rejected_or_ignored(name, text):
     attempt()
 
 
-def test_versions_that_are_not_stored_share_the_place_of_the_stored_one():
+def test_all_versions_of_a_kind_share_one_storage_prefix():
     for resource in CONVERTED:
         assert resource.storage_prefix == resource.conversion.stored.storage_prefix
     assert HORIZONTALPODAUTOSCALERS_V1 in CONVERTED
 
 
 @scenario
-async def test_an_apply_removes_the_target_that_the_last_one_set_in_another_version():
+async def test_hpa_apply_in_v2_removes_the_cpu_target_previously_applied_in_v1():
     async with local_api() as api:
 
         async def apply(version, **spec):

@@ -23,7 +23,7 @@ def node(*taints, provider_id=None, **status) -> Node:
     return msgspec.convert({"metadata": {"name": "n", "resourceVersion": "7"}, "spec": spec, "status": status}, Node)
 
 
-def test_a_new_node_gets_what_the_cloud_knows_and_loses_the_taint():
+def test_new_node_gets_provider_id_and_labels_and_loses_the_uninitialized_taint():
     found = InstanceMetadata("cloud://1", instance_type="big", zone="z", labels={"example.com/rack": "r"})
     assert initialization_patch(node(TAINT, OTHER), found) == {
         "metadata": {
@@ -61,7 +61,7 @@ def test_addresses_come_from_the_cloud_and_the_hostname_from_the_kubelet(has, cl
 
 
 @world
-async def test_a_machine_that_is_off_is_tainted_and_one_that_is_gone_deleted(world):
+async def test_node_of_a_shut_down_instance_is_tainted_and_of_a_missing_instance_deleted(world):
     with socket.create_server(("127.0.0.1", 0)) as kubelet:
         port = kubelet.getsockname()[1]
         status = {"daemonEndpoints": {"kubeletEndpoint": {"Port": port}}}

@@ -57,7 +57,7 @@ async def test_addresses_are_not_assigned_twice_after_a_leader_change(world):
 
 
 @world
-async def test_a_service_that_changes_its_type_gives_its_balancer_back(world):
+async def test_load_balancer_is_released_when_the_service_type_changes(world):
     async with world.cloud():
         await world.make("a")
         await world.address("a")
@@ -73,7 +73,7 @@ async def test_a_service_that_changes_its_type_gives_its_balancer_back(world):
 
 
 @world
-async def test_an_address_that_is_asked_for_is_given_or_refused_with_a_reason(world):
+async def test_requested_load_balancer_ip_is_assigned_unless_in_use_or_out_of_range(world):
     async with world.cloud():
         await world.make("a", loadBalancerIP="127.9.254.2")
         assert await world.address("a") == "127.9.254.2"
@@ -86,7 +86,7 @@ async def test_an_address_that_is_asked_for_is_given_or_refused_with_a_reason(wo
 
 
 @scenario
-async def test_a_requested_address_must_be_one_that_the_service_can_have():
+async def test_load_balancer_ip_must_be_a_free_valid_ip_of_the_service_ip_family():
     async with local_api(config=CoreConfig(service_cidr="10.96.0.0/16,fd00:1::/108")) as api:
         world = World(api)
         async with world.cloud(load_balancer_cidr="127.9.254.0/29,fd00::/125"):
@@ -101,7 +101,7 @@ async def test_a_requested_address_must_be_one_that_the_service_can_have():
 
 
 @world
-async def test_a_service_keeps_its_address_when_the_range_is_removed(world):
+async def test_load_balancer_keeps_its_ip_when_the_load_balancer_cidr_is_unset(world):
     async with world.cloud():
         await world.make("a")
         await world.address("a")

@@ -27,7 +27,7 @@ async def gone(handler, place, **where):
 
 
 @scenario
-async def test_dependents_of_a_custom_object_go_with_it():
+async def test_dependents_are_garbage_collected_with_their_custom_resource_owner():
     async with local_api() as api, controllers(api, GarbageCollector):
         handler = api.as_user(ADMIN)
         await define(handler)
@@ -56,7 +56,7 @@ async def test_custom_object_can_be_deleted_in_the_foreground():
 
 
 @scenario
-async def test_dependents_are_deleted_with_the_definition_of_their_owner():
+async def test_dependents_are_garbage_collected_when_the_crd_of_their_owner_is_deleted():
     async def knows_the_owner():
         return any(informer.items for informer in manager.followed)
 
@@ -73,7 +73,7 @@ async def test_dependents_are_deleted_with_the_definition_of_their_owner():
 
 
 @scenario
-async def test_dependents_are_deleted_if_the_definition_disappears_before_its_objects():
+async def test_dependents_are_garbage_collected_if_the_crd_disappears_before_their_owner():
     async def knows_the_owner():
         return any(informer.items for informer in manager.followed)
 

@@ -101,7 +101,7 @@ def test_a_changed_pod_of_a_large_service_is_compared_with_few_slices():
     assert calls_among(1000) < 1.2 * calls_among(300)
 
 
-def test_the_slices_of_a_large_service_follow_its_pods():
+def test_endpoint_slices_of_a_large_service_stay_correct_under_pod_churn():
     async def main():
         rng, api = random.Random(1), PlainApi()
         pods = Pods(api, nodes=1, rate=1e6)
@@ -128,7 +128,7 @@ def test_the_slices_of_a_large_service_follow_its_pods():
     run(main())
 
 
-def test_a_replicaset_replaces_a_pod_without_looking_at_the_others():
+def test_cost_of_replacing_a_pod_does_not_grow_with_the_replicaset_size():
     def calls_among(count):
         def prepare(api, pods):
             spec = spec_of("replicasets", "web") | {"replicas": count}

@@ -13,7 +13,7 @@ from tests.waiting import until
 
 
 @scenario
-async def test_late_write_of_an_abandoned_replica_count_has_no_effect():
+async def test_delayed_replicaset_patch_with_an_outdated_replica_count_is_a_conflict():
     async with local_api() as api:
         recorder = Recorder(api)
         client = Client(api.as_user(ADMIN), field_manager="test")

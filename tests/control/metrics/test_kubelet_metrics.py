@@ -19,7 +19,7 @@ node_memory_working_set_bytes 2e+09
 """
 
 
-def test_a_kubelet_s_metrics_are_read():
+def test_node_and_container_usage_is_parsed_from_kubelet_resource_metrics():
     found = parse(TEXT, now_s=5.0)
     assert found.node == MetricPoint(5.0, 100.0, 2_000_000_000)
     assert found.containers == {("d", "web", "c"): MetricPoint(1_700_000_000.25, 4.5, 1 << 20, 1_690_000_000.0)}
@@ -27,7 +27,7 @@ def test_a_kubelet_s_metrics_are_read():
         parse("<html>not found</html>", now_s=5.0)
 
 
-def test_escaped_and_unescaped_text_are_read_alike():
+def test_parser_accepts_escaped_label_values_and_extra_spaces():
     escaped = TEXT.replace('pod="web"', 'pod="w\\"b"')
     assert {key[1] for key in parse(escaped, now_s=5.0).containers} == {'w"b'}
     spaced = TEXT.replace("} ", "}  ")

@@ -24,7 +24,7 @@ class _Scraper(Scraper):
 
 
 @pytest.mark.parametrize(("nodes", "idle_scrapes", "wait_s"), [(2, 100, 0), (250, 10, 0), (2500, 1, 1)])
-def test_a_reader_after_a_pause_waits_only_in_very_large_clusters(nodes, idle_scrapes, wait_s):
+def test_request_after_idle_time_waits_for_a_scrape_only_in_very_large_clusters(nodes, idle_scrapes, wait_s):
     async def main():
         clock = LoopClock()
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)

@@ -45,7 +45,7 @@ async def kubelet(identity):
 
 
 @scenario
-async def test_server_reports_usage_to_front_proxies(tmp_path):
+async def test_metrics_api_serves_usage_only_to_authorized_users_through_the_front_proxy(tmp_path):
     cluster, front = CertificateAuthority(tmp_path / "ca"), CertificateAuthority(tmp_path / "front")
     own = cluster.issue("own", user="system:metrics-server", hosts=["127.0.0.1"])
     proxy = replace(front.issue("proxy", user="front-proxy-client"), ca_file=cluster.cert_file)

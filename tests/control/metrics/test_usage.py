@@ -42,7 +42,7 @@ def test_pod_usage_is_the_difference_of_two_scrapes(looks, cores):
     assert (found and {name: usage.cores for name, usage in found.items()}) == cores
 
 
-def test_a_node_that_is_gone_is_forgotten():
+def test_usage_of_a_deleted_node_is_dropped():
     usages = ResourceUsageStore()
     usages.store_scrape("n1", scrape(10))
     usages.store_scrape("n1", scrape(20))
@@ -51,7 +51,7 @@ def test_a_node_that_is_gone_is_forgotten():
     assert usages.node_usage("n1") is None
 
 
-def test_documents_and_tables_match_metrics_server():
+def test_pod_metrics_object_and_table_match_upstream_metrics_server():
     pod = msgspec.convert({"metadata": {"name": "web", "namespace": "d", "labels": {"app": "web"}}}, PartialObject)
     containers = {
         "b": MeasuredUsage(1_700_000_000, 15.04, 0.25, 1 << 20),

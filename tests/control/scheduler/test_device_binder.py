@@ -42,7 +42,7 @@ def devices(status):
 
 
 @scenario
-async def test_a_pod_runs_where_its_device_is():
+async def test_pod_is_bound_to_the_node_of_its_allocated_device():
     async with scheduling(n1={}, n2={}) as made:
         await gpu_class(made)
         await offer(made, "n2", "gpu-0")
@@ -56,7 +56,7 @@ async def test_a_pod_runs_where_its_device_is():
 
 
 @scenario
-async def test_pods_share_a_claim_and_its_node():
+async def test_pods_that_share_a_resource_claim_are_bound_to_the_same_node():
     async with scheduling(n1={}, n2={}) as made:
         await gpu_class(made)
         await offer(made, "n1", "gpu-0")
@@ -78,7 +78,7 @@ async def test_a_pod_that_refers_to_a_claim_twice_needs_its_devices_once():
 
 
 @scenario
-async def test_a_pod_waits_for_class_claim_and_slice():
+async def test_pod_is_unschedulable_until_its_device_class_and_resource_slice_exist():
     async with scheduling() as made:
         await made.pod("p", resourceClaims=using("one"))
         await claim(made, "one")
@@ -123,7 +123,7 @@ async def test_two_pods_never_get_the_same_device():
 
 
 @scenario
-async def test_a_claim_moves_if_its_node_has_no_room():
+async def test_unreserved_claim_is_reallocated_on_another_node_if_its_node_is_full():
     async with scheduling(n1={}, n2={}) as made:
         await gpu_class(made)
         await offer(made, "n1", "gpu-0")
@@ -142,7 +142,7 @@ async def test_a_claim_moves_if_its_node_has_no_room():
 
 
 @scenario
-async def test_a_pod_is_bound_when_its_device_is_prepared():
+async def test_pod_is_bound_only_after_the_binding_conditions_of_its_device_are_true():
     async with scheduling() as made:
         await gpu_class(made)
         conditions = {"bindingConditions": ["attached"], "bindingFailureConditions": ["failed"]}
@@ -182,7 +182,7 @@ class LosesResponses:
 
 
 @scenario
-async def test_a_lost_response_reserves_a_claim_once():
+async def test_resource_claim_is_reserved_once_despite_lost_api_responses():
     transports = []
 
     def losing(transport):
@@ -217,7 +217,7 @@ async def claims(made):
 
 
 @scenario
-async def test_a_class_provides_extended_resources_until_its_devices_are_used():
+async def test_device_class_backs_an_extended_resource_until_its_devices_run_out():
     async with scheduling(n1={}, n2={}) as made:
         await offer(made, "n2", "gpu-0", "gpu-1", "gpu-2")
         await requesting(made, "a", count=2)
@@ -238,7 +238,7 @@ async def test_a_class_provides_extended_resources_until_its_devices_are_used():
 
 
 @scenario
-async def test_a_node_that_has_the_resource_itself_needs_no_claim():
+async def test_extended_resource_in_node_allocatable_needs_no_resource_claim():
     async with scheduling() as made:
         await extended_class(made)
         await offer(made, "n1", "gpu-0")
@@ -254,7 +254,7 @@ async def test_a_node_that_has_the_resource_itself_needs_no_claim():
 
 
 @scenario
-async def test_devices_of_a_class_are_scored_as_resources():
+async def test_node_resources_fit_scores_extended_resources_backed_by_a_device_class():
     strategy = f"{{type: MostAllocated, resources: [{{name: {GPU}, weight: 1}}]}}"
     text = f"profiles: [{{pluginConfig: [{{name: NodeResourcesFit, args: {{scoringStrategy: {strategy}}}}}]}}]"
     async with scheduling(text, n1={}, n2={}, n3={}) as made:
@@ -302,7 +302,7 @@ class Fails:
     ids=["responses lost", "no claim", "no allocation", "no binding", "claim left over"],
 )
 @scenario
-async def test_a_pod_has_one_claim_for_extended_resources_after_failures(refused, lost):
+async def test_pod_gets_exactly_one_extended_resource_claim_despite_api_failures(refused, lost):
     transports = []
 
     def failing(transport):

@@ -87,7 +87,7 @@ def test_reasons_of_an_extender_are_reported_for_an_unschedulable_pod():
     scheduled(Colleague(filter=keeping()), scene, "filterVerb: filter")
 
 
-def test_scores_are_weighed_and_added():
+def test_extender_scores_are_weighted_and_added_to_node_scores():
     def rate(question):
         return [{"Host": name, "Score": 10 if name == "n3" else 0} for name in question["NodeNames"]]
 
@@ -114,7 +114,7 @@ def test_binding_is_delegated_to_a_binding_extender():
     assert (question["PodName"], question["PodNamespace"], question["Node"]) == ("p", "default", "n1")
 
 
-def test_an_extender_binds_pods_itself():
+def test_pod_is_bound_by_the_extender_with_a_bind_verb():
     clients = []
 
     async def bind(question):
@@ -132,7 +132,7 @@ def test_an_extender_binds_pods_itself():
     scheduled(Colleague(bind=bind), scene, "bindVerb: bind", n1={})
 
 
-def test_extender_is_called_only_for_managed_resources_which_the_scheduler_ignores():
+def test_extender_is_called_only_for_pods_that_request_its_managed_resources():
     colleague = Colleague(filter=keeping("n2"))
     managed = "managedResources: [{name: example.com/gpu, ignoredByScheduler: true}]"
 
@@ -159,7 +159,7 @@ def test_extender_is_called_only_for_managed_resources_which_the_scheduler_ignor
     ],
     ids=["status", "error", "node of its own", "no JSON", "late"],
 )
-def test_an_extender_that_fails_fails_the_attempt_unless_it_is_ignorable(answer, why):
+def test_extender_error_fails_the_scheduling_attempt_unless_the_extender_is_ignorable(answer, why):
     async def refused(made):
         await made.pod("p")
         assert why in await made.refusal_of("p")

@@ -35,7 +35,7 @@ def enabling(name, point="multiPoint", args="{}", **more):
     return f"profiles: [{{plugins: {plugins}, pluginConfig: [{{name: {name}, args: {args}}}]}}]"
 
 
-def test_there_is_an_example_for_every_extension_point():
+def test_docs_have_an_example_plugin_for_every_extension_point():
     shown = set()
     for source in EXAMPLES:
         [name] = re.findall(r"^class (\w+)\(", source, re.MULTILINE)
@@ -75,7 +75,7 @@ def test_queue_sort_plugin_orders_pods():
     run(main())
 
 
-def test_nodes_are_ruled_out_by_a_plugin():
+def test_custom_filter_plugin_rejects_nodes():
     async def main():
         text = enabling("Licences", args="{total: 2}")
         async with scheduling(text, example("Licences"), n1={}, n2={}) as made:
@@ -90,7 +90,7 @@ def test_nodes_are_ruled_out_by_a_plugin():
     run(main())
 
 
-def test_a_plugin_finds_a_node_for_a_pod_that_fits_nowhere():
+def test_custom_post_filter_plugin_nominates_a_node_for_an_unschedulable_pod():
     async def main():
         async with scheduling(enabling("Fillers"), example("Fillers")) as made:
             await made.pod("filler", "4", labels={"filler": ""})
@@ -105,7 +105,7 @@ def test_a_plugin_finds_a_node_for_a_pod_that_fits_nowhere():
     run(main())
 
 
-def test_nodes_are_compared_by_a_plugin():
+def test_custom_score_plugin_decides_the_node():
     async def main():
         prices = {"n1": {"example.com/price": "9"}, "n2": {"example.com/price": "3"}, "n3": {"example.com/price": "7"}}
         text = enabling("CheapNodes").replace("name: CheapNodes}]", "name: CheapNodes, weight: 10}]", 1)
@@ -117,7 +117,7 @@ def test_nodes_are_compared_by_a_plugin():
     run(main())
 
 
-def test_reservation_is_undone_when_the_pod_is_not_bound():
+def test_reserve_plugin_is_unreserved_when_permit_rejects_the_pod():
     class Numbers(example("Numbers")["Numbers"]):
         free: ClassVar = {7}
 
@@ -152,7 +152,7 @@ def test_pods_waiting_in_permit_do_not_block_other_bindings():
     run(main())
 
 
-def test_a_plugin_binds_pods_itself(capsys):
+def test_custom_bind_plugin_binds_its_pods_and_skips_the_rest(capsys):
     async def main():
         again = "{disabled: [{name: DefaultBinder}], enabled: [{name: Binding}, {name: DefaultBinder}]}"
         text = enabling("Binding", args="{closed: [n1]}", bind=again)
@@ -202,7 +202,7 @@ def test_plugin_exception_affects_only_one_pod(label, why):
     run(main())
 
 
-def test_a_plugin_that_does_not_start_is_named():
+def test_plugin_initialization_error_includes_the_plugin_name():
     class Choosy(Plugin):
         def __init__(self, args, client):
             raise ValueError(f"what is {args['x']}?")
@@ -230,7 +230,7 @@ def test_installed_plugins_are_found_by_their_entry_points(tmp_path, monkeypatch
         extension.installed("Thing")
 
 
-def test_recreated_pod_has_its_own_attempts():
+def test_recreated_pod_is_not_affected_by_the_failed_attempt_of_its_predecessor():
     asked = asyncio.Queue()
 
     class Judge(Plugin):

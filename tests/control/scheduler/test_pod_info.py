@@ -27,7 +27,7 @@ def test_pod_level_requests_replace_those_of_the_containers(asked, expected):
     [([], 3000), ([{"type": "PodResizePending", "status": "True", "reason": "Infeasible"}], 2000)],
     ids=["under way", "in vain"],
 )
-def test_a_container_that_is_resized_takes_the_larger_size(conditions, expected):
+def test_resizing_container_counts_with_its_largest_request_unless_infeasible(conditions, expected):
     has = {"name": "c", "image": "i", "imageID": "", "ready": True, "restartCount": 0}
     has |= {"resources": {"requests": {"cpu": "1"}}, "allocatedResources": {"cpu": "2"}}
     asked = pod(cpu="3", status={"containerStatuses": [has], "conditions": conditions})

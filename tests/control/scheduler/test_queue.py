@@ -22,7 +22,7 @@ async def popped(queue, within_s=1000.0):
         return None
 
 
-def test_higher_priority_first_then_first_come():
+def test_pods_are_popped_by_priority_then_in_arrival_order():
     async def main():
         queue = SchedulingQueue(LoopClock())
         for key, priority in (("a", 0), ("b", 5), ("c", 0), ("d", 5)):
@@ -32,7 +32,7 @@ def test_higher_priority_first_then_first_come():
     run(main())
 
 
-def test_a_pod_that_found_no_node_waits_for_an_event_that_concerns_it():
+def test_unschedulable_pod_is_requeued_only_by_a_relevant_cluster_event():
     async def main():
         queue = SchedulingQueue(LoopClock())
         queue.add("a")
@@ -56,14 +56,14 @@ def refused(queue, **plugins):
     queue.on_cluster_change()
 
 
-def test_a_back_off_lets_others_go_first_but_does_not_keep_a_pod_from_an_idle_scheduler():
+def test_pod_in_backoff_is_popped_only_when_the_active_queue_is_empty():
     queue = SchedulingQueue(HandClock(100.0))
     refused(queue, a=FIT)
     queue.add("less important")
     assert [queue.pop_nowait() for _ in range(3)] == ["less important", "a", None]
 
 
-def test_after_its_back_off_a_pod_is_as_ready_as_others():
+def test_pod_returns_to_the_active_queue_when_its_backoff_expires():
     clock = HandClock(100.0)
     queue = SchedulingQueue(clock)
     refused(queue, a=FIT)
@@ -90,7 +90,7 @@ def test_the_back_off_doubles_up_to_its_limit():
         clock.at_s += 1
 
 
-def test_of_back_offs_that_end_within_a_second_the_more_important_pod_comes_first():
+def test_pods_whose_backoff_ends_in_the_same_second_are_ordered_by_priority():
     clock = HandClock(100.0)
     queue = SchedulingQueue(clock)
     for key, order, at_s in (("a", 0, 100.1), ("b", -5, 100.8), ("c", -9, 101.2)):
@@ -103,7 +103,7 @@ def test_of_back_offs_that_end_within_a_second_the_more_important_pod_comes_firs
     assert [queue.pop_nowait() for _ in range(4)] == ["b", "a", "c", None]
 
 
-def test_after_an_error_the_back_off_is_waited_out():
+def test_pod_waits_its_full_backoff_after_a_scheduler_error():
     async def main():
         queue = SchedulingQueue(LoopClock())
         queue.add("a")
@@ -139,7 +139,7 @@ def test_gated_pod_is_checked_again_on_any_change():
 
 
 @pytest.mark.parametrize("is_early", [False, True])
-def test_a_change_can_concern_a_single_pod(is_early):
+def test_update_of_one_gated_pod_requeues_only_that_pod(is_early):
     async def main():
         queue = SchedulingQueue(LoopClock())
         for name in ("b", "a"):
@@ -157,7 +157,7 @@ def test_a_change_can_concern_a_single_pod(is_early):
     run(main())
 
 
-def test_pod_that_changed_before_it_was_gated_does_not_wait():
+def test_pod_updated_just_before_it_is_gated_is_requeued_at_once():
     queue = SchedulingQueue(HandClock(100.0))
     queue.add("a")
     queue.pop_nowait()
@@ -169,7 +169,7 @@ def test_pod_that_changed_before_it_was_gated_does_not_wait():
 
 
 @pytest.mark.parametrize(("changed", "comes"), [(FIT, "a"), (None, "a"), (AFFINITY, None)])
-def test_change_during_a_cycle_is_not_missed(changed, comes):
+def test_cluster_event_during_a_scheduling_cycle_requeues_the_failed_pod(changed, comes):
     queue = SchedulingQueue(HandClock(100.0))
     queue.add("a")
     queue.pop_nowait()
@@ -179,7 +179,7 @@ def test_change_during_a_cycle_is_not_missed(changed, comes):
     assert queue.pop_nowait() == comes
 
 
-def test_a_pod_that_changes_while_it_is_tried_comes_again_at_once_if_that_fails():
+def test_pod_updated_during_a_failed_attempt_is_retried_at_once():
     queue = SchedulingQueue(HandClock(100.0))
     queue.add("a")
     queue.pop_nowait()
@@ -191,7 +191,7 @@ def test_a_pod_that_changes_while_it_is_tried_comes_again_at_once_if_that_fails(
     assert queue.pop_nowait() is None
 
 
-def test_after_five_minutes_a_pod_is_tried_again_whatever_happened():
+def test_unschedulable_pod_is_retried_after_five_minutes_without_any_event():
     async def main():
         queue = SchedulingQueue(LoopClock())
         queue.add("a")
@@ -202,7 +202,7 @@ def test_after_five_minutes_a_pod_is_tried_again_whatever_happened():
     run(main())
 
 
-def test_an_idle_scheduler_tries_a_pod_again_that_failed_after_it_began_to_wait():
+def test_blocked_pop_returns_a_pod_that_became_unschedulable_meanwhile_after_five_minutes():
     async def main():
         queue = SchedulingQueue(LoopClock())
         queue.add("a")
@@ -215,7 +215,7 @@ def test_an_idle_scheduler_tries_a_pod_again_that_failed_after_it_began_to_wait(
     run(main())
 
 
-def test_cancelled_consumer_gets_no_pod():
+def test_cancelled_pop_raises_even_if_a_pod_was_just_added():
     async def main():
         queue = SchedulingQueue(LoopClock())
         refused(queue, a=FIT)
@@ -231,7 +231,7 @@ def test_cancelled_consumer_gets_no_pod():
     run(main())
 
 
-def test_a_changed_pod_is_tried_at_once_and_a_deleted_one_never():
+def test_updated_unschedulable_pod_is_retried_at_once_and_a_deleted_pod_is_dropped():
     async def main():
         queue = SchedulingQueue(LoopClock())
         queue.add("a")

@@ -17,7 +17,7 @@ profiles:
 """
 
 
-def test_each_profile_places_its_own_pods_its_own_way():
+def test_scheduler_name_selects_the_profile_that_places_the_pod():
     async def main():
         async with scheduling(PACKED, n1={}, n2={}) as made:
             await made.pod("first")
@@ -64,7 +64,7 @@ def test_preemptor_is_scheduled_without_a_backoff():
     run(main())
 
 
-def test_a_claim_for_one_pod_keeps_the_next_one_waiting():
+def test_pod_is_unschedulable_while_its_read_write_once_pod_claim_is_in_use():
     async def main():
         async with scheduling(n1={}, n2={}) as made:
             common = {"accessModes": ["ReadWriteOncePod"], "storageClassName": ""}
@@ -87,7 +87,7 @@ def test_a_claim_for_one_pod_keeps_the_next_one_waiting():
     run(main())
 
 
-def test_a_waiting_pod_gets_the_room_that_another_one_gives_back_by_a_resize():
+def test_pending_pod_is_scheduled_after_another_pod_is_resized_down():
     async def main():
         async with scheduling() as made:
             await made.pod("first", "3")

@@ -72,7 +72,7 @@ def test_ties_are_broken_randomly():
 
 
 @pytest.mark.parametrize(("nodes", "enough"), [(3, 3), (100, 100), (200, 100), (1000, 420), (5000, 500), (15000, 750)])
-def test_in_large_clusters_a_part_of_the_nodes_is_compared(nodes, enough):
+def test_number_of_feasible_nodes_to_find_adapts_to_the_cluster_size(nodes, enough):
     assert scheduling_cycle.feasible_nodes_to_find(nodes) == enough
 
 
@@ -86,7 +86,7 @@ def test_the_only_node_with_room_is_found_among_many():
     assert decide(pod(cpu="2"), [*crowd, node("large")]).node == "large"
 
 
-def test_host_ports_of_sidecars_are_taken():
+def test_host_port_of_a_sidecar_conflicts_but_that_of_a_plain_init_container_does_not():
     port = {"containerPort": 9090, "hostPort": 9090}
     sidecar = {"name": "s", "restartPolicy": "Always", "ports": [port]}
     first, second = pod("a", on="n1", initContainers=[sidecar]), pod("b", initContainers=[sidecar])
@@ -107,5 +107,5 @@ VOLUMES_AND_DEVICES = {"VolumeBinding", "VolumeZone", "DynamicResources"}
         (node(taints=[TAINT]), {"TaintToleration", "NodeUnschedulable", "PodTopologySpread"}),
     ],
 )
-def test_only_changes_that_matter_wake_pods(new, expected):
+def test_node_update_requeues_only_pods_rejected_by_the_affected_plugins(new, expected):
     assert queueing_hints.plugins_for_node_change(node(), new) == expected

@@ -7,7 +7,7 @@ from minik8s.control.scheduler.snapshot import build_snapshot
 from tests.control.scheduler.factories import TAINT, decide, decide_on, node, pod
 
 
-def test_an_assumed_pod_counts_until_it_is_seen_or_given_up():
+def test_assumed_pod_uses_node_resources_until_it_is_confirmed_or_forgotten():
     snapshot = build_snapshot([node(cpu="2")])
     info = pod_info(pod("a", cpu="1"))
     [found] = snapshot.nodes()
@@ -23,7 +23,7 @@ def test_an_assumed_pod_counts_until_it_is_seen_or_given_up():
     assert found.requested["cpu"] == 0 and not snapshot.is_assumed("a")
 
 
-def test_sums_are_right_after_any_sequence_of_events():
+def test_requested_resources_per_node_stay_correct_after_random_pod_events():
     rng = random.Random(7)
     snapshot = build_snapshot([node("a"), node("b")])
     truth = {}

@@ -34,7 +34,7 @@ def results(snapshot, nodes):
         yield podtopologyspread.weighted_pod_counts(info, snapshot, nodes)
 
 
-def test_kept_counts_follow_pods_and_nodes():
+def test_cached_topology_domain_counts_equal_a_fresh_snapshot_after_random_changes():
     rng, snapshot, nodes, pods = random.Random(1), build_snapshot([]), {}, {}
     for _ in range(300):
         name, host, chance = f"p{rng.randrange(12)}", f"n{rng.randrange(5)}", rng.random()
@@ -55,7 +55,7 @@ def test_kept_counts_follow_pods_and_nodes():
         assert list(results(snapshot, compared)) == list(results(fresh, list(compared)))
 
 
-def test_a_cycle_does_not_visit_the_nodes_that_it_does_not_compare():
+def test_cycle_cost_does_not_grow_with_the_number_of_unscored_nodes():
     def calls_with(count):
         nodes = [node(f"n{number}", labels={HOST: f"n{number}", ZONE: f"z{number % 3}"}) for number in range(count)]
         snapshot = build_snapshot(nodes, [pod(f"p{n}", on=f"n{n}", labels=WEB, meta=OWNED) for n in range(count)])

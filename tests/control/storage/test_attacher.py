@@ -20,7 +20,7 @@ class Full:
         raise CsiConnectionError("RESOURCE_EXHAUSTED", "no more volumes")
 
 
-def test_kubelets_can_see_that_a_node_is_full():
+def test_attach_error_has_the_resource_exhausted_code_when_the_node_is_full():
     finalizers = ["external-attacher/a"]
     meta = {"name": "va", "finalizers": finalizers, "annotations": {"csi.alpha.kubernetes.io/node-id": "id"}}
     spec = {"attacher": "a", "nodeName": "n1", "source": {"persistentVolumeName": "v"}}

@@ -52,7 +52,7 @@ ERROR, PENDING = condition("ControllerResizeError"), condition("FileSystemResize
         ("2Gi", "2Gi", PENDING, ""),  # An older resizer has had it grow.
     ],
 )
-def test_requested_size_is_abandoned_when_no_resize_is_in_progress(asked, has, status, size):
+def test_new_pvc_size_replaces_the_target_size_only_when_no_resize_is_in_progress(asked, has, status, size):
     status = {"phase": "Bound", "capacity": {"storage": "1Gi"}} | status
     asks, made = claim(size=asked, status=status, volumeName="v"), volume(size=has, phase="Bound", claimRef=held())
     assert expansion_target_size(asks, made) == size
@@ -63,7 +63,7 @@ def test_requested_size_is_abandoned_when_no_resize_is_in_progress(asked, has, s
 @pytest.mark.parametrize(
     ("code", "states"), [("OUT_OF_RANGE", ["ControllerResizeInfeasible"]), ("INTERNAL", [None]), ("ABORTED", [])]
 )
-def test_claim_reports_a_size_that_the_driver_rejected(code, states):
+def test_pvc_status_reports_controller_resize_errors_of_the_driver(code, states):
     class Refusing:
         async def call(self, request):
             raise CsiConnectionError(code, "no")

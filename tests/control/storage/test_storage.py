@@ -89,7 +89,7 @@ def claim(name, size="32Mi", **spec):
 
 
 @pytest.mark.usefixtures("sbin_in_path")
-def test_a_claims_volume_is_made_where_it_can_be_used_grows_is_copied_and_goes_with_it(tmp_path):
+def test_volume_is_provisioned_by_topology_expanded_cloned_and_deleted_with_its_pvc(tmp_path):
     async def main():
         services = (IdentityService(), ControllerService(tmp_path, {RACK: "r1"}, SystemClock()))
         async with local_api() as api, controllers(api, *BINDERS), await storage(api, *services):
@@ -406,7 +406,7 @@ class Attaching:
         return csi.ControllerUnpublishVolumeResponse()
 
 
-def test_a_driver_attaches_and_detaches_what_it_is_asked_to():
+def test_volume_attachments_make_the_csi_driver_attach_and_detach_the_volume():
     async def main():
         driver = Attaching()
         async with local_api() as api, await storage(api, driver):
@@ -452,7 +452,7 @@ class Modifying(Attaching):
         return csi.ControllerModifyVolumeResponse()
 
 
-def test_a_volume_changes_to_the_class_that_its_claim_names():
+def test_volume_is_modified_to_the_volume_attributes_class_of_its_pvc():
     async def main():
         driver = Modifying()
         async with local_api() as api, await storage(api, driver):

@@ -28,7 +28,7 @@ def test_signed_certificates_are_no_cas_and_expire_with_their_ca(tmp_path):
     assert names.get_values_for_type(x509.DNSName) == ["a.b"]
 
 
-def test_a_certificate_is_for_the_user_that_its_approver_was_shown(tmp_path):
+def test_certificate_from_a_csr_with_two_common_names_authenticates_as_the_last_one(tmp_path):
     names = [x509.NameAttribute(NameOID.COMMON_NAME, name) for name in ("system:kube-controller-manager", "eve")]
     request = x509.CertificateSigningRequestBuilder().subject_name(x509.Name(names)).sign(KEY, hashes.SHA256())
     authority = CertificateAuthority(tmp_path)
@@ -40,7 +40,7 @@ def test_a_certificate_is_for_the_user_that_its_approver_was_shown(tmp_path):
     )
 
 
-def test_a_request_that_its_key_did_not_sign_is_refused():
+def test_csr_with_an_invalid_signature_is_rejected():
     der = bytearray(asked().public_bytes(serialization.Encoding.DER))
     der[der.index(b"eve")] ^= 1
     forged = b"-----BEGIN CERTIFICATE REQUEST-----\n%b-----END CERTIFICATE REQUEST-----\n"

@@ -25,7 +25,7 @@ FORMS = serialization.PrivateFormat
 
 
 @pytest.mark.parametrize("algorithm", KEYS)
-def test_a_stock_library_reads_what_we_sign_and_we_what_it_signs(algorithm):
+def test_signed_tokens_interoperate_with_pyjwt_in_both_directions(algorithm):
     key = KEYS[algorithm]
     ours = SigningKey(key, verification_key(key.public_key()))
     assert jwt.decode(ours.sign(CLAIMS), key.public_key(), algorithms=[algorithm]) == CLAIMS
@@ -36,7 +36,7 @@ def test_a_stock_library_reads_what_we_sign_and_we_what_it_signs(algorithm):
 
 
 @pytest.mark.parametrize("algorithm", KEYS)
-def test_a_stock_library_reads_our_jwks_and_we_read_those_of_others(algorithm):
+def test_exported_jwk_verifies_tokens_in_pyjwt_and_after_reimport(algorithm):
     key = KEYS[algorithm]
     public = verification_key(key.public_key())
     token = SigningKey(key, public).sign(CLAIMS)
@@ -54,7 +54,7 @@ def test_tokens_of_another_implementation_verify_and_have_the_same_header():
 
 
 @pytest.mark.parametrize("algorithm", ["RS384", "RS512", "PS256", "PS384", "PS512"])
-def test_other_rsa_signatures_count_if_the_key_is_for_them(algorithm):
+def test_non_default_rsa_algorithms_verify_only_if_the_key_allows_them(algorithm):
     key = KEYS["RS256"]
     token = jws.parse(jwt.encode(CLAIMS, key, algorithm=algorithm))
     jws.verify(token, [verification_key(key.public_key(), algorithms=[algorithm])])
@@ -62,12 +62,12 @@ def test_other_rsa_signatures_count_if_the_key_is_for_them(algorithm):
         jws.verify(token, [verification_key(key.public_key())])
 
 
-def test_the_key_decides_on_the_algorithm():
+def test_verification_key_drops_algorithms_that_do_not_fit_its_key_type():
     key = verification_key(KEYS["RS256"].public_key(), algorithms=["HS256", "none", "ES256", "RS256"])
     assert key.algorithms == ("RS256",)
 
 
-def test_keys_come_in_every_usual_form_of_pem(tmp_path):
+def test_keys_are_read_from_pkcs8_openssl_and_public_key_pem_files(tmp_path):
     private, public = tmp_path / "key", tmp_path / "public"
     for form in (FORMS.PKCS8, FORMS.TraditionalOpenSSL):
         for key in KEYS.values():
@@ -79,7 +79,7 @@ def test_keys_come_in_every_usual_form_of_pem(tmp_path):
     assert jws.read_signing_key(private).public.algorithms == ("ES256",)
 
 
-def test_a_file_can_hold_several_keys(tmp_path):
+def test_all_verification_keys_of_a_pem_file_are_read(tmp_path):
     file = tmp_path / "keys"
     parameters = b"-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n"
     blocks = [key.private_bytes(PEM, FORMS.TraditionalOpenSSL, PLAIN) for key in KEYS.values()]
@@ -120,7 +120,7 @@ def test_unusable_keys_are_reported(tmp_path, data):
         verification_key(KEYS["ES256"].public_key()).to_jwk() | {"use": "enc"},
     ],
 )
-def test_jwks_that_are_no_keys_for_signatures_are_refused(jwk):
+def test_malformed_or_non_signing_jwk_is_rejected(jwk):
     with pytest.raises(BadKey):
         jws.key_from_jwk(jwk)
 
@@ -161,7 +161,7 @@ PARTS = st.text() | JSON.map(part) | st.dictionaries(CLAIM_NAMES, JSON).map(part
 
 @settings(max_examples=150, deadline=None)
 @given(st.text() | st.lists(PARTS, min_size=3, max_size=3).map(".".join))
-def test_any_text_is_a_token_or_refused_and_never_verifies(text):
+def test_arbitrary_text_never_verifies_as_a_token(text):
     try:
         token = jws.parse(text)
         jws.string_list_claim(token.claims, "aud")

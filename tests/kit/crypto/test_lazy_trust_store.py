@@ -22,7 +22,7 @@ print(len(context.get_ca_certs()), len(ssl.create_default_context().get_ca_certs
 """
 
 
-def test_aiohttp_reads_the_machines_authorities_with_the_first_connection(
+def test_aiohttp_loads_the_system_ca_certificates_only_at_the_first_connection(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("SSL_CERT_FILE", str(CertificateAuthority(tmp_path).cert_file))

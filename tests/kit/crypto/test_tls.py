@@ -7,7 +7,7 @@ import pytest
 from minik8s.kit.crypto.tls import CertificateAuthority, client_context, context_trusting_ca, server_context
 
 
-def test_a_certificate_is_issued_anew_with_its_key_for_another_host_only(tmp_path):
+def test_certificate_is_reissued_with_the_same_key_only_when_a_host_is_added(tmp_path):
     def issue(*hosts):
         identity = CertificateAuthority(tmp_path).issue("server", user="a", hosts=hosts)
         return identity.cert_file.read_bytes(), identity.key_file.read_bytes()
@@ -18,7 +18,7 @@ def test_a_certificate_is_issued_anew_with_its_key_for_another_host_only(tmp_pat
     assert (second[0] != first[0], second[1]) == (True, first[1])
 
 
-def test_strict_clients_accept_our_certificates(tmp_path):
+def test_issued_certificates_pass_strict_x509_verification(tmp_path):
     """Python 3.13 is strict unless told otherwise."""
     identity = CertificateAuthority(tmp_path).issue("server", user="kube-apiserver", hosts=["localhost"])
     strict, server = client_context(identity), server_context(identity, require_client=True)

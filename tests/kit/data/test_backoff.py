@@ -5,7 +5,7 @@ import random
 from minik8s.kit.data.backoff import Backoff
 
 
-def test_delays_grow_up_to_a_limit_and_begin_anew():
+def test_backoff_doubles_up_to_the_maximum_and_restarts_after_reset():
     pause = Backoff(random.Random(1), first_s=1, max_s=5, jitter=0)
     assert [pause.next_delay_s() for _ in range(4)] == [1, 2, 4, 5]
     pause.attempts = 10**6

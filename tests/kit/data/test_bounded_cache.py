@@ -4,7 +4,7 @@ from minik8s.kit.data.bounded_cache import BoundedCache, ExpiringCache, SizeLimi
 from tests.clocks import HandClock
 
 
-def test_a_full_cache_drops_the_entry_that_was_put_longest_ago():
+def test_full_cache_evicts_the_least_recently_written_entry():
     cache = BoundedCache(2)
     assert [cache.put(key, number) for number, key in enumerate("abac")] == [0, 1, 2, 3]
     assert list(cache.items()) == [("a", 2), ("c", 3)]
@@ -29,7 +29,7 @@ def test_a_full_expiring_cache_keeps_the_entries_that_are_read():
     assert [cache.get(key) for key in "abc"] == ["a", None, "c"]
 
 
-def test_a_sized_cache_counts_a_replaced_entry_once_and_keeps_none_above_its_limit():
+def test_sized_cache_counts_a_replaced_entry_once_and_stays_within_its_size_limit():
     cache = SizeLimitedCache(6, lambda key, value: len(value))
     for key in "abb":
         cache.put(key, b"123")

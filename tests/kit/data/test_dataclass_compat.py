@@ -28,6 +28,6 @@ def test_struct_supports_dataclass_replace_and_asdict() -> None:
     ]
 
 
-def test_compatible_class_remains_a_struct() -> None:
+def test_dataclass_compatible_struct_still_round_trips_through_msgspec() -> None:
     assert msgspec.json.decode(msgspec.json.encode(Outer()), type=Outer) == Outer()
     assert pprint.pformat(Outer()) == repr(Outer())

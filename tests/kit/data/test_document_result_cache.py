@@ -3,7 +3,7 @@
 from minik8s.kit.data.document_result_cache import DocumentResultCache
 
 
-def test_result_is_reused_for_equal_documents_of_the_same_origin():
+def test_cached_result_is_returned_only_for_an_equal_document_with_the_same_key():
     known: DocumentResultCache[str] = DocumentResultCache()
     known.put({"a": [1]}, "pod", "sound")
     assert known.get({"a": [1]}, "pod") == "sound"
@@ -20,7 +20,7 @@ def test_changed_document_does_not_reuse_a_result():
     assert known.get({"a": [1]}, None) == "sound"
 
 
-def test_last_result_of_recent_origins_is_cached_unless_it_is_large():
+def test_cache_keeps_only_the_last_result_of_recent_keys_and_skips_large_documents():
     known: DocumentResultCache[int] = DocumentResultCache()
     for number in range(100):
         known.put({"a": number}, number, number)

@@ -10,7 +10,7 @@ def samples(registry):
     return sorted((each.name, sorted(each.labels.items()), each.value) for each in every if "created" not in each.name)
 
 
-def test_the_samples_are_those_of_a_histogram_and_a_counter():
+def test_duration_histogram_exports_the_same_samples_as_prometheus_client():
     ours, theirs, buckets_s = CollectorRegistry(), CollectorRegistry(), (0.005, 1, 2.5)
     durations = DurationHistogram("s", "", ["verb"], buckets_s=buckets_s, registry=ours, counter=("calls", ""))
     histogram = Histogram("s", "", ["verb"], buckets=buckets_s, registry=theirs)

@@ -14,7 +14,7 @@ def test_uids_are_random_uuids():
     assert {(uuid.UUID(each).version, uuid.UUID(each).variant) for each in made} == {(4, uuid.RFC_4122)}
 
 
-def test_suffixes_spell_no_word():
+def test_generated_name_suffixes_are_five_random_characters_without_vowels():
     rng = random.Random(1)
     made = [ids.new_suffix(rng) for _ in range(100)]
     assert len(set(made)) == 100

@@ -8,7 +8,7 @@ from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 
 
 @pytest.mark.parametrize("kind", [asyncio.Event, LightweightAsyncEvent])
-def test_all_waiters_are_woken_although_one_was_cancelled_and_the_flag_is_cleared_again(kind):
+def test_set_then_clear_wakes_all_waiters_even_if_one_was_cancelled(kind):
     async def scenario():
         event = kind()
         cancelled, *others = (asyncio.ensure_future(event.wait()) for _ in range(3))

@@ -43,7 +43,7 @@ def test_release_unmounts_bind_mounts_and_follows_links(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root, which may mount")
-def test_release_leaves_the_machine_alone() -> None:
+def test_release_refuses_to_unmount_the_root_file_system() -> None:
     script = "from minik8s.kit.linux import kernel\nfrom pathlib import Path\nkernel.unmount_below(Path('/tmp/..'))"
     done = subprocess.run([*IN_PRIVATE, sys.executable, "-c", script], capture_output=True, text=True)
     assert "refusing to unmount the file systems of the machine: '/'" in done.stderr
@@ -51,12 +51,12 @@ def test_release_leaves_the_machine_alone() -> None:
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root, which may mount")
 @pytest.mark.parametrize(("dropped", "may"), [([], "True"), (["setpriv", "--bounding-set", "-sys_admin"], "False")])
-def test_root_within_a_container_may_not_mount(dropped: list[str], may: str) -> None:
+def test_may_mount_is_false_for_root_without_cap_sys_admin(dropped: list[str], may: str) -> None:
     script = "from minik8s.kit.linux import kernel; print(kernel.may_mount())"
     line = [*IN_PRIVATE, *dropped, sys.executable, "-c", script]
     assert subprocess.run(line, capture_output=True, text=True, check=True).stdout.strip() == may
 
 
-def test_cgroups_are_made_where_the_hierarchy_may_be_written(tmp_path: Path) -> None:
+def test_may_create_cgroups_only_if_the_hierarchy_is_writable(tmp_path: Path) -> None:
     assert kernel.may_create_cgroups(tmp_path)
     assert not kernel.may_create_cgroups(tmp_path / "none")

@@ -45,13 +45,13 @@ print(str(root) in Path("/proc/self/mounts").read_text())
         ("/mnt", True, True),
     ],
 )
-def test_the_mount_of_a_path_is_the_uppermost_one(path: str, is_shared: bool, is_bound: bool) -> None:
+def test_path_resolves_to_the_topmost_mount_that_contains_it(path: str, is_shared: bool, is_bound: bool) -> None:
     mounts = parse_mounts(INFO)
     assert mount_containing(mounts, Path(path)).is_shared == is_shared
     assert is_bound_to_itself(mounts, Path(path)) == is_bound
 
 
-def test_what_a_driver_mounts_in_its_own_namespace_appears_below_the_directory(tmp_path: Path) -> None:
+def test_mount_made_in_the_mount_namespace_of_a_driver_propagates_to_the_shared_directory(tmp_path: Path) -> None:
     if not shutil.which("unshare") or subprocess.run([*IN_PRIVATE, "true"], capture_output=True).returncode:
         pytest.skip("needs the right to mount")
     line = [*IN_PRIVATE, sys.executable, "-c", SCRIPT, str(tmp_path)]

@@ -15,14 +15,14 @@ import minik8s
 from minik8s.kit.linux import system_calls
 
 
-def test_a_file_in_memory_keeps_its_data_and_is_not_inherited() -> None:
+def test_memfd_keeps_its_data_and_is_not_inheritable() -> None:
     with os.fdopen(system_calls.memfd_create("test"), "r+b", buffering=0) as file:
         file.write(b"data")
         assert Path(f"/proc/self/fd/{file.fileno()}").read_bytes() == b"data"
         assert not os.get_inheritable(file.fileno())
 
 
-def test_a_pidfd_delivers_a_signal_and_reports_the_end() -> None:
+def test_pidfd_delivers_a_signal_and_becomes_readable_on_process_exit() -> None:
     with subprocess.Popen(["sleep", "100"]) as process:
         pidfd = system_calls.pidfd_open(process.pid)
         system_calls.pidfd_send_signal(pidfd, signal.SIGTERM)
@@ -34,7 +34,9 @@ def test_a_pidfd_delivers_a_signal_and_reports_the_end() -> None:
 
 
 @pytest.mark.parametrize("has_setsid", [True, False])
-def test_a_program_leads_a_new_session(has_setsid: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_spawned_process_is_a_session_leader_with_or_without_posix_spawn_setsid(
+    has_setsid: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     spawn = os.posix_spawn
 
     def spawn_without_setsid(*arguments: Any, setsid: bool = False, **options: Any) -> int:
@@ -52,7 +54,7 @@ def test_a_program_leads_a_new_session(has_setsid: bool, tmp_path: Path, monkeyp
     assert (int(fields[0]), int(fields[5])) == (pid, pid)
 
 
-def test_no_other_module_uses_a_call_that_some_builds_lack() -> None:
+def test_optional_python_system_calls_are_used_only_in_the_system_calls_module() -> None:
     optional = re.compile(
         r"\b(os\.(memfd_create|MFD_\w+|pidfd_open|P_PIDFD|posix_spawnp?|eventfd\w*|splice|copy_file_range|getrandom"
         r"|unshare|setns)|signal\.pidfd_send_signal)\b"

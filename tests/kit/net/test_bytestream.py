@@ -30,7 +30,7 @@ def test_tcp_keepalive_detects_a_silent_peer():
     asyncio.run(main())
 
 
-def test_write_to_a_closed_peer_is_a_broken_connection():
+def test_write_after_the_connection_is_aborted_raises_connection_reset():
     async def main():
         (_, writer), (peer, other) = [await asyncio.open_connection(sock=end) for end in socket.socketpair()]
         assert half_close(writer)

@@ -36,7 +36,7 @@ async def serve(tls: ssl.SSLContext | None) -> tuple[web.AppRunner, int]:
         ("127.0.0.1", "tls: failed to verify certificate: x509: certificate signed by unknown authority"),
     ],
 )
-def test_untrusted_server_certificate_is_described(tmp_path, host, words):
+def test_tls_failures_get_the_error_messages_of_go(tmp_path, host, words):
     async def main() -> None:
         tls = (
             server_context(CertificateAuthority(tmp_path).issue("server", user="server", hosts=[host]))
@@ -52,11 +52,11 @@ def test_untrusted_server_certificate_is_described(tmp_path, host, words):
     asyncio.run(main())
 
 
-def test_refused_connection_is_described():
+def test_refused_connection_gets_the_dial_tcp_message_of_go():
     assert asyncio.run(error_of("http://127.0.0.1:1/")) == "dial tcp 127.0.0.1:1: connect: connection refused"
 
 
-def test_proxy_failure_is_described():
+def test_proxy_failure_gets_the_proxyconnect_message_of_go():
     async def main() -> None:
         runner, port = await serve(None)
         try:
@@ -70,7 +70,7 @@ def test_proxy_failure_is_described():
     assert asyncio.run(error_of("http://registry.example/", "http://127.0.0.1:1")) == refused
 
 
-def test_unknown_host_is_described():
+def test_unknown_host_gets_the_no_such_host_message_of_go():
     key = SimpleNamespace(host="registry.invalid", port=443, ssl=True)
     unknown = aiohttp.ClientConnectorError(key, socket.gaierror(-2, "Name or service not known"))  # type: ignore[arg-type]
     assert go_error_message(unknown) == "dial tcp: lookup registry.invalid: no such host"
@@ -87,5 +87,5 @@ def test_unknown_host_is_described():
         (ValueError(), "ValueError"),
     ],
 )
-def test_other_connection_errors_are_described(error, words):
+def test_disconnects_and_timeouts_get_the_error_messages_of_go(error, words):
     assert go_error_message(error) == words

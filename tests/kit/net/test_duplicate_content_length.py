@@ -21,12 +21,12 @@ START = b"HTTP/1.1 200 OK\r\n"
         (b"", None),
     ],
 )  # fmt: skip
-def test_equal_lengths_become_one(heads, kept):
+def test_identical_content_length_headers_are_merged_into_one(heads, kept):
     body = b"\r\nContent-Length: 2\r\nContent-Length: 2\r\n\r\n"
     assert without_repeated_length(START + heads + body) == START + (heads if kept is None else kept) + body
 
 
-def test_connections_can_be_used_again_after_such_a_response():
+def test_client_reads_consecutive_responses_with_duplicate_content_length():
     async def serve(reader, writer):
         while await reader.readline():
             await reader.readuntil(b"\r\n\r\n")

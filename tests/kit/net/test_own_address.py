@@ -8,7 +8,7 @@ from minik8s.kit.net import own_address
 from minik8s.kit.net.own_address import reachable_address
 
 
-def test_an_address_stays_as_it_is() -> None:
+def test_specific_bind_address_is_advertised_unchanged() -> None:
     assert reachable_address("192.0.2.7") == "192.0.2.7"
 
 
@@ -18,6 +18,6 @@ def test_wildcard_address_becomes_an_address_of_this_machine(everywhere: str) ->
     assert address == "" or not ip_address(address).is_unspecified
 
 
-def test_without_a_route_there_is_no_address(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_wildcard_address_resolves_to_nothing_without_an_outbound_route(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(own_address, "_OUTSIDE", dict.fromkeys(own_address._OUTSIDE, "no address"))
     assert reachable_address("0.0.0.0") == ""

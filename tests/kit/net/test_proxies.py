@@ -45,7 +45,9 @@ def test_no_proxy_setting_excludes_hosts(host: str, rules: str, expected: bool) 
         ("https", "::1", None),
     ],
 )
-def test_the_environment_names_proxies(scheme: str, host: str, proxy: str | None) -> None:
+def test_proxy_is_chosen_from_the_http_proxy_https_proxy_and_no_proxy_variables(
+    scheme: str, host: str, proxy: str | None
+) -> None:
     environment = {
         "HTTPS_PROXY": "proxy.example:3128",
         "http_proxy": "https://other.example",
@@ -62,7 +64,7 @@ def test_invalid_proxy_address_is_rejected(text: str) -> None:
         ProxySettings(https=text).find_proxy("https", "registry.example", 443)
 
 
-def test_a_url_of_another_scheme_is_left_to_those_who_open_it() -> None:
+def test_url_with_an_unknown_scheme_uses_the_http_proxy() -> None:
     """Registries send redirects, and kubeconfigs servers, of any kind."""
     found = ProxySettings(http="proxy.example:3128").find_proxy("ftp", "registry.example")
     assert found is not None

@@ -19,7 +19,7 @@ DATE = "Wed, 21 Oct 2026 07:28:00 GMT"
         ("Wed, 21 Oct 99999999999999999999 07:28:30 GMT", None),
     ],
 )
-def test_a_wait_is_seconds_or_a_date(asked: str, expected: float | None) -> None:
+def test_retry_after_is_parsed_as_seconds_or_an_http_date(asked: str, expected: float | None) -> None:
     assert parse_retry_after_s(asked, DATE) == expected
 
 

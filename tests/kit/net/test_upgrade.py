@@ -60,7 +60,7 @@ def relay_to(port: int, context=None):
 
 @pytest.mark.parametrize("loop_factory", [asyncio.new_event_loop, uvloop.new_event_loop], ids=["asyncio", "uvloop"])
 @pytest.mark.parametrize("has_tls", [False, True], ids=["plain", "tls"])
-def test_bytes_come_back_through_a_relay(contexts, has_tls, loop_factory):
+def test_upgraded_connection_echoes_bytes_through_a_relay(contexts, has_tls, loop_factory):
     server_context, client_context = contexts[has_tls]
 
     async def main():
@@ -87,7 +87,7 @@ def test_bytes_come_back_through_a_relay(contexts, has_tls, loop_factory):
         runner.run(main())
 
 
-def test_the_last_bytes_arrive_although_the_client_still_sends():
+def test_closing_an_upgraded_connection_with_unread_input_still_delivers_all_output():
     """A socket closed with input unread resets the connection, and loses what the peer has not read."""
 
     async def farewell(request: web.Request) -> web.Response:
@@ -110,7 +110,7 @@ def test_the_last_bytes_arrive_although_the_client_still_sends():
 
 
 @pytest.mark.parametrize("is_chunked", [False, True])
-def test_a_refusal_keeps_status_headers_and_body(is_chunked):
+def test_refused_upgrade_error_has_the_response_status_headers_and_body(is_chunked):
     async def refuse(request: web.Request) -> web.StreamResponse:
         answer = web.Response(status=403, text="not you", headers={"X-Why": "rights"})
         if is_chunked:
@@ -139,7 +139,7 @@ def test_a_refusal_keeps_status_headers_and_body(is_chunked):
     ],
     ids=["nothing", "another protocol", "an endless header"],
 )
-def test_an_answer_that_is_no_http_is_an_error(answer, error):
+def test_non_http_response_to_an_upgrade_is_a_connection_error(answer, error):
     async def main():
         async def serve(reader, writer):
             await reader.readuntil(b"\r\n\r\n")
@@ -155,7 +155,7 @@ def test_an_answer_that_is_no_http_is_an_error(answer, error):
     asyncio.run(main())
 
 
-def test_silent_server_times_out():
+def test_upgrade_times_out_if_the_server_does_not_respond():
     async def stay_silent(reader, writer):
         await reader.read()
         writer.close()
@@ -169,7 +169,7 @@ def test_silent_server_times_out():
     asyncio.run(main())
 
 
-def test_a_request_cannot_smuggle_another():
+def test_line_break_in_the_request_target_is_rejected():
     async def main():
         await upgrade.request_upgrade("127.0.0.1", 1, "/ HTTP/1.1\r\nHost: x\r\n\r\nGET /", protocol="SPDY/3.1")
 

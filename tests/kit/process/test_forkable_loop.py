@@ -55,7 +55,9 @@ async def _conversation(kept: socket.socket, folder: Path, path: str) -> list[ob
     return [is_child, *found]
 
 
-def test_both_processes_continue_and_share_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_forked_parent_and_child_keep_running_with_separate_sockets_and_files(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     folder = tmp_path / "child"
     folder.mkdir()
     monkeypatch.chdir(tmp_path)

@@ -13,7 +13,7 @@ GOOD, BAD = b"GET / HTTP/1.1\r\nHost: h\r\n\r\n", b"GET /\x01 HTTP/1.1\r\nHost: 
 
 
 @pytest.mark.parametrize(("request_", "is_logged"), [(BAD, False), (GOOD, True)])
-def test_bad_requests_leave_no_traceback_and_our_failures_do(request_: bytes, is_logged: bool):
+def test_traceback_is_logged_for_handler_exceptions_but_not_for_malformed_requests(request_: bytes, is_logged: bool):
     async def fail(http: web.Request) -> web.Response:
         raise RuntimeError("a bug")
 

@@ -23,7 +23,7 @@ def test_hanging_program_is_killed_with_its_children(trap):
         subprocess_limits.run("sh", "-c", f"{trap}sleep 1000 & wait", timeout_s=0.1, parting_s=0.1 if trap else 60)
 
 
-def test_exit_does_not_wait_for_a_hanging_program(tmp_path):
+def test_end_all_terminates_running_subprocesses(tmp_path):
     with ThreadPoolExecutor() as threads:
         hanging = threads.submit(
             subprocess_limits.run, "sh", "-c", f"touch {tmp_path}/up; exec sleep 1000", timeout_s=60

@@ -30,7 +30,7 @@ def find(root: Path, path: str = SCOPE, closed: str = "") -> Path | None:
     return found
 
 
-def test_scope_that_contains_only_the_cluster_is_used(tmp_path: Path) -> None:
+def test_systemd_scope_with_only_cluster_processes_is_used_as_the_delegated_cgroup(tmp_path: Path) -> None:
     assert find(tmp_path) is None
     place = scope(tmp_path, [os.getppid(), os.getpid()])
     assert find(tmp_path) == place
@@ -38,17 +38,17 @@ def test_scope_that_contains_only_the_cluster_is_used(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("closed", [Path(SCOPE).name, "cgroup.procs", "cgroup.subtree_control"])
-def test_system_cgroups_are_left_alone(tmp_path: Path, closed: str) -> None:
+def test_cgroup_without_write_permission_is_not_used(tmp_path: Path, closed: str) -> None:
     scope(tmp_path, [os.getpid()])
     assert find(tmp_path, closed=closed) is None
 
 
-def test_scope_of_a_terminal_is_not_used(tmp_path: Path) -> None:
+def test_systemd_scope_with_foreign_processes_is_not_used(tmp_path: Path) -> None:
     scope(tmp_path, [1, os.getpid()])
     assert find(tmp_path) is None
 
 
-def test_version_1_delegates_nothing(tmp_path: Path) -> None:
+def test_no_delegated_cgroup_is_found_on_cgroup_v1(tmp_path: Path) -> None:
     scope(tmp_path, [os.getpid()])
     (tmp_path / "cgroup.controllers").unlink()
     assert find(tmp_path) is None
@@ -63,7 +63,9 @@ def test_cluster_processes_move_to_a_child_cgroup(tmp_path: Path) -> None:
     assert (place / "cgroup.subtree_control").read_text() == "+pids"  # The last: a file that the kernel adds up.
 
 
-def test_refused_delegation_only_disables_limits(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failed_cgroup_takeover_returns_no_cgroup_instead_of_raising(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     place = scope(tmp_path, [os.getpid()])
     monkeypatch.setattr(cgroup_delegation, "find_delegated_cgroup", lambda: place)
     (place / "own").touch()

@@ -18,5 +18,5 @@ from minik8s.kit.rootless.id_mappings import Span, id_ranges
         pytest.param("anna:x:1\nanna:1\n\nanna:1:0", [], id="damaged"),
     ],
 )
-def test_root_is_the_user_and_others_follow(grants: str, found: list[Span]) -> None:
+def test_user_maps_to_uid_0_and_subuid_ranges_map_to_the_following_ids(grants: str, found: list[Span]) -> None:
     assert list(id_ranges(1000, grants, {"anna", "1000"})) == [(0, 1000, 1), *found]

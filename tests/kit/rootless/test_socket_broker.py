@@ -29,7 +29,7 @@ def gate(tmp_path: Path) -> Iterator[SocketBroker]:
     listener.close()
 
 
-def test_sockets_listen_and_connect(gate: SocketBroker) -> None:
+def test_sockets_from_the_broker_can_listen_and_connect(gate: SocketBroker) -> None:
     address = ("127.0.0.1", free_port())
     with gate.listen(socket.SOCK_STREAM, address) as server, gate.create_socket(socket.SOCK_STREAM) as client:
         client.connect(address)
@@ -38,7 +38,7 @@ def test_sockets_listen_and_connect(gate: SocketBroker) -> None:
             assert accepted.recv(10) == b"hello"
 
 
-def test_broker_reports_errors_as_bind_does(gate: SocketBroker) -> None:
+def test_broker_passes_address_already_in_use_on_to_the_client(gate: SocketBroker) -> None:
     address = ("127.0.0.1", free_port())
     with gate.listen(socket.SOCK_DGRAM, address), pytest.raises(OSError, match="Address already in use"):
         gate.listen(socket.SOCK_DGRAM, address)
@@ -54,7 +54,7 @@ def test_client_killed_before_its_request_leaves_the_broker_running(gate: Socket
     gate.create_socket(socket.SOCK_STREAM).close()
 
 
-def test_closed_broker_is_an_error(tmp_path: Path) -> None:
+def test_request_to_a_closed_broker_raises_connection_refused(tmp_path: Path) -> None:
     open_broker_socket(tmp_path / "gate").close()
     with pytest.raises(ConnectionRefusedError):
         SocketBroker(tmp_path / "gate").create_socket(socket.SOCK_STREAM)

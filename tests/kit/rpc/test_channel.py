@@ -16,7 +16,7 @@ from tests.waiting import until
 
 
 @pytest.mark.parametrize("size", [0, 1, 65_535, 1_000_000, 3_000_000])
-def test_messages_of_every_size_come_back(size):
+def test_unary_call_echoes_messages_from_empty_to_three_megabytes(size):
     async def scenario(channel, _):
         message = bytes(index % 251 for index in range(1000)) * (size // 1000) + b"z" * (size % 1000)
         assert await channel.call(SERVICE + "Echo", message, timeout_s=100) == message
@@ -47,7 +47,7 @@ def test_a_stream_that_begins_late_does_not_disturb_later_calls():
     run(scenario)
 
 
-def test_failure_is_reported_with_its_details():
+def test_rpc_error_has_the_status_code_message_and_details_of_the_server():
     async def scenario(channel, _):
         with pytest.raises(RpcError) as caught:
             await channel.call(SERVICE + "Fail", "50 % größer".encode(), timeout_s=60)
@@ -58,7 +58,7 @@ def test_failure_is_reported_with_its_details():
     run(scenario)
 
 
-def test_a_certificate_of_the_right_authority_is_needed_on_both_sides(tmp_path):
+def test_mutual_tls_fails_with_an_untrusted_certificate_or_a_wrong_server_name(tmp_path):
     ours, theirs = tls.CertificateAuthority(tmp_path / "ours"), tls.CertificateAuthority(tmp_path / "theirs")
     context = tls.server_context(ours.issue("server", user="s", hosts=["127.0.0.1"]), require_client=True)
     me, stranger = ours.issue("me", user="me"), theirs.issue("me", user="me")
@@ -77,7 +77,7 @@ def test_a_certificate_of_the_right_authority_is_needed_on_both_sides(tmp_path):
     asyncio.run(main())
 
 
-def test_a_connection_is_made_again_after_a_pause():
+def test_channel_reconnects_after_a_backoff_when_the_server_is_back():
     async def main():
         async with serving() as (_, _, port):
             pass
@@ -125,7 +125,7 @@ def test_unprocessed_error_means_that_no_server_has_seen_the_call():
     asyncio.run(main())
 
 
-def test_a_slow_server_gets_longer_to_finish_a_handshake():
+def test_handshake_timeout_grows_until_a_slow_server_connects():
     async def greet(reader, writer):
         with contextlib.closing(writer), contextlib.suppress(ConnectionError):
             await asyncio.sleep(0.15)
@@ -144,7 +144,7 @@ def test_a_slow_server_gets_longer_to_finish_a_handshake():
     asyncio.run(asyncio.wait_for(main(), 60))
 
 
-def test_many_clients_of_a_process_connect_in_turn():
+def test_concurrent_handshakes_of_the_channels_in_one_process_are_limited():
     """Otherwise a busy server begins all handshakes at the same time, and finishes none before the clients give up."""
 
     async def main():
@@ -174,7 +174,7 @@ def test_many_clients_of_a_process_connect_in_turn():
     asyncio.run(main())
 
 
-def test_a_channel_that_was_closed_as_it_began_to_connect_connects_again():
+def test_channel_closed_while_connecting_reconnects_on_the_next_call():
     async def scenario(connected, _):
         channel = Channel(connected.address)
         channel.connect()

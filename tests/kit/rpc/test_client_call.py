@@ -9,7 +9,7 @@ from tests.kit.rpc.caller import SERVICE, begin, run
 from tests.waiting import until
 
 
-def test_a_stream_goes_both_ways_until_the_caller_ends_it():
+def test_bidirectional_stream_echoes_messages_until_half_close():
     async def scenario(channel, _):
         call = await channel.stream(SERVICE + "Stream")
         answers = aiter(call)
@@ -22,7 +22,7 @@ def test_a_stream_goes_both_ways_until_the_caller_ends_it():
     run(scenario)
 
 
-def test_a_flood_waits_for_a_slow_reader():
+def test_slow_reader_receives_all_messages_of_a_large_server_stream():
     async def scenario(channel, _):
         call = await channel.stream(SERVICE + "Flood")
         await call.write(b"100 100000")
@@ -35,7 +35,7 @@ def test_a_flood_waits_for_a_slow_reader():
     run(scenario)
 
 
-def test_several_writers_wait_for_room_and_one_may_give_up():
+def test_stream_writers_block_on_flow_control_and_can_be_cancelled():
     async def scenario(channel, _):
         call = await channel.stream(SERVICE + "Idle")
         writers = [asyncio.ensure_future(call.write(b"x" * 600_000)) for _ in range(4)]  # The window has 1 MB.

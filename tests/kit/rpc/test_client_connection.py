@@ -15,7 +15,7 @@ from minik8s.kit.rpc.status import CallNotProcessed, RpcError, StatusCode
 from tests.kit.rpc.caller import QUICK, SERVICE, answer, begin, run_by_hand
 
 
-def test_a_peer_may_compress_its_headers_and_send_them_in_pieces():
+def test_client_decodes_hpack_compressed_and_fragmented_responses():
     async def scenario(channel, host):
         first = begin(channel)
         peer = await host.meet()
@@ -57,7 +57,7 @@ def test_response_may_consist_of_trailers_only(fields, code, text):
     run_by_hand(scenario)
 
 
-def test_no_more_calls_are_begun_than_the_server_allows():
+def test_client_respects_max_concurrent_streams_of_the_server():
     async def scenario(channel, host):
         calls = [begin(channel) for _ in range(3)]
         given_up = begin(channel, timeout_s=0.05)
@@ -166,7 +166,7 @@ def test_connection_that_ends_without_waiters_logs_no_unhandled_error():
         max_size=6,
     )
 )
-def test_call_ends_whatever_the_server_sends(parts):
+def test_call_does_not_hang_when_the_server_sends_arbitrary_frames(parts):
     async def scenario(channel, host):
         call = begin(channel)
         peer = await host.meet()

@@ -9,7 +9,7 @@ from minik8s.kit.rpc.limits import RpcLimits
 from tests.kit.rpc.peer import DEFAULT_SETTINGS, PING, Peer, run, serving
 
 
-def test_a_request_in_single_bytes_is_understood():
+def test_http2_request_sent_byte_by_byte_is_parsed():
     async def scenario(peer, methods):
         for byte in peer.headers(1) + peer.message(1):
             peer.send(bytes((byte,)))
@@ -19,7 +19,7 @@ def test_a_request_in_single_bytes_is_understood():
     run(scenario)
 
 
-def test_padding_and_priority_are_passed_over():
+def test_http2_padding_and_priority_are_ignored():
     async def scenario(peer, methods):
         block = peer.headers(1)[frames.HEADER_BYTES :]
         flags = frames.END_HEADERS | frames.PADDED | frames.PRIORITY_FLAG
@@ -35,7 +35,7 @@ def test_padding_and_priority_are_passed_over():
     run(scenario)
 
 
-def test_a_header_block_may_come_in_pieces():
+def test_header_block_is_reassembled_from_continuation_frames():
     async def scenario(peer, methods):
         block = peer.headers(1)[frames.HEADER_BYTES :]
         peer.send(

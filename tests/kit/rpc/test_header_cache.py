@@ -4,7 +4,7 @@ from minik8s.kit.rpc import frames
 from tests.kit.rpc.peer import run
 
 
-def test_headers_are_understood_whatever_the_table_holds():
+def test_headers_are_decoded_correctly_as_the_hpack_dynamic_table_changes():
     """The same block means something else once the table has changed."""
 
     async def scenario(peer, methods):
@@ -20,7 +20,7 @@ def test_headers_are_understood_whatever_the_table_holds():
     run(scenario)
 
 
-def test_a_smaller_table_of_the_peer_is_confirmed():
+def test_server_respects_a_smaller_hpack_table_size_of_the_client():
     async def scenario(peer, methods):
         peer.decoder.max_allowed_table_size = 100  # The decoder then fails without an update of the size.
         peer.send(frames.encode_settings({frames.HEADER_TABLE_SIZE: 100}), peer.headers(1), peer.message(1))

@@ -14,7 +14,7 @@ from tests.kit.rpc.peer import run
         ("Nothing", b"x", ("12", "unknown method /test.Service/Nothing")),
     ],
 )
-def test_a_failure_is_one_header_block(method, data, expected):
+def test_failed_call_gets_a_trailers_only_response_with_grpc_status(method, data, expected):
     async def scenario(peer, methods):
         peer.send(peer.headers(1, method), peer.message(1, data))
         fields = await peer.fields(1)

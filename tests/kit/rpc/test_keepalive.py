@@ -8,7 +8,7 @@ from minik8s.kit.rpc.limits import RpcLimits
 from tests.kit.rpc.peer import PING, Peer, run, serving
 
 
-def test_pings_are_answered_but_not_a_flood_of_them():
+def test_ping_is_acknowledged_and_a_ping_flood_gets_goaway_too_many_pings():
     async def scenario(peer, methods):
         peer.send(PING)
         assert (await peer.read(frames.PING)).payload == b"12345678"
@@ -18,7 +18,7 @@ def test_pings_are_answered_but_not_a_flood_of_them():
     run(scenario)
 
 
-def test_pings_between_answers_are_no_flood():
+def test_pings_between_responses_do_not_count_as_too_many_pings():
     async def scenario(peer, methods):
         for number in range(10):
             stream_id = 2 * number + 1

@@ -17,7 +17,7 @@ from tests.kit.rpc.peer import SMALL, run
     ],
     ids=["compressed", "too large", "cut short", "nothing", "two"],
 )
-def test_a_bad_message_fails_its_call_alone(data, status, text):
+def test_invalid_grpc_message_fails_its_call_but_not_the_connection(data, status, text):
     async def scenario(peer, methods):
         peer.send(peer.headers(1, grpc_encoding="gzip"), frames.encode_frame(frames.DATA, frames.END_STREAM, 1, data))
         fields = await peer.fields(1)
@@ -28,7 +28,7 @@ def test_a_bad_message_fails_its_call_alone(data, status, text):
     run(scenario, SMALL)
 
 
-def test_requests_that_never_become_whole_are_bounded():
+def test_too_many_bytes_of_incomplete_requests_close_the_connection():
     async def scenario(peer, methods):
         for stream_id in (1, 3, 5):
             begun = b"\x00\x00\x00\x03\x00" + b"x" * 700
@@ -38,7 +38,7 @@ def test_requests_that_never_become_whole_are_bounded():
     run(scenario, SMALL)
 
 
-def test_unread_messages_are_bounded():
+def test_too_many_bytes_of_unread_messages_close_the_connection():
     async def scenario(peer, methods):
         peer.send(peer.headers(1), *[peer.message(1, b"x" * 900, flags=0)] * 2)
         assert await peer.farewell() == ("ENHANCE_YOUR_CALM", "incomplete requests are too large")

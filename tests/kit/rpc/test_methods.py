@@ -8,7 +8,7 @@ from tests.kit.rpc.peer import PING, run
 from tests.waiting import until
 
 
-def test_a_deadline_ends_the_call_and_its_work():
+def test_grpc_timeout_cancels_the_handler_and_returns_deadline_exceeded():
     async def scenario(peer, methods):
         peer.send(peer.headers(1, "Wait", grpc_timeout="20m"), peer.message(1))
         fields = await peer.fields(1)
@@ -18,7 +18,7 @@ def test_a_deadline_ends_the_call_and_its_work():
     run(scenario)
 
 
-def test_a_reset_cancels_the_work():
+def test_rst_stream_cancels_the_call_and_the_connection_serves_the_next():
     async def scenario(peer, methods):
         peer.send(peer.headers(1, "Wait"), peer.message(1))
         peer.send(frames.encode_rst_stream(1, frames.ErrorCode.CANCEL), peer.headers(3), peer.message(3))

@@ -67,7 +67,7 @@ async def grpcio(path):
         await server.stop(None)
 
 
-def test_an_address_without_a_socket_fails_when_it_is_called(tmp_path):
+def test_call_to_a_missing_unix_socket_fails_as_not_processed(tmp_path):
     async def main():
         for address in ("unix://", f"{tmp_path}/a.sock"):
             channel = Channel(address)
@@ -79,7 +79,7 @@ def test_an_address_without_a_socket_fails_when_it_is_called(tmp_path):
 
 
 @pytest.mark.parametrize("server", [ours, grpcio])
-def test_unix_socket_server_of_any_implementation_can_be_called(tmp_path, server):
+def test_client_calls_minik8s_and_grpcio_servers_over_a_unix_socket(tmp_path, server):
     async def main():
         channel = Channel(f"unix://{tmp_path}/a.sock")
         with pytest.raises(CallNotProcessed):
@@ -98,7 +98,7 @@ def test_unix_socket_server_of_any_implementation_can_be_called(tmp_path, server
     asyncio.run(main())
 
 
-def test_grpcio_calls_a_unix_socket_that_only_its_user_may_open(tmp_path):
+def test_unix_socket_has_mode_0600_and_serves_a_grpcio_client(tmp_path):
     def call(path) -> str:
         with grpc.insecure_channel(f"unix://{path}") as channel:
             ask = channel.unary_unary(

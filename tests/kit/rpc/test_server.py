@@ -24,7 +24,7 @@ def run(scenario, **options):
 
 
 @pytest.mark.parametrize("size", [0, 1, 65_535, 1_000_000, 3_000_000])
-def test_messages_of_every_size_come_back(size):
+def test_grpcio_client_gets_messages_from_empty_to_three_megabytes_echoed(size):
     def scenario(channel):
         message = bytes(index % 251 for index in range(1000)) * (size // 1000) + b"z" * (size % 1000)
         assert channel.unary_unary("/test.Service/Echo")(message, timeout=120) == message
@@ -53,7 +53,7 @@ def test_a_hundred_threads_share_a_connection():
     run(scenario)
 
 
-def test_a_stream_goes_both_ways():
+def test_bidirectional_stream_echoes_all_messages_of_a_grpcio_client():
     def scenario(channel):
         sent = [b"%d" % number * 1000 for number in range(500)]
         assert list(channel.stream_stream("/test.Service/Stream")(iter(sent), timeout=120)) == sent
@@ -61,7 +61,7 @@ def test_a_stream_goes_both_ways():
     run(scenario)
 
 
-def test_a_flood_waits_for_a_slow_reader():
+def test_grpcio_client_receives_all_messages_of_a_large_server_stream():
     def scenario(channel):
         answers = channel.stream_stream("/test.Service/Flood")(iter([b"200 100000"]), timeout=120)
         assert sum(len(answer) for answer in answers) == 200 * 100_000
@@ -90,7 +90,7 @@ def test_a_compressed_request_is_refused():
     run(scenario)
 
 
-def test_a_client_is_known_by_its_certificate(tmp_path):
+def test_handler_sees_the_client_certificate_and_an_untrusted_client_is_rejected(tmp_path):
     authority, stranger = tls.CertificateAuthority(tmp_path / "a"), tls.CertificateAuthority(tmp_path / "b")
     server = authority.issue("server", user="server", hosts=["127.0.0.1"])
     alice = authority.issue("alice", user="alice", groups=["people"])

@@ -4,7 +4,7 @@ from minik8s.kit.rpc import frames
 from tests.kit.rpc.peer import PING, SMALL, run
 
 
-def test_a_streaming_method_that_does_not_read_stops_its_client():
+def test_server_stays_responsive_while_a_streaming_handler_does_not_read():
     async def scenario(peer, methods):
         peer.send(peer.headers(1, "Idle"))
         chunk = peer.message(1, b"x" * 995, flags=0)
@@ -15,7 +15,7 @@ def test_a_streaming_method_that_does_not_read_stops_its_client():
     run(scenario, SMALL)
 
 
-def test_read_messages_no_longer_count_against_the_limit():
+def test_messages_read_by_the_handler_no_longer_count_against_the_buffer_limit():
     async def scenario(peer, methods):
         peer.send(peer.headers(1, "Stream"))
         for number in range(10):  # six times what may be held

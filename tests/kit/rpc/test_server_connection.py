@@ -10,7 +10,7 @@ from tests.kit.rpc.peer import PING, SMALL, Peer, run, serving
 from tests.waiting import until
 
 
-def test_a_call_is_answered():
+def test_unary_call_gets_headers_message_and_ok_trailers():
     async def scenario(peer, methods):
         peer.send(peer.headers(1), peer.message(1))
         assert (await peer.fields(1))[":status"] == "200"
@@ -20,7 +20,7 @@ def test_a_call_is_answered():
     run(scenario)
 
 
-def test_a_client_that_leaves_cancels_all_its_calls():
+def test_client_disconnect_cancels_all_its_calls():
     async def main() -> None:
         async with serving() as (methods, _, port):
             peer = await Peer.connect(port)
@@ -33,7 +33,7 @@ def test_a_client_that_leaves_cancels_all_its_calls():
     asyncio.run(main())
 
 
-def test_too_many_calls_are_refused_and_may_be_tried_again():
+def test_call_beyond_max_concurrent_streams_gets_refused_stream():
     async def scenario(peer, methods):
         for stream_id in (1, 3, 5, 7):
             peer.send(peer.headers(stream_id, "Wait"), peer.message(stream_id))
@@ -61,7 +61,7 @@ def test_rapid_reset_does_not_bypass_the_call_limit():
     run(scenario, SMALL)
 
 
-def test_calls_that_run_end_before_a_server_that_stops():
+def test_graceful_stop_finishes_running_calls_and_refuses_new_ones():
     async def main() -> None:
         async with serving() as (methods, server, port):
             peer, idle = await Peer.connect(port), await Peer.connect(port)
@@ -110,7 +110,7 @@ frame_like = st.builds(
 
 @settings(max_examples=150, deadline=None, suppress_health_check=list(HealthCheck))
 @given(st.lists(frame_like | st.binary(max_size=60), max_size=12))
-def test_any_bytes_leave_the_server_alive(parts):
+def test_arbitrary_client_bytes_do_not_crash_the_server(parts):
     async def main() -> None:
         failures = []
         asyncio.get_running_loop().set_exception_handler(lambda loop, context: failures.append(context))

@@ -4,7 +4,7 @@ from minik8s.kit.rpc import frames
 from tests.kit.rpc.peer import PING, run
 
 
-def test_large_answers_wait_for_the_windows():
+def test_large_response_respects_stream_and_connection_flow_control_windows():
     """64 KiB at first, on the call and on the connection; every byte that comes is given back late."""
 
     async def scenario(peer, methods):
@@ -27,7 +27,7 @@ def test_large_answers_wait_for_the_windows():
     run(scenario)
 
 
-def test_a_changed_initial_window_counts_for_open_calls():
+def test_changed_initial_window_size_applies_to_open_streams():
     async def scenario(peer, methods):
         peer.send(frames.encode_settings({frames.INITIAL_WINDOW_SIZE: 10}))
         peer.send(peer.headers(1, "Flood"), peer.message(1, b"1 100"))

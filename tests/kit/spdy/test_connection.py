@@ -28,7 +28,7 @@ async def echo(connection: SpdyConnection) -> None:
 
 
 @pytest.mark.parametrize("piece_bytes", [1, 7, 100_000])
-def test_streams_go_side_by_side_and_end_one_by_one(piece_bytes):
+def test_streams_are_multiplexed_and_finish_independently(piece_bytes):
     async def main():
         async with connected(piece_bytes=piece_bytes) as (client, server), asyncio.TaskGroup() as group:
             group.create_task(echo(server))
@@ -45,7 +45,7 @@ def test_streams_go_side_by_side_and_end_one_by_one(piece_bytes):
     asyncio.run(main())
 
 
-def test_twenty_megabytes_come_back_over_a_slow_link():
+def test_twenty_megabytes_are_echoed_intact_over_a_slow_link():
     async def main():
         async with connected(piece_bytes=50_000) as (client, server), asyncio.TaskGroup() as group:
             group.create_task(echo(server))
@@ -63,7 +63,7 @@ def test_twenty_megabytes_come_back_over_a_slow_link():
     asyncio.run(main())
 
 
-def test_unread_stream_does_not_block_others():
+def test_unread_stream_does_not_block_other_streams():
     async def main():
         limits = SpdyLimits(window_bytes=10_000)
         async with connected(server_limits=limits) as (client, server):
@@ -108,7 +108,7 @@ def test_a_hundred_streams_share_a_slow_link_with_pings():
     asyncio.run(main())
 
 
-def test_stream_that_ends_at_once_is_still_accepted():
+def test_data_of_a_stream_reset_right_after_syn_reply_is_readable():
     async def main():
         near, far = pipe()
         client = SpdyConnection(near, is_client=True)
@@ -126,7 +126,7 @@ def test_stream_that_ends_at_once_is_still_accepted():
     asyncio.run(main())
 
 
-def test_a_stream_that_breaks_off_does_not_look_whole():
+def test_lost_connection_raises_stream_reset_instead_of_eof():
     async def main():
         ends = pipe()
         server = SpdyConnection(ends[1], is_client=False)
@@ -173,7 +173,7 @@ def test_a_ping_is_answered_and_streams_beyond_the_limit_are_refused():
     assert answers[-1].payload == bytes.fromhex("00000005 00000003")
 
 
-def test_streams_opened_and_reset_at_once_are_limited_too():
+def test_rapid_reset_does_not_bypass_the_stream_limit():
     encoder = headers.HeaderBlockEncoder()
     wire = b"".join(
         frames.encode_syn_stream(number, encoder.encode({}))
@@ -212,7 +212,7 @@ def test_peer_that_does_not_read_is_disconnected():
     asyncio.run(main())
 
 
-def test_an_idle_connection_ends():
+def test_idle_connection_is_closed_after_the_idle_timeout():
     async def main():
         async with connected(server_limits=SpdyLimits(idle_s=0.02)) as (client, _):
             assert await client.accept_stream() is None

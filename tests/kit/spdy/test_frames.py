@@ -70,7 +70,7 @@ def joined(found: list[DataFrame | ControlFrame]) -> list[object]:
     ),
     st.integers(1, 40),
 )
-def test_frames_are_the_same_however_they_are_cut(sent, piece_bytes):
+def test_frames_decode_the_same_for_any_chunking_of_the_input(sent, piece_bytes):
     wire = b"".join(sent)
     assert joined(decode(wire, piece_bytes)) == joined(decode(wire))
 
@@ -93,7 +93,7 @@ def test_invalid_frame_is_an_immediate_protocol_error(wire):
         decode(bytes.fromhex(wire))
 
 
-def test_the_initial_window_is_found_among_settings():
+def test_initial_window_size_is_parsed_from_a_settings_frame():
     (settings,) = decode(frames.encode_initial_window(4096))
     assert frames.parse_initial_window(settings) == 4096
     others = ControlFrame(frames.SETTINGS, 0, bytes.fromhex("00000001 00000004 00000064"))

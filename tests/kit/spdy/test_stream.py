@@ -40,7 +40,7 @@ def test_write_to_a_closed_stream_raises():
     asyncio.run(main())
 
 
-def test_closing_lets_finished_streams_arrive_and_resets_the_others():
+def test_connection_close_delivers_finished_streams_and_resets_open_streams():
     async def main():
         async with connected() as (client, server):
             finished, open_ = await client.open_stream({}), await client.open_stream({})

@@ -16,7 +16,7 @@ def _back_to_now() -> Iterator[None]:
     SystemClock.moved_s = 0.0
 
 
-def test_clock_skip_fires_due_timers_and_advances_the_others() -> None:
+def test_clock_skip_fires_due_timers_and_brings_later_timers_forward() -> None:
     async def story() -> None:
         rung: list[str] = []
         cluster_timers.call_later(3600, rung.append, "soon")
@@ -36,7 +36,7 @@ def test_clock_skip_fires_due_timers_and_advances_the_others() -> None:
     asyncio.run(story())
 
 
-def test_the_clock_is_moved_but_not_that_of_certificates() -> None:
+def test_clock_skip_moves_the_cluster_clock_but_not_the_machine_clock() -> None:
     cluster_timers.set_clock_offset(3600)
     ahead_s = SystemClock().now_s() - MachineClock().now_s()
     assert round(ahead_s) == 3600

@@ -16,7 +16,7 @@ async def _let_end(ended: list[str]) -> None:
         ended.append("all")
 
 
-def test_a_cancelled_task_goes_on_to_end_after_a_timeout() -> None:
+def test_timeout_during_cleanup_does_not_abort_the_cleanup_of_a_cancelled_task() -> None:
     async def check() -> None:
         ended: list[str] = []
         task = asyncio.create_task(_let_end(ended))

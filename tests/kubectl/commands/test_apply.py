@@ -24,7 +24,7 @@ def test_prune_without_a_selector_changes_nothing(server: Server, file: Path):
     assert names(server) == ["a", "b"]
 
 
-def test_fields_that_are_null_are_not_created_but_stay_in_the_annotation(server: Server, file: Path):
+def test_apply_omits_null_fields_on_create_but_keeps_them_in_last_applied(server: Server, file: Path):
     file.write_text(json.dumps(configmap(name="new") | {"data": {"title": None, "a": ""}}))
     assert run(server, "apply", "-f", str(file)) == 0
     created = server.objects[f"{PLACE}/new"]

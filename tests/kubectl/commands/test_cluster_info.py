@@ -8,7 +8,9 @@ import pytest
 from tests.kubectl.server import Server, run
 
 
-def test_a_dump_has_lists_and_logs(server: Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]):
+def test_cluster_info_dump_writes_resource_lists_and_pod_logs(
+    server: Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+):
     pod = {"metadata": {"name": "p", "namespace": "web"}, "spec": {"containers": [{"name": "c"}]}}
     server.objects["/api/v1/namespaces/web/pods/p"] = pod
     server.objects["/api/v1/nodes/n"] = {"metadata": {"name": "n"}}
@@ -21,6 +23,6 @@ def test_a_dump_has_lists_and_logs(server: Server, tmp_path: Path, capsys: pytes
     assert end == "==== END logs for container c of pod web/p ====\n"
 
 
-def test_a_dump_has_no_names(server: Server, capsys: pytest.CaptureFixture[str]):
+def test_cluster_info_dump_rejects_output_format_name(server: Server, capsys: pytest.CaptureFixture[str]):
     assert run(server, "cluster-info", "dump", "-o", "name") == 1
     assert capsys.readouterr().err == "error: list types are not supported by name printing: *v1.NodeList\n"

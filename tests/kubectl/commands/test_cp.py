@@ -30,7 +30,7 @@ def files(directory: Path) -> list[str]:
     ("place", "of_directory", "of_file"),
     [("there", ["there/a"], ["there/data"]), ("new", ["new/a"], ["new"]), (".", ["a"], ["data"])],
 )
-def test_a_directory_becomes_the_target_and_a_file_may_go_into_it(
+def test_cp_copies_a_directory_as_the_target_and_a_file_into_an_existing_directory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, place: str, of_directory: list[str], of_file: list[str]
 ):
     for number, (made, expected) in enumerate(

@@ -18,7 +18,7 @@ def web(server: Server) -> Server:
     return server
 
 
-def test_a_copy_has_a_container_more_and_no_labels(web: Server):
+def test_copy_to_adds_a_debug_container_and_drops_the_labels(web: Server):
     assert run(web, "debug", "web", "--copy-to=try", "--image=busybox", "-c", "look", "--", "sleep", "9") == 0
     made = web.objects[f"{PODS}/try"]
     assert made["metadata"] == {"name": "try", "namespace": "default", "annotations": {"a": "b"}}
@@ -27,7 +27,7 @@ def test_a_copy_has_a_container_more_and_no_labels(web: Server):
     assert f"{PODS}/web" in web.objects
 
 
-def test_copy_can_replace_the_pod_with_other_images(web: Server):
+def test_copy_to_with_replace_and_set_image_replaces_the_pod(web: Server):
     line = "debug web --copy-to=try --replace --same-node --set-image=*=web:2 --profile=general --keep-labels"
     assert run(web, *line.split()) == 0
     made = web.objects[f"{PODS}/try"]
@@ -36,13 +36,15 @@ def test_copy_can_replace_the_pod_with_other_images(web: Server):
     assert made["metadata"]["labels"] == {"app": "web"} and f"{PODS}/web" not in web.objects
 
 
-def test_command_of_an_existing_container_can_be_changed(web: Server):
+def test_copy_to_can_change_the_command_of_an_existing_container(web: Server):
     assert run(web, "debug", "web", "--copy-to=try", "-c", "web", "--", "sh") == 0
     [container] = web.objects[f"{PODS}/try"]["spec"]["containers"]
     assert (container["image"], container["command"], "args" in container) == ("web:1", ["sh"], False)
 
 
-def test_a_pod_on_a_node_sees_its_files_and_processes(web: Server, capsys: pytest.CaptureFixture[str]):
+def test_debug_node_creates_a_pod_with_host_pid_and_the_host_root_mounted(
+    web: Server, capsys: pytest.CaptureFixture[str]
+):
     assert run(web, "debug", "node/n", "--image=busybox") == 0
     [made] = [each for each in web.objects.values() if each["metadata"]["name"].startswith("node-debugger-n-")]
     spec = made["spec"]

@@ -8,7 +8,7 @@ import pytest
 from tests.kubectl.server import PLACE, Server, run
 
 
-def test_diff_shows_that_secrets_change_and_not_what_they_are(
+def test_diff_masks_secret_values_but_shows_which_keys_changed(
     server: Server, file: Path, capfd: pytest.CaptureFixture[str]
 ):
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s", "namespace": "default"}}

@@ -36,7 +36,9 @@ def test_each_blocking_pod_is_reported_with_the_flag_that_allows_it(node: Server
     ]
 
 
-def test_permanent_deletions_cause_a_warning(node: Server, capsys: pytest.CaptureFixture[str]):
+def test_drain_warns_about_daemonset_pods_and_pods_without_a_controller(
+    node: Server, capsys: pytest.CaptureFixture[str]
+):
     flags = ("--ignore-daemonsets", "--delete-emptydir-data", "--force", "--dry-run=client")
     assert run(node, "drain", "n", *flags) == 0
     said = capsys.readouterr()

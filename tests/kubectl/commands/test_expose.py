@@ -15,7 +15,7 @@ SERVICE = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s"}, "sp
         ("service s --port=http", 'error: strconv.Atoi: parsing "http": invalid syntax\n'),
     ],
 )
-def test_expose_makes_the_service_that_is_asked_for(
+def test_expose_generates_a_service_from_its_flags_or_reports_an_error(
     server: Server, capsys: pytest.CaptureFixture[str], line: str, expected: str
 ):
     server.objects["/api/v1/namespaces/default/services/s"] = SERVICE

@@ -30,7 +30,7 @@ def send(server: Server, request: bytes) -> str:
     return answer.partition(b"\r\n")[0].decode()
 
 
-def test_a_body_in_chunks_reaches_the_server(server: Server) -> None:
+def test_proxy_forwards_a_chunked_request_body(server: Server) -> None:
     text = json.dumps(configmap(name="c")).encode()
     chunks = b"".join(b"%x;x=y\r\n%s\r\n" % (len(part), part) for part in (text[:10], text[10:]))
     head = b"POST %s HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n" % PLACE.encode()
@@ -50,7 +50,9 @@ def test_a_body_in_chunks_reaches_the_server(server: Server) -> None:
         ("Content-Length: x", "", 400),
     ],
 )
-def test_a_body_that_is_not_whole_changes_nothing(server: Server, header: str, body: str, status: int) -> None:
+def test_proxy_rejects_a_truncated_or_malformed_request_body(
+    server: Server, header: str, body: str, status: int
+) -> None:
     request = f"DELETE {PLACE} HTTP/1.1\r\nHost: localhost\r\n{header}\r\n\r\n{body}"
     assert send(server, request.encode()).split()[1] == str(status)
     assert names(server) == ["a", "b"]

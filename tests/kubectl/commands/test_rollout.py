@@ -31,7 +31,9 @@ def deployment(server: Server) -> Server:
     return server
 
 
-def test_a_revision_has_the_cause_that_it_or_its_template_names(deployment: Server, capsys: pytest.CaptureFixture[str]):
+def test_rollout_history_shows_the_change_cause_of_each_revision(
+    deployment: Server, capsys: pytest.CaptureFixture[str]
+):
     run(deployment, "rollout", "history", "deployment/web")
     assert [line.split(maxsplit=1) for line in capsys.readouterr().out.splitlines()[2:5]] == [
         ["1", "first"],
@@ -43,7 +45,7 @@ def test_a_revision_has_the_cause_that_it_or_its_template_names(deployment: Serv
     assert f"  Labels:\tapp=web\n\thash=h\n  Annotations:\t{CHANGE_CAUSE}: its own\n" in output
 
 
-def test_a_deployment_names_all_its_replicasets(deployment: Server, capsys: pytest.CaptureFixture[str]):
+def test_describe_deployment_lists_old_and_new_replicasets(deployment: Server, capsys: pytest.CaptureFixture[str]):
     run(deployment, "describe", "deployment", "web")
     old, new = (line for line in capsys.readouterr().out.splitlines() if "ReplicaSet" in line)
     assert old.split(maxsplit=1)[1] == "web-1 (0/0 replicas created), web-2 (0/0 replicas created)"

@@ -28,7 +28,7 @@ def test_all_wait_conditions_must_hold(server: Server, capfd: pytest.CaptureFixt
         "{.metadata.labels}",
     ],
 )
-def test_a_path_may_lack_its_braces(server: Server, path: str) -> None:
+def test_wait_for_jsonpath_accepts_paths_with_or_without_braces(server: Server, path: str) -> None:
     server.objects[f"{PLACE}/a"]["metadata"]["ownerReferences"] = OWNERS
     assert run(server, "wait", "configmap/a", f"--for=jsonpath={path}", "--timeout=0") == 0
 
@@ -45,7 +45,7 @@ def test_a_path_may_lack_its_braces(server: Server, path: str) -> None:
         ("{.metadata.name[}=a", "error parsing jsonpath"),
     ],
 )
-def test_jsonpath_without_a_value_is_reported_at_once(
+def test_wait_for_jsonpath_fails_at_once_if_the_path_is_not_a_single_value(
     server: Server, capfd: pytest.CaptureFixture[str], path: str, why: str
 ) -> None:
     server.objects[f"{PLACE}/a"]["metadata"]["ownerReferences"] = OWNERS

@@ -35,13 +35,13 @@ def access(*arguments: str) -> clientconfig.ApiServerAccess:
     return clientconfig.resolve_server_access(parse(GLOBAL_FLAGS, arguments)[1])
 
 
-def test_of_several_files_the_first_wins(files: Path):
+def test_first_kubeconfig_file_wins_when_several_are_merged(files: Path):
     found = access()
     assert (found.server, found.namespace, found.user) == ("https://one:1", "own", {"token": "secret"})
     assert found.cluster["certificate-authority"] == str(files / "ca.crt")
 
 
-def test_flags_win_over_files(files: Path):
+def test_command_line_flags_override_the_kubeconfig(files: Path):
     found = access("--context=b", "-n", "m", "--token=other", "--as=bob")
     assert (found.server, found.namespace) == ("https://two:2", "m")
     assert found.user == {"token": "other", "as": "bob"}
@@ -49,7 +49,7 @@ def test_flags_win_over_files(files: Path):
 
 
 @pytest.mark.parametrize("flag", ["--as-group=g", "--as-uid=1"])
-def test_groups_are_refused_without_a_user(files: Path, flag: str):
+def test_as_group_or_as_uid_without_as_user_is_rejected(files: Path, flag: str):
     with pytest.raises(CommandError, match="requesting uid, groups or user-extra for u without impersonating a user"):
         access(flag)
     assert access(flag, "--as=bob").user["as"] == "bob"
@@ -69,7 +69,7 @@ def test_default_server_without_a_kubeconfig_is_localhost(tmp_path: Path, monkey
     assert (found.server, found.namespace, found.is_configured) == ("http://localhost:8080", "default", False)
 
 
-def test_within_a_pod_flags_win_over_its_account(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+def test_flags_override_the_in_cluster_service_account_config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     for name, text in (("token", "pod"), ("namespace", "own")):
         (tmp_path / name).write_text(text)
     for name, text in (
@@ -95,7 +95,7 @@ def test_invalid_kubeconfig_is_reported(tmp_path: Path, text: str):
         access(f"--kubeconfig={tmp_path}/config")
 
 
-def test_config_set_writes_booleans_as_such(tmp_path: Path):
+def test_config_set_parses_boolean_fields_and_rejects_invalid_values(tmp_path: Path):
     file = tmp_path / "config"
     line = [f"--kubeconfig={file}", "config", "set"]
     assert main([*line, "clusters.a.b.insecure-skip-tls-verify", "true"]) == 0

@@ -36,7 +36,7 @@ FLAGS = (
         ("pod -- ls -n x", ["pod", "ls", "-n", "x"], {"namespace": ""}),
     ],
 )
-def test_flags_stand_anywhere_and_take_values_as_in_go(line: str, words: list[str], expected: dict[str, object]):
+def test_flags_are_parsed_in_any_position_with_pflag_syntax(line: str, words: list[str], expected: dict[str, object]):
     found, flags = parse(FLAGS, line.split())
     assert found == words
     assert {name: getattr(flags, name) for name in expected} == expected
@@ -65,6 +65,6 @@ def test_usage_errors_match_kubectl(line: str, expected: str):
     assert expected in str(raised.value)
 
 
-def test_the_command_is_the_first_word_that_belongs_to_no_flag():
+def test_subcommand_is_the_first_argument_that_is_not_a_flag_or_flag_value():
     assert command_name_index(FLAGS, ["-n", "a", "-it", "get", "pods"]) == 3
     assert command_name_index(FLAGS, ["--namespace=a", "--", "get"]) is None

@@ -3,7 +3,7 @@
 from minik8s.kubectl.connection.errors import MultipleErrors, ServerStatusError
 
 
-def test_invalid_object_with_several_causes_is_reported_with_its_file() -> None:
+def test_invalid_object_error_names_the_file_only_when_there_are_several_errors() -> None:
     details = {"name": "web", "kind": "Service", "causes": [{"field": "spec.ports", "message": "Required value"}]}
     message = 'Service "web" is invalid: spec.ports: Required value'
     error = ServerStatusError(

@@ -30,14 +30,14 @@ def other(name: str) -> dict:
     }
 
 
-def test_a_new_file_is_private_and_holds_only_our_context(tmp_path: Path, added: dict) -> None:
+def test_new_kubeconfig_has_mode_0600_and_only_the_added_context(tmp_path: Path, added: dict) -> None:
     path = tmp_path / "new/config"
     kubeconfig.add_entries(path, added)
     assert yaml.safe_load(path.read_text()) == added
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
 
 
-def test_other_contexts_stay_as_they_are(tmp_path: Path, added: dict) -> None:
+def test_adding_and_removing_a_context_keeps_other_contexts(tmp_path: Path, added: dict) -> None:
     path = tmp_path / "config"
     path.write_text(yaml.dump(other("prod")))
     kubeconfig.add_entries(path, added)
@@ -48,7 +48,7 @@ def test_other_contexts_stay_as_they_are(tmp_path: Path, added: dict) -> None:
     assert yaml.safe_load(path.read_text()) == other("prod") | {"current-context": ""}
 
 
-def test_adding_twice_replaces(added: dict) -> None:
+def test_adding_the_same_context_twice_creates_no_duplicates(added: dict) -> None:
     moved = kubeconfig.merge_entries(added, added | {"current-context": "minik8s-a"})
     assert [len(moved[section]) for section in ("clusters", "users", "contexts")] == [1, 1, 1]
 
@@ -60,7 +60,7 @@ def test_sections_that_are_null_are_taken_as_empty(added: dict) -> None:
     assert kubeconfig.without_entries({"clusters": None}, "x")["clusters"] == []
 
 
-def test_removing_another_current_context_keeps_it() -> None:
+def test_removing_a_context_keeps_a_different_current_context() -> None:
     assert kubeconfig.without_entries(other("prod"), "minik8s-a")["current-context"] == "prod"
 
 
@@ -82,14 +82,14 @@ def test_invalid_kubeconfig_is_rejected_and_not_changed(tmp_path: Path, added: d
     assert not path.with_name("config.lock").exists()
 
 
-def test_a_symbolic_link_stays_one(tmp_path: Path, added: dict) -> None:
+def test_symlinked_kubeconfig_is_written_through_the_link(tmp_path: Path, added: dict) -> None:
     (tmp_path / "link").symlink_to(tmp_path / "real")
     kubeconfig.add_entries(tmp_path / "link", added)
     assert (tmp_path / "link").is_symlink()
     assert (tmp_path / "real").exists()
 
 
-def test_a_directory_that_cannot_be_made_is_named(tmp_path: Path, added: dict) -> None:
+def test_uncreatable_kubeconfig_directory_error_suggests_the_kubeconfig_flag(tmp_path: Path, added: dict) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(KubeconfigError, match="give --kubeconfig FILE"):
         kubeconfig.add_entries(tmp_path / "file/config", added)
@@ -99,7 +99,7 @@ def test_a_directory_that_cannot_be_made_is_named(tmp_path: Path, added: dict) -
     ("listed", "existing", "chosen"),
     [("a:b", ["b"], "b"), ("a:b", [], "b"), (":a", ["a"], "a"), ("a:b", ["a", "b"], "a")],
 )
-def test_the_users_file_is_chosen_as_kubectl_does(
+def test_file_to_write_is_chosen_from_the_kubeconfig_variable_as_in_kubectl(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, listed: str, existing: list[str], chosen: str
 ) -> None:
     monkeypatch.setenv("KUBECONFIG", ":".join(str(tmp_path / part) if part else "" for part in listed.split(":")))
@@ -108,7 +108,7 @@ def test_the_users_file_is_chosen_as_kubectl_does(
     assert kubeconfig.user_kubeconfig_path() == tmp_path / chosen
 
 
-def test_two_writers_at_once_lose_nothing(tmp_path: Path, added: dict) -> None:
+def test_concurrent_kubeconfig_writers_lose_no_context(tmp_path: Path, added: dict) -> None:
     path = tmp_path / "config"
     names = [f"c{i}" for i in range(8)]
 

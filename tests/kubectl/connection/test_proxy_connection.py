@@ -86,7 +86,9 @@ def test_server_is_reached_through_the_proxy(
     assert asked == [HOST]
 
 
-def test_the_environment_names_the_proxy(server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_http_proxy_variable_is_used_except_for_loopback_servers(
+    server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     asked: list[str] = []
     with proxy(server, asked) as port:
         monkeypatch.setenv("HTTP_PROXY", f"127.0.0.1:{port}")
@@ -95,7 +97,9 @@ def test_the_environment_names_the_proxy(server: Server, tmp_path: Path, monkeyp
     assert asked == [HOST], "this machine is reached without it"
 
 
-def test_a_proxy_that_refuses_is_quoted(server: Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_error_includes_the_reason_of_a_proxy_that_refuses_the_connection(
+    server: Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     with proxy(server, [], "403 Not here") as port:
         assert main([kubeconfig(tmp_path, **{"proxy-url": f"http://127.0.0.1:{port}"}), "get", "pods"]) == 1
     assert "proxy: Not here" in capsys.readouterr().err
@@ -107,7 +111,9 @@ def test_invalid_proxy_url_is_rejected(url: str) -> None:
         proxy_connection.find_server_route("a", 1, is_secure=True, proxy_url=url)
 
 
-def test_a_credential_plugin_sees_the_cluster(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_exec_credential_plugin_gets_cluster_info_with_provide_cluster_info(
+    tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
     script = 'echo "$KUBERNETES_EXEC_INFO" >&2; echo "{\\"status\\": {\\"token\\": \\"t\\"}}"'
     plugin = {"command": "sh", "args": ["-c", script], "provideClusterInfo": True}
     with socket.socket() as silent:

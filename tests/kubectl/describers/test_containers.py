@@ -10,7 +10,7 @@ from minik8s.kubectl.describers.description_writer import DescriptionWriter
     ("limit", "divisor", "shown"),
     [("100m", "1m", "100"), ("100m", "0", "1"), ("0", "0", "node allocatable")],
 )
-def test_a_limit_is_shown_as_the_container_sees_it(limit: str, divisor: str, shown: str):
+def test_describe_resolves_a_resource_field_ref_env_variable_with_its_divisor(limit: str, divisor: str, shown: str):
     source = {"resourceFieldRef": {"resource": "limits.cpu", "divisor": divisor}}
     container = {"name": "c", "resources": {"limits": {"cpu": limit}}, "env": [{"name": "A", "valueFrom": source}]}
     page = DescriptionWriter()

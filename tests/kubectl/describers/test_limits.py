@@ -6,7 +6,7 @@ from tests.kubectl.describers.pages import described
 START = ["Name:       a", "Namespace:  n"]
 
 
-def test_a_quota_shows_what_is_used_of_it():
+def test_describe_resource_quota_shows_used_and_hard_amounts():
     status = {"hard": {"pods": "2", "cpu": "1"}, "used": {"pods": "1"}}
     assert described(quota, {"spec": {}, "status": status}) == [
         *START,
@@ -28,7 +28,7 @@ def test_a_limit_range_has_a_line_for_each_resource():
     ]
 
 
-def test_budget_shows_allowed_disruptions():
+def test_describe_pod_disruption_budget_shows_allowed_disruptions():
     spec = {"maxUnavailable": "50%", "selector": {}}
     assert described(disruptionbudget, {"spec": spec, "status": {"disruptionsAllowed": 1}})[2:6] == [
         "Max unavailable:  50%",

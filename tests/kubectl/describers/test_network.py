@@ -4,7 +4,7 @@ from minik8s.kubectl.describers.network import _format_endpoints, ingress
 from tests.kubectl.describers.pages import described
 
 
-def test_each_address_shows_its_available_fields():
+def test_describe_ingress_shows_ip_ip_mode_and_hostname_of_its_addresses():
     found = [{"ip": "192.0.2.1", "ipMode": "VIP"}, {"hostname": "front.example"}, {"ports": []}]
     shown = described(ingress, {"spec": {}, "status": {"loadBalancer": {"ingress": found}}})
     assert "Address:          192.0.2.1 (VIP),front.example," in shown

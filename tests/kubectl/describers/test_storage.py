@@ -20,7 +20,7 @@ def test_volume_description_shows_claim_and_source():
     ]
 
 
-def test_network_disk_description_shows_its_connection_details():
+def test_describe_iscsi_persistent_volume_shows_its_connection_details():
     disk = {"targetPortal": "a:3260", "iqn": "iqn.x", "lun": 0, "portals": ["b", "c"], "secretRef": {"name": "s"}}
     shown = {" ".join(line.split()) for line in described(volume, {"spec": {"iscsi": disk}})}
     assert {"TargetPortal: a:3260", "Lun: 0", "ReadOnly: false", "Portals: [b c]", "InitiatorName: <none>"} <= shown
@@ -28,7 +28,7 @@ def test_network_disk_description_shows_its_connection_details():
 
 
 @pytest.mark.parametrize(("grows", "shown"), [({}, "<unset>"), ({"allowVolumeExpansion": True}, "True")])
-def test_class_description_shows_provisioner_and_parameters(grows: dict[str, bool], shown: str):
+def test_describe_storage_class_shows_provisioner_and_parameters(grows: dict[str, bool], shown: str):
     made = {"provisioner": "x/y", "parameters": {"b": "c", "a": "d"}, "mountOptions": ["ro"], **grows}
     assert described(storageclass, made)[3:8] == [
         "Provisioner:           x/y",
@@ -39,7 +39,7 @@ def test_class_description_shows_provisioner_and_parameters(grows: dict[str, boo
     ]
 
 
-def test_class_description_shows_allowed_topologies():
+def test_describe_storage_class_shows_allowed_topologies():
     zones = [{"key": "zone", "values": ["a", "b"]}, {"key": "disk", "values": ["ssd"]}]
     shown = described(storageclass, {"provisioner": "x/y", "allowedTopologies": [{"matchLabelExpressions": zones}]})
     assert [line.split() for line in shown[-3:]] == [

@@ -36,7 +36,7 @@ def test_invalid_kustomization_is_reported(tmp_path: Path, text: str | None, exp
     assert expected in str(raised.value)
 
 
-def test_files_are_read_however_they_were_saved(tmp_path: Path):
+def test_kustomize_reads_files_in_any_encoding_and_line_ending(tmp_path: Path):
     generator = "{name: a, envs: [e.env], files: [f], literals: [L='l\"], options: {disableNameSuffixHash: true}}"
     (tmp_path / "kustomization.yaml").write_text(
         f"resources: [r.yaml]\npatches: [{{path: p.yaml}}]\nconfigMapGenerator: [{generator}]", "utf-16"
@@ -52,7 +52,7 @@ def test_files_are_read_however_they_were_saved(tmp_path: Path):
     assert [first["metadata"], second["metadata"]] == [{"name": "a"}, {"name": "b", "labels": {"c": "d"}}]
 
 
-def test_components_change_the_objects_of_the_layer_that_lists_them(tmp_path: Path):
+def test_component_modifies_the_resources_of_the_kustomization_that_includes_it(tmp_path: Path):
     generated = "generatorOptions: {disableNameSuffixHash: true}\nconfigMapGenerator: "
     own = {
         "base": ("namePrefix: p-", "[{name: a, literals: [x=1, y=1]}, {name: b, literals: [x=1]}]"),

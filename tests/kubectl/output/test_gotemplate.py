@@ -24,7 +24,7 @@ POD = {"name": "a", "ports": [80, 81], "labels": {"x": "1", "y": "2"}, "token": 
         ("a {{- /* nothing */ -}} b{{ .labels }}", "abmap[x:1 y:2]"),
     ],
 )
-def test_templates_are_filled(template: str, text: str):
+def test_go_templates_render_the_expected_text(template: str, text: str):
     assert GoTemplate(template).render(POD) == text
 
 

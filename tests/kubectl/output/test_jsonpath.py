@@ -9,7 +9,7 @@ LIST = {"kind": "List", "items": [{"name": "a"}, {"name": "b"}]}
 
 
 @pytest.mark.parametrize("path", [".items[0].name", "items[0].name", "{.items[0].name}", "{items[0].name}"])
-def test_a_path_stands_with_and_without_its_braces(path: str):
+def test_jsonpath_is_accepted_with_or_without_braces_and_leading_dot(path: str):
     assert find(path, LIST) == ["a"]
 
 

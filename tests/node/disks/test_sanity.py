@@ -88,7 +88,7 @@ def test_identity_service_describes_the_plugin(driver):
         ("NodeGetVolumeStats", {"volume_id": "x", "volume_path": "/x"}),
     ],
 )
-def test_a_request_without_a_required_field_is_invalid(driver, call, fields):
+def test_csi_request_without_a_required_field_gets_invalid_argument(driver, call, fields):
     for missing in fields:
         rest = {name: value for name, value in fields.items() if name != missing}
         refused("INVALID_ARGUMENT", getattr(driver, call), **rest)
@@ -199,7 +199,7 @@ needs_loops = pytest.mark.skipif(not has_loops(), reason="needs root, loop devic
 
 @needs_loops
 @pytest.mark.parametrize("use", [USE, DEVICE], ids=["files", "device"])
-def test_a_volume_for_one_pod_is_published_to_no_other(driver, tmp_path, use):
+def test_single_writer_volume_cannot_be_published_to_a_second_target(driver, tmp_path, use):
     id_, alone = driver.volume().volume_id, use | {"access_mode": {"mode": "SINGLE_NODE_SINGLE_WRITER"}}
     (tmp_path / "staging").mkdir()
     staged = {"volume_id": id_, "staging_target_path": str(tmp_path / "staging")}
@@ -292,7 +292,7 @@ def test_snapshot_has_written_data_and_volumes_in_use_are_not_deleted(driver, tm
 
 
 @needs_loops
-def test_two_nodes_of_a_machine_have_the_same_device(driver, tmp_path):
+def test_nodes_on_one_machine_share_the_loop_device_of_a_block_volume(driver, tmp_path):
     id_, other = driver.volume().volume_id, Driver(tmp_path / "disks")
     calls = []
     for node, name in ((driver, "a"), (other, "b")):
@@ -319,7 +319,7 @@ def test_two_nodes_of_a_machine_have_the_same_device(driver, tmp_path):
 
 
 @needs_loops
-def test_repeated_publish_makes_a_volume_read_only(driver, tmp_path):
+def test_republish_with_readonly_makes_the_target_mount_read_only(driver, tmp_path):
     id_ = driver.volume().volume_id
     (tmp_path / "staging").mkdir()
     staged = {"volume_id": id_, "staging_target_path": str(tmp_path / "staging")}
@@ -336,7 +336,7 @@ def test_repeated_publish_makes_a_volume_read_only(driver, tmp_path):
 
 
 @needs_loops
-def test_no_device_outlives_its_cluster(driver, tmp_path):
+def test_cluster_cleanup_detaches_only_the_loop_devices_of_that_cluster(driver, tmp_path):
     staged = {"volume_id": driver.volume().volume_id, "staging_target_path": str(tmp_path)}
     driver.NodeStageVolume(volume_capability=DEVICE, **staged)
     disk = tmp_path / "disks/volumes" / staged["volume_id"] / "disk"

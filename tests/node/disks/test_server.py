@@ -8,7 +8,7 @@ from minik8s.node.disks.server import serving
 from minik8s.wire.csi import csi_pb2 as csi
 
 
-def test_a_server_that_ends_late_leaves_its_successors_socket_alone(tmp_path):
+def test_stopping_an_old_csi_server_keeps_the_socket_of_its_successor(tmp_path):
     socket, services = tmp_path / "plugins/disks.sock", {"csi.v1.Identity": IdentityService()}
 
     async def main():

@@ -19,7 +19,7 @@ def shelf(tmp_path, monkeypatch):
     return found
 
 
-def test_a_copy_that_finds_no_room_leaves_none_of_itself(shelf, tmp_path, monkeypatch):
+def test_volume_clone_that_runs_out_of_space_leaves_no_partial_files(shelf, tmp_path, monkeypatch):
     def copy(disk, target):
         target.write_bytes(b"some of it")
         raise OSError("No space left on device")
@@ -30,7 +30,7 @@ def test_a_copy_that_finds_no_room_leaves_none_of_itself(shelf, tmp_path, monkey
     assert [path.name for path in (tmp_path / "volumes").iterdir()] == ["a"]
 
 
-def test_a_disk_never_shrinks(shelf, monkeypatch):
+def test_expansion_to_a_smaller_size_does_not_shrink_the_disk(shelf, monkeypatch):
     def write(file, about):
         raise OSError("No space left on device")
 
@@ -42,7 +42,7 @@ def test_a_disk_never_shrinks(shelf, monkeypatch):
     assert shelf.disk_path("a").stat().st_size == 4 * MIB
 
 
-def test_frozen_copy_survives_a_driver_start_and_another_backup(shelf, tmp_path):
+def test_consistent_disk_copy_survives_scratch_cleanup_and_a_concurrent_copy(shelf, tmp_path):
     disk = shelf.disk_path("a")
     with volume_store.consistent_copy(disk) as copy:
         with volume_store.consistent_copy(disk) as other:

@@ -21,7 +21,7 @@ NAME = "web.default.svc.cluster.local"
 
 
 @pytest.mark.slow
-def test_answers_follow_services_and_their_endpoints():
+def test_dns_answers_track_changes_of_services_and_endpoint_slices():
     async def main():
         async with asyncio.timeout(120), local_api() as api:
             client = Client(api.as_user(ADMIN), field_manager="test")

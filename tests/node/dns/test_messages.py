@@ -40,7 +40,7 @@ def changed(at: int, *values: int) -> bytes:
         pytest.param(QUESTION, True, 65535, id="tcp"),
     ],
 )
-def test_query_sets_the_maximum_response_size(data, is_tcp, size_max):
+def test_maximum_response_size_depends_on_edns_and_transport(data, is_tcp, size_max):
     query = parse_query(data, is_tcp=is_tcp)
     assert (str(query.name), query.type, query.size_max) == (NAME, QTYPE.A, size_max)
 
@@ -70,7 +70,7 @@ def test_invalid_query_is_refused_or_ignored(data, rcode):
     assert (reply and (reply[:2], RCODE.get(reply[3] & 0xF))) == (rcode and (data[:2], rcode))
 
 
-def test_unknown_edns_version_gets_the_supported_one():
+def test_unknown_edns_version_gets_badvers_with_version_0():
     with pytest.raises(MessageError) as refusal:
         parse_query(with_edns(4096, version=1), is_tcp=False)
     (edns,) = DNSRecord.parse(refusal.value.reply).ar
@@ -113,12 +113,12 @@ def test_extended_error_is_sent_to_edns_clients():
 
 
 @given(st.binary(max_size=600))
-def test_any_bytes_are_read_or_refused(data):
+def test_arbitrary_bytes_do_not_crash_the_dns_query_parser(data):
     answer_whatever(data)
     answer_whatever(QUESTION[:12] + data)
 
 
-def test_damaged_questions_are_read_or_refused():
+def test_corrupted_queries_do_not_crash_the_dns_query_parser():
     rng = random.Random(1)
     for _ in range(3000):
         data = bytearray(with_edns(1232))
@@ -136,7 +136,7 @@ def answer_whatever(data: bytes) -> None:
         assert encode_response(query, RecordSet(records=[RR(query.name, QTYPE.A, rdata=A("10.0.0.1"))]))[:2] == data[:2]
 
 
-def test_damaged_replies_of_other_servers_have_no_records():
+def test_malformed_upstream_reply_yields_no_records():
     reply = DNSRecord.question(NAME).reply()
     reply.add_answer(RR(NAME, QTYPE.CNAME, rdata=CNAME("example.com")), RR("example.com", QTYPE.A, rdata=A("1.2.3.4")))
     whole = bytes(reply.pack())

@@ -19,11 +19,11 @@ from minik8s.node.dns.name_parsing import ParsedClusterName, parse, pod_address,
         ("web.default", None),
     ],
 )
-def test_names_are_read_as_by_coredns(name, asked):
+def test_cluster_dns_names_are_parsed_as_in_coredns(name, asked):
     assert parse(name.split(".") if name else []) == asked
 
 
-def test_addresses_are_read_from_names():
+def test_ip_addresses_are_parsed_from_pod_names_and_reverse_lookup_names():
     assert [pod_address(name) for name in ("10-1-2-3", "2001-db8--1", "web")] == ["10.1.2.3", "2001:db8::1", None]
     assert reverse_address(["1", "0", "3", "10", "in-addr", "arpa"]) == "10.3.0.1"
     assert reverse_address([*"1000000000000000000000008bd01002", "ip6", "arpa"]) == "2001:db8::1"

@@ -62,7 +62,7 @@ def lines(found) -> list[str]:
         ("ns.dns", "A", ["30 IN A 10.3.0.10"]),
     ],
 )
-def test_a_name_has_the_records_of_the_specification(name, type_, expected):
+def test_records_match_the_kubernetes_dns_specification(name, type_, expected):
     name = f"{name}.cluster.local."
     code, answers, _ = ask(name, type_)
     assert (code, answers) == ("NOERROR", [f"{name} {rest}" for rest in expected])
@@ -152,7 +152,7 @@ def test_nodata_and_nxdomain_are_distinguished(name, type_, code):
     assert ask(f"{name}.cluster.local.".lstrip("."), type_) == (code, [], [SOA])
 
 
-def test_an_external_name_within_the_cluster_is_followed():
+def test_external_name_service_with_an_in_cluster_target_returns_cname_and_address():
     answers = [
         "kubernetes.default.svc.cluster.local. 30 IN A 10.3.0.1",
         "near.default.svc.cluster.local. 30 IN CNAME kubernetes.default.svc.cluster.local.",
@@ -165,7 +165,7 @@ def test_external_name_outside_the_cluster_returns_a_cname():
     assert answer and answer.elsewhere == "www.example.com."
 
 
-def test_the_zone_names_its_server():
+def test_cluster_zone_answers_ns_and_soa_and_refuses_axfr():
     owner = "kube-dns.default.svc.cluster.local."
     expected = [f"cluster.local. 30 IN NS {owner}"], [f"{owner} 30 IN A 10.3.0.10"]
     assert ask("cluster.local.", "NS") == ("NOERROR", *expected)
@@ -173,7 +173,7 @@ def test_the_zone_names_its_server():
     assert ask("cluster.local.", "AXFR") == ("REFUSED", [], [])
 
 
-def test_names_keep_the_case_they_were_asked_in():
+def test_answers_preserve_the_letter_case_of_the_query():
     asked = "KuberneteS.Default.SVC.cluster.Local."
     assert ask(asked, "A")[1] == [f"{asked} 30 IN A 10.3.0.1"]
     (authority,) = ask(asked, "AAAA")[2]
@@ -192,7 +192,7 @@ def test_names_outside_the_zone_are_not_answered(name):
     assert EXAMPLE.look_up(DNSLabel(name), QTYPE.PTR) is None
 
 
-def test_an_ipv6_address_has_its_names_however_it_is_written():
+def test_non_canonical_ipv6_addresses_get_ptr_and_aaaa_records():
     zone = records(
         services=[service("web", "FD00:0::1"), service("db")],
         slices=[endpoint_slice("db", endpoint("FD00::2", "db-0"), endpoint("FD00::A"))],

@@ -24,7 +24,7 @@ class Broken:
         """Nothing."""
 
 
-def test_query_that_crashes_a_handler_fails_alone():
+def test_handler_exception_results_in_servfail():
     resolver = Resolver([Broken()], where="127.0.0.1:53", clock=SystemClock(), registry=CollectorRegistry())
     question = messages.encode_query(1, DNSLabel("web.default.svc.cluster.local"), QTYPE.A)
     reply = asyncio.run(resolver.resolve(question, is_tcp=False))

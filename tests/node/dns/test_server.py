@@ -27,7 +27,7 @@ def addresses(reply: DNSRecord) -> list[str]:
     return [str(rr.rdata) for rr in reply.rr]
 
 
-def test_cluster_names_are_answered_and_others_forwarded():
+def test_cluster_names_are_answered_locally_and_external_names_are_forwarded():
     async def main():
         async with elsewhere() as (other, protocol), serving(ZONE, [other]) as (where, registry):
             for is_tcp in (False, True):
@@ -45,7 +45,7 @@ def test_cluster_names_are_answered_and_others_forwarded():
     asyncio.run(main())
 
 
-def test_an_answer_too_long_for_udp_is_whole_over_tcp():
+def test_large_answer_is_truncated_over_udp_and_complete_over_tcp():
     async def main():
         async with serving(ZONE, []) as (where, _):
             name = "many.default.svc.cluster.local"
@@ -59,7 +59,7 @@ def test_an_answer_too_long_for_udp_is_whole_over_tcp():
 
 
 @pytest.mark.slow
-def test_silent_servers_are_waited_for_only_until_they_are_known():
+def test_unresponsive_upstream_servers_are_skipped_until_they_recover():
     async def main():
         silent = True
         async with elsewhere(lambda: silent) as (other, protocol), serving(ZONE, [free_address(), other]) as (where, _):
@@ -120,7 +120,7 @@ def test_arbitrary_bytes_do_not_crash_the_server():
     asyncio.run(main())
 
 
-def test_a_server_that_loses_a_question_is_asked_again(monkeypatch):
+def test_forwarded_query_is_retried_after_an_upstream_timeout(monkeypatch):
     monkeypatch.setattr(forward, "TIMEOUT_S", 0.2)
 
     async def main():

@@ -57,7 +57,7 @@ HTTP2_REQUESTS = damaged(http2_frames(GET, POST)).map((frames.PREFACE + frames.e
 
 @FUZZING
 @given(damaged(st.sampled_from(HTTP1_REQUESTS)) | HTTP2_REQUESTS)
-def test_a_backend_gets_only_requests_that_the_proxy_has_made(data: bytes):
+def test_fuzzed_client_input_smuggles_no_request_to_the_backend(data: bytes):
     heads = []
 
     async def handle(reader, writer):
@@ -83,7 +83,7 @@ def test_a_backend_gets_only_requests_that_the_proxy_has_made(data: bytes):
 
 @FUZZING
 @given(damaged(st.sampled_from(HTTP1_RESPONSES)), damaged(http2_frames({":status": "200"}, {":status": "103"})))
-def test_a_client_gets_a_response_whatever_a_backend_sends(http1: bytes, http2: bytes):
+def test_client_gets_an_http_response_for_any_fuzzed_backend_response(http1: bytes, http2: bytes):
     async def handle(reader, writer):
         await head(reader)
         writer.write(http1)

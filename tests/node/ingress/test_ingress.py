@@ -110,7 +110,7 @@ async def test_ingress_gets_its_address_and_error_events():
 
 
 @scenario
-async def test_certificates_follow_their_secrets(tmp_path: Path):
+async def test_served_tls_certificate_is_updated_when_its_secret_changes(tmp_path: Path):
     authority = CertificateAuthority(tmp_path, "ca")
     trusting = ssl.create_default_context(cafile=str(authority.cert_file))
 

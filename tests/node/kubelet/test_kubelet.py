@@ -92,7 +92,7 @@ def test_terminated_pod_reports_its_exit_status(node, policy, script, phase, rea
     node.run(scenario)
 
 
-def test_image_update_shows_no_gap_in_a_watch(node):
+def test_pod_stays_ready_in_watch_events_while_an_image_update_replaces_its_container(node):
     async def scenario(w: World):
         await w.create("new", "sleep", "1000", terminationGracePeriodSeconds=0)
         pod = await w.wait("new", is_ready)
@@ -113,7 +113,7 @@ def test_image_update_shows_no_gap_in_a_watch(node):
     node.run(scenario)
 
 
-def test_a_pod_that_does_not_fit_is_refused(node):
+def test_kubelet_rejects_a_pod_that_does_not_fit_but_preempts_for_a_critical_pod(node):
     async def scenario(w: World):
         half = {"resources": {"requests": {"cpu": "1500m"}}}
         await w.create("first", "sleep", "1000", container=half)
@@ -135,7 +135,7 @@ def test_a_pod_that_does_not_fit_is_refused(node):
     node.run(scenario)
 
 
-def test_a_crashing_container_is_restarted_ever_more_slowly(tmp_path):
+def test_crashing_container_enters_crash_loop_back_off_and_old_attempts_are_removed(tmp_path):
     async def scenario(w: World):
         await w.create("crash", "sh", "-c", "echo again; exit 1")
 
@@ -211,7 +211,7 @@ def test_init_containers_run_first_one_after_another(node):
     node.run(scenario)
 
 
-def test_sidecars_come_before_the_others_and_go_after_them(tmp_path, node):
+def test_sidecars_start_before_app_containers_and_stop_after_them_in_reverse_order(tmp_path, node):
     async def scenario(w: World):
         def member(name: str, rest: str) -> list[str]:
             said = f"{tmp_path}/said"
@@ -256,7 +256,7 @@ def test_configmaps_and_secrets_become_files_and_variables(node):
     node.run(scenario)
 
 
-def test_a_volume_that_no_container_uses_is_not_set_up_until_one_does(node):
+def test_volume_is_set_up_only_when_a_container_mounts_it(node):
     async def scenario(w: World):
         volumes = [
             {"name": "missing", "secret": {"secretName": "nowhere"}},
@@ -301,7 +301,7 @@ def test_terminating_claim_is_not_mounted(node):
     node.run(scenario)
 
 
-def test_pods_that_wait_for_a_server_do_not_hold_up_others(node, tmp_path, monkeypatch):
+def test_hanging_nfs_mounts_do_not_block_the_volume_setup_of_other_pods(node, tmp_path, monkeypatch):
     (tmp_path / "mount").write_text(f"""#!/bin/sh
 echo >>{tmp_path}/waiting
 until [ -e {tmp_path}/open ]; do sleep 0.05; done
@@ -391,7 +391,7 @@ def test_restarted_kubelet_keeps_the_volumes_of_running_pods_up_to_date(tmp_path
     asyncio.run(main())
 
 
-def test_a_killed_runtime_costs_no_container(tmp_path):
+def test_containers_survive_a_restart_of_the_killed_container_runtime(tmp_path):
     async def scenario(w: World):
         await w.create("kept", "sleep", "1000")
         before = await w.wait("kept", is_ready)
@@ -406,7 +406,7 @@ def test_a_killed_runtime_costs_no_container(tmp_path):
     run(tmp_path, scenario, running_runtime)
 
 
-def test_pod_that_returns_during_its_cleanup_runs_again(tmp_path, monkeypatch):
+def test_pod_added_again_during_its_cleanup_is_started_again(tmp_path, monkeypatch):
     async def main() -> None:
         async with world(tmp_path) as w:
             kubelet = w.kubelet()

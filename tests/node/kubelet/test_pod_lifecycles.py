@@ -115,7 +115,9 @@ def test_watch_shows_the_same_states_as_with_the_upstream_kubelet(play: Play, na
         ("deleted", [READY, f"grace=4 {READY}", f"DELETED grace=4 {READY}"]),
     ],
 )
-def test_the_short_lifecycle_has_one_status_and_no_events(play_short: Play, name: str, states: list[str]) -> None:
+def test_short_lifecycle_mode_skips_intermediate_pod_statuses_and_events(
+    play_short: Play, name: str, states: list[str]
+) -> None:
     async def scenario(node: SimulatedNode) -> None:
         await live(node, name)
         await asyncio.sleep(70)
@@ -125,7 +127,9 @@ def test_the_short_lifecycle_has_one_status_and_no_events(play_short: Play, name
 
 
 @pytest.mark.parametrize("lifecycle", ["play", "play_short"])
-def test_a_new_generation_is_observed_at_once(request: pytest.FixtureRequest, lifecycle: str) -> None:
+def test_observed_generation_is_updated_right_after_a_pod_spec_change(
+    request: pytest.FixtureRequest, lifecycle: str
+) -> None:
     async def scenario(node: SimulatedNode) -> None:
         await node.create("changed")
         await node.wait(lambda: READY in node.states["changed"])
@@ -147,7 +151,9 @@ def test_a_container_that_crashes_at_once_is_never_ready(play: Play) -> None:
 
 
 @pytest.mark.parametrize("lifecycle", ["play", "play_short"])
-def test_a_pod_waits_for_a_claim_that_is_not_allocated(request: pytest.FixtureRequest, lifecycle: str) -> None:
+def test_pod_stays_pending_while_its_resource_claim_is_not_allocated(
+    request: pytest.FixtureRequest, lifecycle: str
+) -> None:
     async def scenario(node: SimulatedNode) -> None:
         spec = {"devices": {"requests": [{"name": "gpu", "exactly": {"deviceClassName": "gpu.example.com"}}]}}
         await node.client.create(RESOURCECLAIMS, {"metadata": {"name": "gpu"}, "spec": spec}, namespace="default")
@@ -159,7 +165,7 @@ def test_a_pod_waits_for_a_claim_that_is_not_allocated(request: pytest.FixtureRe
     request.getfixturevalue(lifecycle)(scenario)
 
 
-def test_a_pod_waits_for_its_service_account_and_the_cluster_s_ca(play: Play) -> None:
+def test_pod_waits_for_its_service_account_and_the_kube_root_ca_configmap(play: Play) -> None:
     sources = [{"serviceAccountToken": {"path": "token"}}, {"configMap": {"name": "kube-root-ca.crt"}}]
     container = {"volumeMounts": [{"name": "api", "mountPath": "/api"}]}
     volumes = [{"name": "api", "projected": {"sources": sources}}]

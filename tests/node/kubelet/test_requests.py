@@ -90,7 +90,7 @@ def test_log_request_for_a_waiting_container_reports_the_reason(authority, reaso
 
 
 @pytest.mark.parametrize("path", ["/runningpods/", "/runningpods"])
-def test_the_node_lists_the_pods_that_it_runs(authority, path):
+def test_runningpods_endpoint_lists_only_running_pods_and_containers(authority, path):
     seen = view(replace(running(), image="nginx"), ended("init"))
     status, body = ask(authority, path, u1=seen, u2=view(ended(), sandboxes=(sandbox(ready=False),)))
     assert status == 200
@@ -98,7 +98,7 @@ def test_the_node_lists_the_pods_that_it_runs(authority, path):
     assert b"u2" not in body
 
 
-def test_the_node_shows_the_logs_of_its_machine(authority, tmp_path, monkeypatch):
+def test_logs_endpoint_serves_node_log_files_but_no_symlink_to_outside(authority, tmp_path, monkeypatch):
     monkeypatch.setattr(http, "SYSTEM_LOGS", tmp_path, raising=False)
     (tmp_path / "syslog").write_text("booted")
     status, body = ask(authority, "/logs/")

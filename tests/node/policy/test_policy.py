@@ -158,7 +158,7 @@ def test_policies_decide_which_pods_can_connect(networks: Networks, policies, al
     assert found == allowed
 
 
-def test_policies_have_a_table_for_each_ip_family():
+def test_network_policies_render_one_nftables_table_per_ip_family():
     both = pod("10.4.0.2", app="web")
     both.status.podIPs = [PodIP(ip="10.4.0.2"), PodIP(ip="fd00::2")]
     rules = [
@@ -194,13 +194,13 @@ def test_policies_have_a_table_for_each_ip_family():
     ],
     ids=["pods", "namespaces", "both", "named port", "block", "policy of other nodes"],
 )
-def test_only_peers_of_the_rendered_rules_need_new_rules(spec, peers):
+def test_only_pods_selected_as_policy_peers_trigger_a_rule_update(spec, peers):
     cluster = PolicyPeerResolver([pod("10.4.0.2")], {"a": {}, "b": {"team": "b"}})
     render(cluster, [policy(**spec)], "n", "")
     new = {f"{namespace}/{app}": pod("10.4.1.2", namespace, app=app) for namespace in "ab" for app in ("web", "db")}
     assert {name for name, each in new.items() if cluster.is_peer(each)} == peers
 
 
-def test_pods_of_other_nodes_get_no_rules_here():
+def test_network_policy_renders_no_rules_for_pods_on_other_nodes():
     assert OUTSIDE not in render(CLUSTER, [policy(ingress=[])], "elsewhere", "")
     assert "drop" not in render(CLUSTER, [policy(ingress=[])], "elsewhere", "")

@@ -31,7 +31,7 @@ def test_all_endpoints_are_candidates_and_an_empty_service_has_none():
     assert list(balancer()[0].candidate_endpoints("x")) == []
 
 
-def test_endpoint_that_refused_is_tried_last_for_a_moment():
+def test_endpoint_that_refused_a_connection_is_temporarily_tried_last():
     found, clock = balancer(A, B, C)
     found.record_failure(B)
     assert [list(found.candidate_endpoints("x"))[-1] for _ in range(3)] == [B, B, B]
@@ -39,7 +39,7 @@ def test_endpoint_that_refused_is_tried_last_for_a_moment():
     assert {first(found) for _ in range(3)} == {A, B, C}
 
 
-def test_a_client_keeps_its_endpoint_while_it_lasts():
+def test_session_affinity_keeps_the_endpoint_until_timeout_or_removal():
     found, clock = balancer(A, B, C, affinity_s=10)
     mine = first(found, "x")
     assert [first(found, client) for client in "yxzx"][1::2] == [mine, mine]

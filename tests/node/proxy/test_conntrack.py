@@ -19,11 +19,11 @@ FLOW = "udp 17 29 src=10.4.9.9 dst={to} sport=4000 dport={port} src={by} dst=10.
         pytest.param("conntrack v1.4.7 (conntrack-tools): 0 flow entries have been shown.", False, id="no flow"),
     ],
 )
-def test_stale_flows_are_identified(flow, is_stale):
+def test_conntrack_entries_of_removed_udp_endpoints_are_stale(flow, is_stale):
     assert bool(list(stale_flow_deletions(f"{flow}\n{flow}", {DNS: FrontendRule("d/dns", (A,))}))) == is_stale
 
 
-def test_unanswered_connections_are_routed_again():
+def test_syn_sent_conntrack_entry_of_a_removed_endpoint_is_deleted():
     web = ServiceFrontend(DNS.ip, 80)
     flow = FLOW.format(to=web.ip, port=80, by=B.ip, by_port=8080).replace("udp 17 29", "tcp 6 117 SYN_SENT")
     [command] = stale_flow_deletions(flow, {web: FrontendRule("d/web", (A,))}, "TCP")

@@ -35,7 +35,7 @@ LEAVING = node(taints=[{"key": "ToBeDeletedByClusterAutoscaler", "effect": "NoSc
     ],
     ids=["all is well", "changes wait", "changes wait for long", "the node is to go", "there is no such node"],
 )
-def test_load_balancers_learn_whether_the_node_takes_connections(found, delay_s, healthz, livez):
+def test_healthz_and_livez_reflect_sync_delay_and_node_eligibility(found, delay_s, healthz, livez):
     @scenario
     async def run():
         async with serving(found, delay_s) as (health, _):
@@ -49,14 +49,14 @@ def test_load_balancers_learn_whether_the_node_takes_connections(found, delay_s,
 
 
 @scenario
-async def test_monitoring_learns_the_mode():
+async def test_proxy_mode_endpoint_returns_the_proxy_mode():
     async with serving(node(), 0) as (_, own):
         assert await ask(f"{own}/proxyMode") == (200, "nftables")
         assert await ask(f"{own}/healthz") == (200, "ok")
 
 
 @scenario
-async def test_a_port_that_another_program_has_is_served_once_it_is_free(monkeypatch):
+async def test_healthz_port_in_use_is_bound_once_it_becomes_free(monkeypatch):
     monkeypatch.setattr(http_endpoints, "_RETRY_S", 0.01)
     ports = free_port(), free_port()
     taken = await asyncio.start_server(lambda *_: None, "127.0.0.1", ports[0])

@@ -29,7 +29,7 @@ def test_frontend_selects_each_endpoint_with_equal_probability():
     assert "--probability 0.5" in second and "--probability" not in third
 
 
-def test_only_changes_are_written_until_the_hooks_are_flushed():
+def test_only_changed_rules_are_written_and_missing_jump_rules_are_restored():
     before = iptables.render({WEB: FrontendRule("d/web", (A,))}, PODS)
     after = iptables.render({}, PODS)
     hooks = "".join(

@@ -106,7 +106,7 @@ def test_packets_reach_the_right_endpoint_with_the_right_source_address(networks
             networks.ask(place, ip, port, timeout_s=0.3)
 
 
-def test_associations_of_sctp_are_led_to_endpoints(networks: Kernel) -> None:
+def test_sctp_packet_to_a_cluster_ip_reaches_the_endpoint(networks: Kernel) -> None:
     networks.load(
         None, {ServiceFrontend("10.5.0.1", 7000, "SCTP"): FrontendRule("d/s", (B,)), WEB: FrontendRule("d/w", (A,))}
     )
@@ -118,7 +118,7 @@ def test_associations_of_sctp_are_led_to_endpoints(networks: Kernel) -> None:
 
 
 @pytest.mark.skipif(not sctp.is_spoken(), reason="needs a kernel that speaks SCTP")
-def test_a_conversation_over_sctp_reaches_its_endpoint_from_pods_and_from_outside(networks: Kernel) -> None:
+def test_sctp_connection_reaches_the_endpoint_via_cluster_ip_and_node_port(networks: Kernel) -> None:
     outer = FrontendRule("d/s", (B,), is_external=True)
     networks.load(
         None,
@@ -146,7 +146,7 @@ def test_a_conversation_over_sctp_reaches_its_endpoint_from_pods_and_from_outsid
                     assert client.recv(10) == b"!"
 
 
-def test_a_client_keeps_its_endpoint(networks: Kernel) -> None:
+def test_session_affinity_keeps_a_client_on_one_endpoint_until_it_is_removed(networks: Kernel) -> None:
     old = networks.load(
         None, {WEB: FrontendRule("d/w", (A, B)), BALANCED: FrontendRule("d/w", (A, B), is_external=True)}
     )
@@ -159,7 +159,7 @@ def test_a_client_keeps_its_endpoint(networks: Kernel) -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_incremental_updates_equal_a_fresh_start(networks: Kernel, seed: int) -> None:
+def test_incremental_rule_updates_give_the_same_ruleset_as_a_full_sync(networks: Kernel, seed: int) -> None:
     rng = random.Random(seed)
     frontends = [ServiceFrontend(f"10.5.0.{n}", 53, protocol) for n in range(4) for protocol in ("TCP", "UDP")]
 
@@ -188,7 +188,7 @@ def listed(networks: Kernel) -> list[str]:
     return sorted(" ".join(sorted(block.replace(",", " ").split())) for block in blocks)
 
 
-def test_clients_of_udp_follow_changes_and_refused_rules_are_loaded_anew(networks: Kernel) -> None:
+def test_udp_clients_follow_endpoint_changes_and_flushed_rules_are_reloaded(networks: Kernel) -> None:
     dns = ServiceFrontend("10.5.0.10", 53, "UDP")
 
     def ask() -> str:
@@ -218,7 +218,7 @@ def test_clients_of_udp_follow_changes_and_refused_rules_are_loaded_anew(network
     networks.node.call(lambda: asyncio.run(with_proxy(networks.mode, scenario)))
 
 
-def test_client_of_a_silent_endpoint_is_routed_to_another(networks: Kernel) -> None:
+def test_client_of_an_endpoint_on_an_unreachable_node_is_rerouted(networks: Kernel) -> None:
     heard: list[frozenset[str]] = [frozenset()]
 
     def ask() -> str:
@@ -266,7 +266,7 @@ def test_rules_of_another_proxy_mode_are_removed(networks: Kernel) -> None:
     assert networks.ask(networks.pods[FIRST], "10.5.0.1", 80)[0] == SECOND
 
 
-def test_connections_that_are_half_closed_are_remembered_for_an_hour(networks: Kernel) -> None:
+def test_conntrack_close_wait_timeout_is_set_to_one_hour(networks: Kernel) -> None:
     def seconds(state: str) -> int:
         return int(Path(f"/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_{state}").read_text())
 

@@ -11,7 +11,7 @@ from tests.control.apiserver.harness import scenario
 
 
 @scenario
-async def test_a_proxy_that_follows_constant_changes_is_not_late(monkeypatch):
+async def test_sync_delay_does_not_accumulate_under_constant_service_changes(monkeypatch):
     begun_s: list[float] = []
     is_enough = asyncio.Event()
 

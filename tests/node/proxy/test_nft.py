@@ -59,7 +59,7 @@ WEB = ServiceFrontend("10.5.0.1", 80)
         ),
     ],
 )
-def test_chain_of_a_frontend_is_rendered(rule, expected):
+def test_service_port_is_rendered_as_an_nftables_chain(rule, expected):
     (chain,) = nft.render({WEB: rule}, PODS).chains.values()
     assert " ".join(chain).split() == expected.split()
 
@@ -80,7 +80,7 @@ def test_only_changed_rules_are_sent_to_nft():
     assert nft.update_script(after, before).splitlines()[-1] == "delete chain ip kube-proxy to-10.5.0.10-53-udp"
 
 
-def test_health_checks_ipv6_and_names_are_left_out():
+def test_ipv4_ruleset_omits_health_check_ports_ipv6_addresses_and_hostnames():
     rule = FrontendRule("d/web", (A,))
     rules = {ServiceFrontend("10.5.255.1", 30001, HEALTH): rule, ServiceFrontend("fd00::1", 80): rule}
     assert nft.render(rules, PODS) == nft.render({}, PODS)
@@ -88,7 +88,7 @@ def test_health_checks_ipv6_and_names_are_left_out():
     assert nft.render({WEB: odd}, PODS) == nft.render({WEB: rule}, PODS)
 
 
-def test_ipv6_has_a_table_of_its_own():
+def test_ipv6_services_are_rendered_in_a_separate_ip6_table():
     frontend, endpoints = ServiceFrontend("fd00::a", 80), (ServiceEndpoint("fd00:1::2", 8080),)
     rules = {WEB: FrontendRule("d/web", (A,)), frontend: FrontendRule("d/web", (A, *endpoints), 60)}
     both = nft.render(rules, f"{PODS},fd00:1::/52")

@@ -9,7 +9,7 @@ A, B = ServiceEndpoint("10.4.0.2", 80), ServiceEndpoint("10.4.0.3", 80)
 WEB, TLS = ServiceFrontend("10.5.0.1", 80), ServiceFrontend("10.5.0.1", 443)
 
 
-def test_an_element_stays_until_its_last_frontend_is_gone():
+def test_shared_set_element_is_deleted_only_with_the_last_service_port_using_it():
     changes, rule = IncrementalNftRenderer("10.4.0.0/16"), FrontendRule("d/web", (A,))
     assert "delete table" in changes.update_script({WEB: rule, TLS: rule})
     assert changes.update_script({WEB: rule, TLS: FrontendRule("d/web", (A,))}) == ""
@@ -20,7 +20,7 @@ def test_an_element_stays_until_its_last_frontend_is_gone():
     assert "delete element ip kube-proxy cluster-ips { 10.5.0.1 }" in script
 
 
-def test_other_frontends_are_not_rendered_again():
+def test_changing_one_service_does_not_render_the_other_services_again():
     def calls_beside(count):
         changes = IncrementalNftRenderer("10.4.0.0/16")
         others = {ServiceFrontend("10.5.0.2", port): FrontendRule("d/other", (A, B)) for port in range(1, count + 1)}

@@ -13,7 +13,7 @@ from tests.node.networks import Place, needs_networks
 from tests.waiting import until
 
 
-def test_node_is_silent_after_missing_several_pings_in_a_row():
+def test_node_is_unreachable_after_missing_several_pings_in_a_row():
     roll, ips = MissedPingCounter(), {"a", "b", "behind a firewall"}
     for ip in ("a", "b", "never asked"):
         roll.record_response(ip)
@@ -55,7 +55,7 @@ def keep_questions() -> None:
 
 
 @needs_networks
-def test_simultaneous_replies_of_hundreds_of_nodes_are_all_received(
+def test_simultaneous_ping_replies_of_a_thousand_nodes_are_all_received(
     monkeypatch: pytest.MonkeyPatch, play, pauses_s
 ) -> None:
     ips = [f"127.0.{number // 200}.{number % 200 + 1}" for number in range(1000)]
@@ -76,7 +76,7 @@ def test_simultaneous_replies_of_hundreds_of_nodes_are_all_received(
 
 
 @needs_networks
-def test_node_that_blocks_pings_but_listens_is_not_silent(play, pauses_s) -> None:
+def test_node_that_blocks_pings_is_reachable_if_its_kubelet_port_is_open(play, pauses_s) -> None:
     heard = [frozenset[str]()]
 
     async def main() -> None:
@@ -96,7 +96,7 @@ def test_node_that_blocks_pings_but_listens_is_not_silent(play, pauses_s) -> Non
 
 
 @needs_networks
-def test_node_with_a_stopped_kubelet_is_silent_until_it_has_listened_again_for_a_while(
+def test_node_with_a_stopped_kubelet_is_unreachable_until_the_kubelet_stays_up(
     monkeypatch: pytest.MonkeyPatch, play
 ) -> None:
     ip, settles_s = "127.0.0.1", 0.02
@@ -140,7 +140,7 @@ def test_node_with_a_stopped_kubelet_is_silent_until_it_has_listened_again_for_a
 
 
 @needs_networks
-def test_returning_node_with_a_listening_kubelet_is_preferred(play) -> None:
+def test_unreachable_node_is_marked_as_returning_when_its_kubelet_listens_again(play) -> None:
     ips = "127.0.0.1", "127.0.0.2"
     heard, clients = [(frozenset[str](), frozenset[str]())], dict[str, asyncio.StreamWriter]()
 
@@ -166,7 +166,7 @@ def test_returning_node_with_a_listening_kubelet_is_preferred(play) -> None:
     play(main())
 
 
-def test_without_permission_to_ping_only_the_api_decides(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_node_liveness_check_is_disabled_without_permission_to_ping(monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*_: object) -> None:
         raise PermissionError
 

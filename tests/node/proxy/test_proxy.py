@@ -22,7 +22,7 @@ IP = "127.78.0.9"
 
 
 @pytest.mark.slow
-def test_a_service_is_served_while_its_endpoints_come_and_go():
+def test_service_connections_follow_endpoint_changes_until_the_service_is_deleted():
     async def main():
         async with (
             asyncio.timeout(120),
@@ -61,7 +61,7 @@ def test_a_service_is_served_while_its_endpoints_come_and_go():
 
 
 @pytest.mark.parametrize("label", ["service.kubernetes.io/headless", "service.kubernetes.io/service-proxy-name"])
-def test_a_service_of_another_proxy_is_left_alone(label):
+def test_service_labeled_for_another_proxy_is_not_proxied(label):
     async def main():
         async with (
             asyncio.timeout(120),

@@ -106,7 +106,7 @@ def test_endpoints_are_selected_by_readiness(endpoints, expected):
         pytest.param([endpoint("b", node="n2"), endpoint("c", node="returns")], "c", id="returning before silent"),
     ],
 )
-def test_endpoints_on_silent_nodes_count_only_if_no_other_is_ready(endpoints, expected):
+def test_endpoints_on_unreachable_nodes_are_used_only_if_no_other_is_ready(endpoints, expected):
     host = replace(HOST, silent=frozenset(["n2"]), returning=frozenset(["returns"]))
     [rule] = render_rules([service()], [endpoint_slice(*endpoints)], host).values()
     assert [endpoint.ip for endpoint in rule.endpoints] == list(expected)
@@ -133,7 +133,7 @@ def test_endpoints_on_silent_nodes_count_only_if_no_other_is_ready(endpoints, ex
         ),
     ],
 )
-def test_service_is_served_at_all_its_frontends(spec, frontends):
+def test_rules_cover_cluster_ip_node_port_external_and_load_balancer_ips(spec, frontends):
     one = service(**spec)
     ingress = [{"ip": "127.4.0.1"}, {"ip": "127.4.0.2", "ipMode": "VIP"}, {"ip": "127.4.0.3", "ipMode": "Proxy"}]
     one.status = msgspec.convert({"loadBalancer": {"ingress": [*ingress, {"hostname": "a.b"}]}}, ServiceStatus)
@@ -182,7 +182,7 @@ LOCAL = {"internalTrafficPolicy": "Local", "externalTrafficPolicy": "Local"}
         ),
     ],
 )
-def test_policies_and_hints_choose_by_where_a_connection_is_made(spec, endpoints, inside, at_node_1, at_node_2):
+def test_traffic_policies_and_topology_hints_select_endpoints_per_node(spec, endpoints, inside, at_node_1, at_node_2):
     ports = [{"name": "http", "port": 80, "nodePort": 30080}]
     rules = render_rules([service(type="NodePort", ports=ports, **spec)], [endpoint_slice(*endpoints)], HOST)
     places = [
@@ -194,7 +194,7 @@ def test_policies_and_hints_choose_by_where_a_connection_is_made(spec, endpoints
     assert chosen == [inside, at_node_1, at_node_2]
 
 
-def test_health_checks_count_what_is_ready_on_their_node():
+def test_health_check_node_port_counts_only_ready_local_endpoints():
     endpoints = [endpoint("a"), endpoint("b"), endpoint("c", ready=False), endpoint("d", node="n2")]
     balanced = service(type="LoadBalancer", healthCheckNodePort=30001, **LOCAL)
     rules = render_rules([balanced], [endpoint_slice(*endpoints)], HOST)
@@ -209,7 +209,7 @@ def test_health_checks_count_what_is_ready_on_their_node():
         pytest.param(["127.3.0.1", "fd00::1"], [], id="a family without endpoints"),
     ],
 )
-def test_health_checks_answer_at_node_addresses_of_both_families(cluster_ips, expected):
+def test_health_check_node_port_is_served_on_ipv4_and_ipv6_node_addresses(cluster_ips, expected):
     balanced = service(type="LoadBalancer", healthCheckNodePort=30001, clusterIPs=cluster_ips, **LOCAL)
     host = ProxyNodeSets(NODE_1, {"127.2.255.1": NODE_1, "fd00::ff": NODE_1})
     rules = render_rules([balanced], [endpoint_slice(endpoint("127.2.0.2"))], host)
@@ -217,7 +217,7 @@ def test_health_checks_answer_at_node_addresses_of_both_families(cluster_ips, ex
     assert [one.ip for one in rules[ServiceFrontend("fd00::ff", 30001, HEALTH)].endpoints] == expected
 
 
-def test_source_ranges_hold_at_the_addresses_of_the_load_balancer_alone():
+def test_load_balancer_source_ranges_apply_only_to_load_balancer_ips():
     balanced = service(type="LoadBalancer", loadBalancerSourceRanges=["10.0.0.0/8 ", "127.0.0.2/32"])
     balanced.status = msgspec.convert({"loadBalancer": {"ingress": [{"ip": "127.4.0.1"}]}}, ServiceStatus)
     rules = render_rules([balanced], [], HOST)
@@ -225,7 +225,7 @@ def test_source_ranges_hold_at_the_addresses_of_the_load_balancer_alone():
     assert found == {"127.3.0.1": [], "127.4.0.1": ["10.0.0.0/8", "127.0.0.2/32"]}
 
 
-def test_slices_of_other_services_and_ports_do_not_count():
+def test_endpoint_slices_of_other_services_and_port_names_are_ignored():
     slices = [
         endpoint_slice(endpoint("a"), service_name="other"),
         endpoint_slice(endpoint("b"), port_name="metrics"),
@@ -260,13 +260,13 @@ def test_only_changed_services_are_recomputed():
     assert renderer.render([other], [], ProxyNodeSets()) == render_rules([other], [], ProxyNodeSets())
 
 
-def test_endpoints_that_are_names_are_passed_over():
+def test_fqdn_endpoint_slices_are_ignored():
     named = msgspec.structs.replace(endpoint_slice(endpoint("db.example")), addressType="FQDN")
     rules = render_rules([service()], [named, endpoint_slice(endpoint("127.2.0.5"))], ProxyNodeSets())
     assert rules[ServiceFrontend("127.3.0.1", 80)].endpoints == (ServiceEndpoint("127.2.0.5", 8080),)
 
 
-def test_each_address_leads_to_endpoints_of_its_own_family():
+def test_dual_stack_cluster_ips_route_to_endpoints_of_the_same_ip_family():
     ipv6 = replace(endpoint_slice(endpoint("fd00::2")), addressType="IPv6")
     slices = [endpoint_slice(endpoint("127.2.0.2")), ipv6]
     rules = render_rules([service(clusterIPs=["127.3.0.1", "fd00::1"])], slices, ProxyNodeSets())
@@ -274,7 +274,7 @@ def test_each_address_leads_to_endpoints_of_its_own_family():
     assert endpoints == {"127.3.0.1": ["127.2.0.2"], "fd00::1": ["fd00::2"]}
 
 
-def test_an_ipv6_address_is_the_same_however_it_is_written():
+def test_ipv6_service_and_endpoint_addresses_are_normalized():
     # nft would reject the whole table for two elements that are the same address.
     ipv6 = replace(endpoint_slice(endpoint("FD00:0::2"), endpoint("fd00::2")), addressType="IPv6")
     services = [service(clusterIPs=["127.3.0.1", "FD00::1"], externalIPs=["fd00:0::1", "FD00::8"])]
@@ -283,7 +283,7 @@ def test_an_ipv6_address_is_the_same_however_it_is_written():
     assert rules[ServiceFrontend("fd00::1", 80)].endpoints == (ServiceEndpoint("fd00::2", 8080),)
 
 
-def test_pods_keep_their_address_at_a_load_balancer_whose_endpoints_are_on_other_nodes():
+def test_pods_reach_remote_endpoints_via_load_balancer_ip_with_local_policy_without_snat():
     balanced = service(type="LoadBalancer", **LOCAL)
     balanced.status = msgspec.convert({"loadBalancer": {"ingress": [{"ip": "127.4.0.1"}]}}, ServiceStatus)
     rule = render_rules([balanced], [endpoint_slice(endpoint("a", node="elsewhere"))], HOST)[
@@ -294,7 +294,7 @@ def test_pods_keep_their_address_at_a_load_balancer_whose_endpoints_are_on_other
     assert rule.endpoints == there
 
 
-def test_sockets_are_opened_at_addresses_of_both_families():
+def test_proxy_can_listen_on_ipv4_and_ipv6_addresses():
     for ip in ("127.0.0.1", "::1"):
         try:
             with OWN_NETWORK.listen(socket.SOCK_STREAM, (ip, 0)) as listener:

@@ -46,7 +46,7 @@ def place(nodes: str, zones: str = "") -> LocalNodesAndZones:
         pytest.param([node("a", "127.2.0.1")], "", ProxyNodeSets(place("a")), id="no node ports"),
     ],
 )
-def test_each_nodes_address_has_its_own_view(nodes, ip, expected):
+def test_node_port_addresses_are_mapped_to_their_nodes(nodes, ip, expected):
     assert host_of_loopback_nodes(nodes, node_ports_ip=ip) == expected
 
 
@@ -54,13 +54,13 @@ def test_node_without_a_status_is_not_a_local_node():
     assert host_of_loopback_nodes([msgspec.convert({"metadata": {"name": "a"}}, Node)]) == ProxyNodeSets()
 
 
-def test_a_node_with_a_network_of_its_own_is_a_host():
+def test_proxy_of_a_node_with_a_separate_network_serves_only_that_node():
     nodes = [node("a", "10.5.255.1", "x"), node("b", "10.5.255.2", "y")]
     assert host_of_single_node(nodes, "b") == ProxyNodeSets(place("b", "y"), {"10.5.255.2": place("b", "y")})
     assert host_of_single_node(nodes, "c") == ProxyNodeSets()
 
 
-def test_neighbours_are_all_other_nodes_that_have_a_kubelet():
+def test_neighbours_are_the_other_nodes_with_a_kubelet_port():
     nodes = [node("a", "10.5.255.1"), node("b", "10.5.255.2"), msgspec.convert({"metadata": {"name": "c"}}, Node)]
     for each in nodes[:2]:
         each.status.daemonEndpoints = msgspec.convert({"kubeletEndpoint": {"Port": 10250}}, NodeDaemonEndpoints)

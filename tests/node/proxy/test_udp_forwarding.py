@@ -54,7 +54,7 @@ class Served:
         return client
 
 
-def test_clients_are_spread_and_each_keeps_its_endpoint(run):
+def test_udp_clients_are_balanced_and_each_flow_keeps_its_endpoint(run):
     async def scenario():
         async with echo(b"a") as a, echo(b"b", "127.78.1.2") as b:
             with Served(a, b) as service:
@@ -66,7 +66,7 @@ def test_clients_are_spread_and_each_keeps_its_endpoint(run):
     run(scenario)
 
 
-def test_the_largest_datagram_passes(run):
+def test_udp_datagram_of_maximum_size_is_proxied(run):
     async def scenario():
         async with echo(b"a") as a:
             with Served(a) as service:
@@ -85,7 +85,7 @@ def test_with_session_affinity_all_ports_of_a_client_lead_to_one_endpoint(run):
     run(scenario)
 
 
-def test_removed_endpoint_is_forgotten_by_its_clients(run):
+def test_udp_flow_moves_to_another_endpoint_when_its_endpoint_is_removed(run):
     async def scenario():
         async with echo(b"a") as a, echo(b"b", "127.78.1.2") as b:
             with Served(a) as service:
@@ -100,7 +100,7 @@ def test_removed_endpoint_is_forgotten_by_its_clients(run):
 
 
 @pytest.mark.parametrize("affinity_s", [0, 60])
-def test_a_client_whose_endpoint_refuses_gets_another_when_it_asks_again(run, affinity_s):
+def test_udp_client_gets_another_endpoint_on_retry_after_a_refusal(run, affinity_s):
     async def scenario():
         dead = ServiceEndpoint("127.78.1.3", free_port("127.78.1.3"))
         async with echo(b"a") as a:
@@ -114,7 +114,7 @@ def test_a_client_whose_endpoint_refuses_gets_another_when_it_asks_again(run, af
     run(scenario)
 
 
-def test_idle_flows_end_and_answers_keep_one_alive(run):
+def test_idle_udp_flows_expire_and_active_flows_are_kept(run):
     async def scenario():
         async with echo(b"a") as a:
             with Served(a) as service:
@@ -131,7 +131,7 @@ def test_idle_flows_end_and_answers_keep_one_alive(run):
     run(scenario)
 
 
-def test_thousands_of_clients_are_served_and_the_longest_unused_flows_make_room(run):
+def test_least_recently_used_udp_flows_are_evicted_at_the_flow_limit(run):
     async def scenario():
         async with echo(b"a") as a:
             with Served(a, flows_max=500) as service:

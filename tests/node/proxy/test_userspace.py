@@ -66,7 +66,7 @@ async def proxied(*endpoints: ServiceEndpoint):
             await task
 
 
-def test_connections_are_spread_and_halves_close_on_their_own(run):
+def test_tcp_connections_are_balanced_and_support_half_close(run):
     async def scenario():
         async with backend(b"a") as a, backend(b"b", "127.78.1.2") as b, proxied(a, b) as service:
             assert sorted([await service.ask() for _ in range(4)]) == [b"a hello"] * 2 + [b"b hello"] * 2
@@ -74,7 +74,7 @@ def test_connections_are_spread_and_halves_close_on_their_own(run):
     run(scenario)
 
 
-def test_a_large_answer_arrives_whole(run):
+def test_large_response_is_proxied_intact(run):
     async def scenario():
         async with backend(b"a") as a, proxied(a) as service:
             text = random.Random(2).randbytes(20_000_000)
@@ -83,7 +83,7 @@ def test_a_large_answer_arrives_whole(run):
     run(scenario)
 
 
-def test_an_endpoint_that_is_gone_costs_no_request(run):
+def test_connection_is_retried_on_another_endpoint_if_one_is_down(run):
     async def scenario():
         async with backend(b"a") as a:
             dead = ServiceEndpoint("127.78.1.3", free_port("127.78.1.3"))
@@ -93,7 +93,7 @@ def test_an_endpoint_that_is_gone_costs_no_request(run):
     run(scenario)
 
 
-def test_without_endpoints_connections_are_refused_and_later_served(run):
+def test_connections_are_refused_while_the_service_has_no_endpoints(run):
     async def scenario():
         async with backend(b"a") as a, proxied() as service:
             with pytest.raises(ConnectionRefusedError):
@@ -138,7 +138,7 @@ def test_an_established_connection_outlives_its_endpoint_and_its_service(run):
     run(scenario)
 
 
-def test_a_reset_is_passed_on(run):
+def test_tcp_reset_from_the_endpoint_is_forwarded_to_the_client(run):
     async def scenario():
         async def slam(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             await reader.read(1)
@@ -155,7 +155,7 @@ def test_a_reset_is_passed_on(run):
     run(scenario)
 
 
-def test_an_address_that_is_taken_is_reported_once_and_served_when_it_is_free(run):
+def test_service_address_in_use_is_reported_once_and_bound_when_free(run):
     async def scenario():
         async with backend(b"a") as a:
             service = Proxied(free_port(SERVICE_IP))
@@ -248,7 +248,7 @@ def test_client_disconnect_closes_the_backend_connection(run):
     run(scenario)
 
 
-def test_many_connections_pass_and_leave_nothing_open(run):
+def test_proxying_many_connections_leaks_no_file_descriptors(run):
     def open_files() -> int:
         return sum(1 for _ in Path("/proc/self/fd").iterdir())
 

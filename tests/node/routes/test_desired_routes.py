@@ -12,7 +12,7 @@ def node(address: str, pod_cidr: str | None) -> Node:
     return msgspec.convert({"spec": {"podCIDR": pod_cidr}, "status": status}, Node)
 
 
-def test_pods_are_behind_the_address_of_their_node() -> None:
+def test_pod_cidr_is_routed_via_the_address_of_its_node() -> None:
     nodes = [node("192.0.2.2", "10.4.1.0/24"), node("192.0.2.3", None), Node()]
     assert gateways_by_pod_cidr(nodes, "10.4.0.0/16") == {"10.4.1.0/24": "192.0.2.2"}
 
@@ -22,7 +22,7 @@ def test_only_valid_pod_cidrs_and_addresses_become_routes() -> None:
     assert gateways_by_pod_cidr([*greedy, node("192.0.2.2\nnetns exec a b", "10.4.2.0/24")], "10.4.0.0/16") == {}
 
 
-def test_only_what_differs_is_changed() -> None:
+def test_only_changed_routes_are_replaced_or_deleted() -> None:
     present = {
         "10.4.1.0/24": DesiredRoute("192.0.2.2"),
         "10.4.2.0/24": DesiredRoute("192.0.2.3"),

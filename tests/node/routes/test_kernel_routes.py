@@ -157,7 +157,7 @@ def test_routes_to_a_removed_machine_are_deleted_and_none_is_set_twice(machines:
 
 
 @needs_networks
-def test_link_changes_are_reported() -> None:
+def test_network_interface_changes_are_reported_to_the_watcher() -> None:
     place = Place()
 
     async def main() -> None:

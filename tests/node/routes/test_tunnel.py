@@ -10,7 +10,7 @@ from minik8s.node.routes.tunnel import Tunnel, private_key, public_key
 KEY, FIRST, SECOND = b"k" * 32, "192.0.2.1", "192.0.2.65"
 
 
-def test_with_a_key_the_link_is_wireguard_and_needs_no_hardware_addresses() -> None:
+def test_tunnel_with_a_key_uses_wireguard_and_needs_no_neighbour_entries() -> None:
     tunnel = Tunnel("10.4.0.0/15", FIRST, KEY)
     made, *_ = tunnel.setup_commands(1500, None, [])
     assert made == "link add m8s-secret-4 mtu 1440 type wireguard"
@@ -36,6 +36,6 @@ def test_wireguard_peers_have_each_others_keys_and_allowed_ips() -> None:
     }
 
 
-def test_another_key_or_address_makes_other_keys() -> None:
+def test_wireguard_keys_differ_per_cluster_key_and_node_address() -> None:
     keys = {private_key(KEY, FIRST), private_key(KEY, SECOND), private_key(b"j" * 32, FIRST), public_key(KEY, FIRST)}
     assert len(keys) == 4

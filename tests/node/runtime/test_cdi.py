@@ -40,7 +40,7 @@ def container(*devices):
     return cri.ContainerConfig(CDI_devices=[cri.CDIDevice(name=f"example.com/gpu={name}") for name in devices])
 
 
-def test_a_container_gets_what_its_devices_need(tmp_path):
+def test_cdi_devices_add_env_mounts_and_device_nodes_to_the_container(tmp_path):
     (tmp_path / "gpu.json").write_text(json.dumps(SPEC))
     (tmp_path / "notes.txt").write_text("not a specification")
     (tmp_path / "broken.yaml").write_text("devices: [")
@@ -63,13 +63,13 @@ def test_a_container_gets_what_its_devices_need(tmp_path):
 @pytest.mark.parametrize(
     ("device", "message"), [("9", "unresolvable CDI devices example.com/gpu=9"), ("hooked", "invalid hook name .never")]
 )
-def test_a_container_does_not_start_without_its_devices(tmp_path, device, message):
+def test_container_with_an_unresolvable_cdi_device_is_rejected(tmp_path, device, message):
     (tmp_path / "gpu.yaml").write_text(json.dumps(SPEC))
     with pytest.raises(CriCallError, match=message):
         oci_edits(container(device), read_specs([tmp_path]))
 
 
-def test_the_engine_process_refuses_hooks(tmp_path):
+def test_process_engine_rejects_cdi_hooks(tmp_path):
     bundle = ContainerBundle(
         "c1",
         tmp_path,
@@ -105,12 +105,12 @@ def test_network_devices_are_refused():
         with_devices(container("0"), specs_with(netDevices=[{"hostInterfaceName": "eth1", "name": "net1"}]))
 
 
-def test_an_annotation_names_devices():
+def test_cdi_annotation_injects_the_named_device():
     config = cri.ContainerConfig(annotations={"cdi.k8s.io/plugin": "example.com/gpu=0", "other": "example.com/gpu=1"})
     assert [each.key for each in with_devices(config, specs_with(env=["GPU=0"])).envs] == ["GPU"]
 
 
-def test_a_device_of_two_files_in_one_directory_cannot_be_used(tmp_path):
+def test_cdi_device_defined_twice_in_one_directory_is_unavailable(tmp_path):
     for name, devices in (
         ("a/1.json", SPEC["devices"]),
         ("a/2.json", SPEC["devices"][:2]),
@@ -121,7 +121,7 @@ def test_a_device_of_two_files_in_one_directory_cannot_be_used(tmp_path):
     assert read_specs([tmp_path / "a", tmp_path / "b"]).keys() == {"example.com/gpu=0", "example.com/gpu=hooked"}
 
 
-def test_a_device_without_permissions_exists_but_cannot_be_opened():
+def test_cdi_device_with_permissions_none_is_created_but_denied_by_the_cgroup():
     config = with_devices(container("0"), specs_with(deviceNodes=[{"path": "/dev/null", "permissions": "none"}]))
     config.command.append("true")
     devices = container_devices(config.devices, is_privileged=False)

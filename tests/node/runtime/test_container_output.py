@@ -50,7 +50,7 @@ def test_stalled_client_blocks_the_container_for_a_minute_at_most(tmp_path):
     run(main())
 
 
-def test_remaining_output_reaches_slow_clients(tmp_path):
+def test_slow_attach_client_gets_the_remaining_output_after_the_container_exits(tmp_path):
     async def main():
         output, writer = piped(tmp_path / "log")
         with output.attach_listener() as lagging:

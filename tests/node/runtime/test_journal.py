@@ -26,7 +26,7 @@ def fill(state: RuntimeStateStore) -> None:
     state.save_network(NetworkRecord(pod_cidr="127.1.0.0/24"))
 
 
-def test_records_outlive_the_runtime(tmp_path: Path) -> None:
+def test_sandbox_and_container_records_survive_a_runtime_restart(tmp_path: Path) -> None:
     fill(first := RuntimeJournal(tmp_path))
     first.drop_sandbox("t")
     second = RuntimeJournal(tmp_path)
@@ -35,7 +35,7 @@ def test_records_outlive_the_runtime(tmp_path: Path) -> None:
     assert second.load_network().pod_cidr == "127.1.0.0/24"
 
 
-def test_an_incomplete_entry_costs_no_other(tmp_path: Path) -> None:
+def test_truncated_journal_entry_is_skipped_and_other_records_are_kept(tmp_path: Path) -> None:
     fill(RuntimeJournal(tmp_path))
     with (tmp_path / "journal").open("ab") as file:
         file.write(b'\n{"sandbox":{"id":"u"')
@@ -43,7 +43,7 @@ def test_an_incomplete_entry_costs_no_other(tmp_path: Path) -> None:
     assert [each.id for each in RuntimeJournal(tmp_path).load_sandboxes()] == ["s", "t", "v"]
 
 
-def test_the_file_does_not_grow_with_the_number_of_changes(tmp_path: Path, monkeypatch) -> None:
+def test_journal_file_is_compacted_after_many_changes(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(journal, "OUTDATED_MAX", 10)
     state = RuntimeJournal(tmp_path)
     for number in range(100):
@@ -52,7 +52,7 @@ def test_the_file_does_not_grow_with_the_number_of_changes(tmp_path: Path, monke
     assert len((tmp_path / "journal").read_bytes().splitlines()) < 20
 
 
-def test_the_files_of_an_earlier_version_are_taken_over(tmp_path: Path) -> None:
+def test_state_files_of_an_earlier_release_are_migrated_to_the_journal(tmp_path: Path) -> None:
     fill(RuntimeStateStore(tmp_path))
     state = RuntimeJournal(tmp_path)
     assert [each.id for each in state.load_sandboxes()] == ["s", "t"]
@@ -60,7 +60,7 @@ def test_the_files_of_an_earlier_version_are_taken_over(tmp_path: Path) -> None:
     assert state.load_network().pod_cidr == "127.1.0.0/24"
 
 
-def test_a_full_disk_costs_no_record(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_journal_rewrite_on_a_full_disk_loses_no_records(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     fill(RuntimeJournal(tmp_path))
     write, room = os.write, 20
 

@@ -20,13 +20,13 @@ from minik8s.node.runtime.logs import LINE_BYTES_MAX, LineSplitter, LogFile
         pytest.param([], [], id="nothing"),
     ],
 )
-def test_output_becomes_entries(pieces, entries):
+def test_container_output_is_split_into_cri_log_entries(pieces, entries):
     splitter = LineSplitter("stdout")
     written = b"".join(splitter.feed(piece, 1.5) for piece in pieces) + splitter.flush(1.5)
     assert written == b"".join(b"1970-01-01T00:00:01.5%08dZ stdout %b\n" % each for each in enumerate(entries))
 
 
-def test_times_increase_unless_the_clock_is_set_back():
+def test_log_timestamps_strictly_increase_unless_the_clock_is_set_back():
     splitter = LineSplitter("stdout")
     written = b"".join(splitter.feed(b"a\n" * 1500, now_s) for now_s in (100.0, 100.000001, 50.0))
     times = [entry.split()[0] for entry in written.splitlines()]
@@ -34,7 +34,7 @@ def test_times_increase_unless_the_clock_is_set_back():
     assert times[3000] == b"1970-01-01T00:00:50.000000000Z"
 
 
-def test_a_container_without_a_log_starts():
+def test_output_is_discarded_without_error_if_the_log_path_is_empty():
     log = LogFile("")
     log.reopen()
     log.append(b"lost")

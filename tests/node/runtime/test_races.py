@@ -80,7 +80,7 @@ class Caller:
         return found
 
 
-def test_sandbox_failure_after_its_caller_has_left_is_no_internal_error(tmp_path):
+def test_sandbox_failure_after_a_cancelled_request_logs_no_unhandled_exception(tmp_path):
     reports: list[str] = []
 
     async def main() -> None:
@@ -164,7 +164,7 @@ def test_pod_that_cannot_be_stopped_reports_the_error(tmp_path, monkeypatch):
     asyncio.run(main())
 
 
-def test_nothing_starts_in_a_pod_that_has_ended(tmp_path):
+def test_container_cannot_start_in_a_stopped_sandbox(tmp_path):
     async def main() -> None:
         engine = process_engine(
             RuntimeStateStore(tmp_path), EngineOptions(image_dir=tmp_path / "images"), SystemClock()
@@ -181,7 +181,7 @@ def test_nothing_starts_in_a_pod_that_has_ended(tmp_path):
     asyncio.run(main())
 
 
-def test_a_forwarded_port_leads_nowhere_once_its_pod_has_ended(tmp_path):
+def test_port_forward_is_refused_after_the_sandbox_is_stopped(tmp_path):
     """Its address may be another pod's by then, or lead to the node itself."""
 
     async def main() -> None:
@@ -199,7 +199,7 @@ def test_a_forwarded_port_leads_nowhere_once_its_pod_has_ended(tmp_path):
     asyncio.run(main())
 
 
-def test_client_that_leaves_before_its_stream_begins_is_no_internal_error(tmp_path):
+def test_client_disconnect_before_the_stream_upgrade_causes_no_internal_error(tmp_path):
     async def main() -> None:
         streams = Caller(tmp_path, PausingEngine(tmp_path)).streams
         streams.register_session("exec", SimpleNamespace(protocols=()))

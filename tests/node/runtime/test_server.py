@@ -49,7 +49,7 @@ def written(path: Path):
     return is_written
 
 
-def test_a_program_has_its_own_environment_directory_address_and_log(tmp_path):
+def test_container_gets_its_env_working_directory_pod_ip_and_log_file(tmp_path):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         script = "cat /proc/$$/environ | tr '\\0' '\\n'; pwd; ls /proc/self/fd; echo oops >&2; printf unfinished"
         container = await runtime.launch(
@@ -83,7 +83,7 @@ def test_a_program_has_its_own_environment_directory_address_and_log(tmp_path):
         ("kill -9 $$; kill -TERM $$; exit 4", 4, "Error"),
     ],
 )
-def test_exit_codes_and_signals_are_distinguished(shared, script, code, reason):
+def test_container_status_reports_the_exit_code_and_reason_for_exits_and_signals(shared, script, code, reason):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         view = await runtime.ended("uid-web", await runtime.launch(sandbox_id, sandbox, "m", "sh", "-c", script))
         assert (view.exit_code, view.reason) == (code, reason)
@@ -178,7 +178,7 @@ def test_containers_survive_a_killed_runtime_and_lose_neither_output_nor_exit_co
     shared.play(scenario)
 
 
-def test_a_container_whose_files_are_damaged_is_ended_and_keeps_no_runtime_from_starting(shared):
+def test_runtime_restarts_and_kills_only_the_container_with_corrupt_state_files(shared):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id: str) -> None:
         containers = [await runtime.launch(sandbox_id, sandbox, name, "sleep", "1000") for name in ("m", "other")]
         await runtime.kill()
@@ -211,7 +211,7 @@ def test_terminated_runtime_leaves_no_process_behind(shared):
     shared.play(scenario)
 
 
-def test_each_pod_gets_an_address_of_its_own_and_a_removed_one_comes_back_last(tmp_path):
+def test_pods_get_unique_ips_and_a_released_ip_is_reused_last(tmp_path):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         addresses = []
         for name in ("a", "b"):
@@ -232,7 +232,7 @@ def test_each_pod_gets_an_address_of_its_own_and_a_removed_one_comes_back_last(t
     run(tmp_path, scenario)
 
 
-def test_volumes_are_links_below_the_container_s_directory_where_there_are_no_mount_namespaces(tmp_path):
+def test_volumes_are_symlinked_into_the_container_without_mount_namespaces(tmp_path):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         (tmp_path / "volume/sub").mkdir(parents=True)
         (tmp_path / "volume/key").write_text("value")
@@ -250,7 +250,7 @@ def test_volumes_are_links_below_the_container_s_directory_where_there_are_no_mo
     run(tmp_path, scenario, "--no-mount-namespaces")
 
 
-def test_exec_runs_beside_the_program_and_is_cut_off_in_time(shared):
+def test_exec_sync_returns_output_and_exit_code_and_enforces_its_timeout(shared):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         container = await runtime.launch(sandbox_id, sandbox, "m", "sleep", "1000", env={"A": "b"})
         assert await runtime.client.exec_sync(container, ["sh", "-c", "echo $A; exit 3"], 5) == (3, b"b\n")
@@ -263,7 +263,7 @@ def test_exec_runs_beside_the_program_and_is_cut_off_in_time(shared):
     shared.play(scenario)
 
 
-def test_containers_end_although_orphans_are_not_reaped(tmp_path: Path) -> None:
+def test_container_stops_even_if_orphan_processes_are_not_reaped(tmp_path: Path) -> None:
     async def scenario(runtime: RuntimeProcess, sandbox: cri.PodSandboxConfig, sandbox_id: str) -> None:
         container = await runtime.launch(sandbox_id, sandbox, "m", "sleep", "1000")
         with pytest.raises(CriError, match="timed out"):
@@ -277,7 +277,7 @@ def test_containers_end_although_orphans_are_not_reaped(tmp_path: Path) -> None:
     run(tmp_path, scenario, prefix=ADOPTS_ORPHANS)
 
 
-def test_changes_are_streamed(shared):
+def test_container_created_started_and_stopped_events_are_streamed_to_the_cri_client(shared):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         async with contextlib.aclosing(runtime.client.watch_container_events()) as changes:
             assert await anext(changes) == ("", 0)
@@ -290,7 +290,7 @@ def test_changes_are_streamed(shared):
     shared.play(scenario)
 
 
-def test_the_log_goes_on_in_a_new_file_after_the_old_one_was_moved(shared):
+def test_reopen_container_log_writes_to_a_new_file_after_rotation(shared):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         script = "echo one; while [ ! -e go ]; do sleep 0.02; done; echo two"
         container = await runtime.launch(sandbox_id, sandbox, "m", "sh", "-c", script)
@@ -307,7 +307,7 @@ def test_the_log_goes_on_in_a_new_file_after_the_old_one_was_moved(shared):
     shared.play(scenario)
 
 
-def test_unsupported_features_are_reported_and_limits_are_recorded(shared):
+def test_resource_limits_are_recorded_and_unsupported_cri_features_give_errors(shared):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         limits = cri.LinuxContainerResources(cpu_quota=5000, memory_limit_in_bytes=1 << 30)
         container = await runtime.launch(
@@ -329,7 +329,7 @@ def test_unsupported_features_are_reported_and_limits_are_recorded(shared):
     shared.play(scenario)
 
 
-def test_two_runtimes_cannot_share_a_root(shared):
+def test_second_runtime_on_the_same_root_directory_fails_to_start(shared):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         second = RuntimeProcess(shared.runtime.home)
         await second.spawn()
@@ -348,7 +348,7 @@ def test_a_container_of_the_same_name_and_attempt_is_refused(shared):
     shared.play(scenario)
 
 
-def test_a_disk_that_cannot_be_written_costs_no_container(shared):
+def test_containers_survive_a_failure_to_write_their_state_files(shared):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         ending = await runtime.launch(sandbox_id, sandbox, "m", "sh", "-c", "while [ ! -e go ]; do sleep 0.02; done")
         staying = await runtime.launch(sandbox_id, sandbox, "s", "sleep", "1000")
@@ -366,7 +366,7 @@ def test_a_disk_that_cannot_be_written_costs_no_container(shared):
     shared.play(scenario)
 
 
-def test_concurrent_commands_each_get_their_own_result(shared):
+def test_concurrent_exec_sync_calls_each_get_their_output_and_exit_code(shared):
     async def scenario(runtime: RuntimeProcess, sandbox, sandbox_id):
         container = await runtime.launch(sandbox_id, sandbox, "m", "sleep", "1000", env={"A": "b"})
         # When the event loop started them, one in twelve crashed before its program was loaded.

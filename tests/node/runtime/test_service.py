@@ -58,7 +58,7 @@ def make_service(root: Path) -> tuple[RuntimeService, SlowEngine]:
     return RuntimeService(engine, RuntimeStateStore(root), streams, clock=clock, rng=rng), engine
 
 
-def test_a_sandbox_that_is_still_being_made_is_taken_down_when_it_is_there(tmp_path):
+def test_shutdown_waits_for_a_sandbox_being_created_and_then_tears_it_down(tmp_path):
     async def main() -> None:
         service, engine = make_service(tmp_path)
         starting = asyncio.create_task(service.run_pod_sandbox(cri.RunPodSandboxRequest(config=POD)))
@@ -76,7 +76,7 @@ def test_a_sandbox_that_is_still_being_made_is_taken_down_when_it_is_there(tmp_p
     asyncio.run(main())
 
 
-def test_container_is_deleted_after_its_caller_has_left(tmp_path):
+def test_container_removal_completes_after_the_request_is_cancelled(tmp_path):
     async def main() -> None:
         service, engine = make_service(tmp_path)
         engine.may_end.set()
@@ -99,7 +99,7 @@ def test_container_is_deleted_after_its_caller_has_left(tmp_path):
     asyncio.run(main())
 
 
-def test_a_pod_on_the_node_s_network_has_the_node_s_name(tmp_path):
+def test_host_network_pod_uses_the_node_name_as_hostname(tmp_path):
     async def main() -> None:
         service, engine = make_service(tmp_path)
         engine.may_end.set()
@@ -113,7 +113,7 @@ def test_a_pod_on_the_node_s_network_has_the_node_s_name(tmp_path):
     asyncio.run(main())
 
 
-def test_stats_report_what_a_container_has_written_into_its_own_file_system(tmp_path):
+def test_container_stats_report_writable_layer_usage(tmp_path):
     async def main() -> None:
         service, engine = make_service(tmp_path)
         engine.may_end.set()
@@ -155,7 +155,7 @@ def test_id_prefix_printed_by_crictl_is_accepted(tmp_path):
 
 
 @pytest.mark.parametrize("kind", ["seccomp", "apparmor"])
-def test_programs_do_not_start_without_the_profile_that_they_need(tmp_path, kind):
+def test_container_with_an_unavailable_localhost_security_profile_is_rejected(tmp_path, kind):
     async def main() -> None:
         service, engine = make_service(tmp_path)
         engine.may_end.set()

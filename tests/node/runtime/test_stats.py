@@ -26,7 +26,7 @@ async def stats_of(runtime: Runtime, container_id: str) -> cri.ContainerStats:
     return answer.stats
 
 
-def test_container_processes_are_counted_wherever_they_moved(tmp_path):
+def test_container_stats_include_processes_that_left_the_process_group(tmp_path):
     async def main() -> None:
         async with asyncio.timeout(120), runtime_in_process(tmp_path) as runtime:
             pod = runtime.sandbox_config("web")

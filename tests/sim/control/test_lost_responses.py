@@ -136,7 +136,7 @@ def _unacknowledged(calls, watch):
 
 
 @pytest.mark.parametrize("seed", seeds(2))
-def test_every_request_is_decided_and_executed_at_most_once(seed):
+def test_each_store_write_is_applied_exactly_once_despite_lost_responses(seed):
     calls, watch = run(_simulate(seed, UnreliableStore))
     assert sorted(call.answer.revision for call in calls) == [reply.revision for reply in watch.replies]
     assert {type(call.request.success[0]) for call in calls} == {h.Put, h.Delete}
@@ -144,5 +144,5 @@ def test_every_request_is_decided_and_executed_at_most_once(seed):
     assert report.has_passed, report.violations
 
 
-def test_the_simulation_notices_a_missing_fence():
+def test_simulation_detects_unacknowledged_writes_when_fencing_is_disabled():
     assert any(_unacknowledged(*run(_simulate(seed, UnfencedStore))) for seed in range(5))

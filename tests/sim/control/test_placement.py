@@ -32,7 +32,7 @@ def apart(name):
 
 # With bindings that arrived after they were given up, two pods met in each of these.
 @pytest.mark.parametrize("seed", [1, 8, 19])
-def test_pods_that_must_be_apart_are_never_together(seed):
+def test_pods_with_anti_affinity_never_share_a_node(seed):
     async def main():
         async with world(seed, nodes=4) as made:
             await label(made)
@@ -59,7 +59,7 @@ def test_pods_that_must_be_apart_are_never_together(seed):
     run(main())
 
 
-def test_a_deployment_is_spread_over_zones_while_it_grows():
+def test_topology_spread_keeps_zones_balanced_while_a_deployment_scales_up():
     async def main():
         async with world(1, nodes=3) as made:
             await label(made, n0={ZONE: "a"}, n1={ZONE: "a"}, n2={ZONE: "b"})
@@ -94,7 +94,7 @@ def placed(made, name):
     return found is not None and found.spec.nodeName
 
 
-def test_higher_priority_pod_preempts_and_its_victim_gets_the_reason():
+def test_preemption_victim_gets_a_disruption_condition_and_a_preempted_event():
     async def main():
         async with world(1) as made:
             await classes(made, high=10, middle=5)

@@ -37,7 +37,7 @@ def image(text):
 
 
 @scene
-async def test_pods_of_a_dead_node_come_back_elsewhere_and_the_node_recovers():
+async def test_pods_of_a_dead_node_are_replaced_and_its_taints_are_removed_on_recovery():
     async with world(1) as made:
         await made.client.create(DEPLOYMENTS, deployment(replicas=4))
         await made.settle("web")
@@ -72,7 +72,7 @@ async def test_pods_of_a_dead_node_come_back_elsewhere_and_the_node_recovers():
 
 
 @scene
-async def test_pods_of_a_deleted_node_come_back_elsewhere():
+async def test_pods_of_a_deleted_node_are_replaced_on_other_nodes():
     async with world(1, nodes=3) as made:
         await made.client.create(DEPLOYMENTS, deployment(replicas=4))
         await made.settle("web")
@@ -86,7 +86,7 @@ async def test_pods_of_a_deleted_node_come_back_elsewhere():
 
 
 @scene
-async def test_nothing_is_evicted_when_all_nodes_fall_silent_at_once():
+async def test_no_pods_are_evicted_when_all_nodes_become_unreachable_at_once():
     async with world(1) as made:
         await made.client.create(DEPLOYMENTS, deployment(replicas=4))
         await made.settle("web")
@@ -99,7 +99,7 @@ async def test_nothing_is_evicted_when_all_nodes_fall_silent_at_once():
 
 
 @pytest.mark.parametrize("propagation", ["Background", "Foreground", "Orphan"])
-def test_deleting_a_deployment_takes_its_pods_or_leaves_them(propagation):
+def test_deployment_deletion_deletes_or_orphans_pods_by_propagation_policy(propagation):
     async def main():
         async with world(1) as made:
             await made.client.create(DEPLOYMENTS, deployment())
@@ -125,7 +125,7 @@ def test_deleting_a_deployment_takes_its_pods_or_leaves_them(propagation):
 
 
 @scene
-async def test_a_namespace_goes_with_everything_in_it():
+async def test_deleting_a_namespace_deletes_all_objects_in_it():
     async with world(1) as made:
         await made.client.create(NAMESPACES, {"metadata": {"name": "t"}})
         document = deployment()
@@ -150,7 +150,7 @@ async def test_a_namespace_goes_with_everything_in_it():
 
 
 @scene
-async def test_a_pod_too_large_waits_with_a_reason_and_starts_when_there_is_room():
+async def test_pod_with_insufficient_cpu_is_unschedulable_until_cpu_is_freed():
     async with world(1) as made:
         await made.client.create(PODS, _pod("hog-a", "3"), namespace="default")
         await made.client.create(PODS, _pod("hog-b", "3"), namespace="default")
@@ -197,7 +197,7 @@ async def test_a_pod_waits_until_its_claim_is_bound():
 
 
 @scene
-async def test_a_rollout_that_cannot_start_keeps_the_old_pods_and_undo_heals_it():
+async def test_stuck_rollout_keeps_the_old_pods_and_rollback_recovers():
     async with world(1) as made:
         strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
         await made.client.create(
@@ -223,7 +223,7 @@ async def test_a_rollout_that_cannot_start_keeps_the_old_pods_and_undo_heals_it(
 
 
 @scene
-async def test_recreate_never_runs_two_templates_side_by_side():
+async def test_recreate_strategy_never_runs_old_and_new_pods_together():
     async with world(1) as made:
         await made.client.create(DEPLOYMENTS, deployment(strategy={"type": "Recreate"}))
         await made.settle("web")
@@ -240,7 +240,7 @@ async def test_recreate_never_runs_two_templates_side_by_side():
 
 
 @scene
-async def test_slices_follow_the_pods_of_a_service():
+async def test_endpoint_slices_track_the_pod_ips_of_a_service():
     async with world(1) as made:
         await made.client.create(SERVICES, _service(), namespace="default")
         await made.client.create(DEPLOYMENTS, deployment())
@@ -268,7 +268,7 @@ async def test_slices_follow_the_pods_of_a_service():
 
 
 @scene
-async def test_a_pod_of_another_scheduler_is_left_alone():
+async def test_pod_with_another_scheduler_name_is_not_scheduled():
     async with world(1) as made:
         other = _pod("other", "1")
         other["spec"]["schedulerName"] = "mine"
@@ -281,7 +281,7 @@ async def test_a_pod_of_another_scheduler_is_left_alone():
 
 
 @scene
-async def test_a_pod_behind_a_gate_waits_until_it_is_opened():
+async def test_pod_is_not_scheduled_until_its_scheduling_gates_are_removed():
     async with world(1) as made:
         document = _pod("p", "1")
         document["spec"]["schedulingGates"] = [{"name": "example.com/wait"}]
@@ -293,7 +293,7 @@ async def test_a_pod_behind_a_gate_waits_until_it_is_opened():
 
 
 @scene
-async def test_a_second_binding_is_refused():
+async def test_binding_an_already_scheduled_pod_gets_409_conflict():
     async with world(1) as made:
         await made.client.create(PODS, _pod("p", "1"), namespace="default")
         await made.until(lambda: "default/p" in made.pods.items and made.pods.get("default/p").spec.nodeName)

@@ -126,7 +126,7 @@ def test_claims_and_volumes_stay_bound_one_to_one_under_faults(seed):
     run(main())
 
 
-def test_resources_freed_by_a_pod_without_its_volume_go_to_the_next_pod():
+def test_pod_whose_volume_is_never_provisioned_releases_its_node_reservation():
     async def main():
         async with world(1, nodes=1, pods_per_node=1) as made:
             document = {"metadata": {"name": "never"}, "provisioner": "example.com/nobody", "volumeBindingMode": LATE}

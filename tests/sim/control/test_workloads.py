@@ -48,7 +48,7 @@ def of(made, kind, name):
 
 @pytest.mark.parametrize("mode", ["NonIndexed", "Indexed"])
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_job_runs_no_more_pods_than_it_may_and_counts_each_once(seed, mode):
+def test_job_never_exceeds_parallelism_and_counts_each_finished_pod_once(seed, mode):
     async def main():
         async with world(seed) as made:
             ended, most = {}, []
@@ -137,7 +137,7 @@ def test_a_daemon_set_has_one_pod_on_each_node_through_rollouts(seed):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_stateful_set_grows_rolls_and_shrinks_in_order(seed):
+def test_stateful_set_scales_up_updates_and_scales_down_in_ordinal_order(seed):
     async def main():
         async with world(seed) as made:
             early, served = [], []
@@ -192,7 +192,7 @@ async def is_deleted(client, kind, name):
 
 
 @pytest.mark.parametrize("kind", [DAEMONSETS, STATEFULSETS], ids=lambda kind: kind.plural)
-def test_pods_left_behind_are_taken_over_as_they_are(kind):
+def test_recreated_workload_adopts_its_orphaned_pods_without_replacing_them(kind):
     async def main():
         async with world(1) as made:
 

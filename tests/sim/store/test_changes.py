@@ -66,7 +66,7 @@ def test_leader_removal_without_a_successor_times_out():
     run(main())
 
 
-def test_change_whose_response_was_lost_is_not_reported_as_failed():
+def test_member_add_with_a_lost_response_times_out_instead_of_failing():
     async def main() -> None:
         world = Losing(1, 3, CALM, kind=MembershipChangeReply)
         leader = await started(world)

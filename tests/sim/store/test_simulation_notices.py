@@ -93,7 +93,9 @@ def reads_without_confirming_that_it_leads(patch):
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )
-def test_without_a_safeguard_a_seed_fails(safeguard_out, first_seed, faults, monkeypatch):
+def test_simulation_detects_a_violation_when_a_raft_safeguard_is_removed(
+    safeguard_out, first_seed, faults, monkeypatch
+):
     safeguard_out(monkeypatch)
     with pytest.raises(AssertionError, match="seed") as violation:
         # Which seed shows it changes with every change of timing; the first named one did when this was written.
@@ -120,7 +122,7 @@ async def read_at_a_deposed_leader(seed):
     await clients.read(old)
 
 
-def test_a_deposed_leader_serves_a_stale_read_only_without_the_safeguard(monkeypatch):
+def test_deposed_leader_serves_a_stale_read_only_if_leadership_check_is_removed(monkeypatch):
     run(read_at_a_deposed_leader(1))
     reads_without_confirming_that_it_leads(monkeypatch)
     with pytest.raises(AssertionError, match="read 1 after 2 was acknowledged"):

@@ -42,7 +42,7 @@ def test_a_backup_holds_the_whole_state_and_its_digest():
     assert summary.hash == machine().space.mvcc.hash_kv()[0]
 
 
-def test_a_restored_cluster_is_a_new_one_whose_leases_still_end():
+def test_restore_resets_members_and_cluster_id_and_leases_still_expire():
     restored = backup.read(io.BytesIO(b"".join(backup.encode_backup(machine()))))
     backup.for_new_cluster(restored)
     assert (restored.members, restored.cluster_id) == ({}, 0)
@@ -51,11 +51,11 @@ def test_a_restored_cluster_is_a_new_one_whose_leases_still_end():
     assert not len(restored.space.leases)
 
 
-def test_pieces_are_small_whatever_the_values():
+def test_backup_chunks_are_at_most_32_kib_even_with_large_values():
     assert max(map(len, backup.encode_backup(machine(b"x" * 100_000)))) <= 32 << 10
 
 
-def test_every_cut_and_every_flipped_bit_is_refused_by_its_place():
+def test_truncated_or_corrupt_backup_is_rejected_with_the_byte_offset():
     data = b"".join(backup.encode_backup(machine()))
     for length in range(len(data)):
         with pytest.raises(BackupUnreadable, match="corrupt at byte") as caught:
@@ -71,13 +71,13 @@ def test_every_cut_and_every_flipped_bit_is_refused_by_its_place():
 
 
 @pytest.mark.parametrize("number", [2, 10])
-def test_a_newer_format_is_refused_by_name(number):
+def test_backup_in_a_newer_format_is_rejected_with_the_format_version(number):
     data = b"minik8s store backup %d\nand what only a later release can know" % number
     with pytest.raises(NewerFormat, match=f"the backup has format {number}, and this minik8s reads up to 1: install"):
         backup.read(io.BytesIO(data))
 
 
-def test_a_snapshot_is_of_one_moment_however_long_it_is_read():
+def test_maintenance_snapshot_stream_is_consistent_despite_concurrent_writes():
     async def main() -> None:
         filled = machine(b"x" * 50_000)
         store = KvWatchLeaseService(

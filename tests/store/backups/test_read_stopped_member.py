@@ -17,7 +17,7 @@ def put(key: str) -> bytes:
     return commands.PUT + rpc.PutRequest(key=key.encode()).SerializeToString()
 
 
-def test_the_snapshot_and_all_entries_after_it_count_committed_or_not(tmp_path):
+def test_recovery_reads_the_snapshot_and_all_later_entries_even_uncommitted_ones(tmp_path):
     machine = StoreStateMachine()
     machine.apply(put("from the snapshot"))
     restore_member_data.write_member_data(machine, tmp_path / "s1")
@@ -40,7 +40,7 @@ def test_the_snapshot_and_all_entries_after_it_count_committed_or_not(tmp_path):
         restore_member_data.read_stopped_member(tmp_path / "s1", "s2")
 
 
-def test_a_member_without_data_is_no_start_for_a_cluster(tmp_path):
+def test_recovery_from_a_member_without_data_is_rejected(tmp_path):
     with pytest.raises(StartError, match="has no data"):
         restore_member_data.read_stopped_member(tmp_path / "s1", "s1")
     (tmp_path / "s2").mkdir()

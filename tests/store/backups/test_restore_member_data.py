@@ -11,7 +11,7 @@ from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 
-def test_new_members_start_with_the_remaining_keys_and_later_revisions(tmp_path):
+def test_rebuilt_store_has_the_non_excluded_keys_and_a_bumped_revision(tmp_path):
     lost = StoreStateMachine()
     for key in (b"a", b"b/1", b"b/2", b"c"):
         lost.apply(commands.PUT + rpc.PutRequest(key=key).SerializeToString())

@@ -32,13 +32,13 @@ def test_member_starts_from_restored_data(tmp_path):
     assert list(started.snapshot()) == list(machine.snapshot())
 
 
-def test_data_is_not_overwritten(tmp_path):
+def test_restore_refuses_a_non_empty_data_directory(tmp_path):
     (tmp_path / "something").touch()
     with pytest.raises(FileExistsError):
         restore_member_data.write_member_data(StoreStateMachine(), tmp_path)
 
 
-def test_revisions_can_be_bumped_and_earlier_ones_are_compacted(tmp_path):
+def test_restore_with_bump_revision_raises_the_revision_and_marks_it_compacted(tmp_path):
     machine, file = StoreStateMachine(), tmp_path / "backup"
     machine.apply(commands.PUT + rpc.PutRequest(key=b"a").SerializeToString())
     file.write_bytes(b"".join(backup.encode_backup(machine)))
@@ -56,7 +56,7 @@ def test_revisions_can_be_bumped_and_earlier_ones_are_compacted(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_cluster_starts_from_a_backup_and_a_member_that_was_given_none_is_sent_the_state(tmp_path):
+def test_cluster_restores_from_a_backup_and_replicates_it_to_an_empty_member(tmp_path):
     async def main() -> None:
         machine, file = StoreStateMachine(), tmp_path / "backup"
         grant = rpc.LeaseGrantRequest(ID=7, TTL=2)

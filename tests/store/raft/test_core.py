@@ -7,7 +7,7 @@ from minik8s.store.raft.messages import AppendEntries, AppendEntriesReply, Stale
 from tests.store.raft.cores import HandCluster
 
 
-def test_an_ack_leaves_only_when_the_entries_are_durable():
+def test_follower_acknowledges_entries_only_after_fsync():
     cluster = HandCluster(syncs=False)
     cluster.cores["F"].step("L", AppendEntries(1, 0, 1, 1, 0, [(1, b"\0x")]))
     assert cluster.waiting("F", "L") == []
@@ -15,7 +15,7 @@ def test_an_ack_leaves_only_when_the_entries_are_durable():
     assert cluster.waiting("F", "L") == [AppendEntriesReply(1, 0, 3, True)]
 
 
-def test_a_leader_counts_itself_only_up_to_what_it_has_on_disk():
+def test_leader_counts_only_its_fsynced_entries_toward_the_commit_quorum():
     cluster = HandCluster("L", syncs=False)
     core = cluster.cores["L"]
     cluster.tick("L")
@@ -58,7 +58,7 @@ def test_an_ack_of_another_term_is_ignored():
     assert core.commit_index() == core.journal.last_index - 1
 
 
-def test_the_commit_index_stops_at_what_the_message_verified():
+def test_follower_commits_only_up_to_the_last_entry_matched_by_append_entries():
     cluster = HandCluster()
     core = cluster.cores["F"]
     core.step("L", AppendEntries(1, 0, 1, 1, 0, [(1, b"\0a"), (1, b"\0b"), (1, b"\0c")]))
@@ -68,7 +68,7 @@ def test_the_commit_index_stops_at_what_the_message_verified():
     assert core.journal.last_index == 4
 
 
-def test_a_conflict_truncates_and_what_matches_stays():
+def test_follower_truncates_conflicting_entries_and_keeps_matching_ones():
     cluster = HandCluster()
     core = cluster.cores["F"]
     core.step("L", AppendEntries(1, 0, 1, 1, 0, [(1, b"\0a"), (1, b"\0b"), (1, b"\0c")]))

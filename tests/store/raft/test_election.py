@@ -12,7 +12,7 @@ def kinds(messages):
     return [type(message).__name__ for message in messages]
 
 
-def test_a_candidate_asks_for_votes_only_when_its_own_is_durable():
+def test_candidate_requests_votes_only_after_persisting_its_vote():
     cluster = HandCluster(syncs=False)
     cluster.clock.at_s += 10
     cluster.tick("L")
@@ -24,7 +24,7 @@ def test_a_candidate_asks_for_votes_only_when_its_own_is_durable():
     assert kinds(cluster.waiting("L", "F")) == ["RequestVote"]
 
 
-def test_a_vote_leaves_only_when_it_is_durable():
+def test_vote_is_sent_only_after_fsync():
     cluster = HandCluster(syncs=False)
     cluster.cores["F"].step("L", RequestVote(1, 1, 0))
     assert cluster.waiting("F", "L") == []
@@ -84,7 +84,7 @@ def test_a_member_without_a_majority_does_not_raise_its_term():
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_fresh_members_have_a_leader_within_a_second_and_another_within_one_of_its_death(seed):
+def test_leader_is_elected_within_a_second_of_startup_or_leader_failure(seed):
     cluster = HandCluster("LFG", seed=seed)
 
     def elected_after_s(members: str) -> float:

@@ -8,7 +8,7 @@ from minik8s.store.raft.event_loop_driver import EventLoopDriver
 from tests.sim.store.virtual_loop import run
 
 
-def test_all_input_of_one_loop_pass_is_handled_in_one_turn():
+def test_callbacks_of_one_event_loop_iteration_are_batched_into_one_raft_step():
     async def main():
         taken, came = [], []
         turns = EventLoopDriver(lambda: taken.append(len(came)))

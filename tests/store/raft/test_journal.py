@@ -21,5 +21,5 @@ records = st.lists(
 
 @settings(max_examples=600, deadline=None)
 @given(records)
-def test_any_records_give_a_state_or_a_named_error(found):
+def test_arbitrary_log_records_are_replayed_or_rejected_without_a_crash(found):
     check_log(encode_frame(1, msgspec.msgpack.encode(found)))

@@ -54,7 +54,7 @@ class _Stock(SyncObj):
         self.kept.append(number)
 
 
-def test_stock_pysyncobj_loses_acknowledged_writes():
+def test_upstream_pysyncobj_loses_acknowledged_writes():
     queues = _Links.queues
     queues.clear()
     members = {name: _Stock(name, [other for other in "LFG" if other != name]) for name in "LFG"}

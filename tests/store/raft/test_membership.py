@@ -64,7 +64,7 @@ async def promoted(node, name):
     await until(is_promoted, failures=LearnerNotReady)
 
 
-def test_a_learner_follows_is_promoted_and_counts(tmp_path):
+def test_learner_replicates_is_promoted_and_then_counts_toward_quorum(tmp_path):
     async def scenario():
         async with Growing(three_of(tmp_path)) as cluster:
             node = await follower(cluster)
@@ -92,7 +92,7 @@ def test_a_learner_follows_is_promoted_and_counts(tmp_path):
     run(scenario())
 
 
-def test_reused_name_is_a_new_member_at_its_own_address(tmp_path):
+def test_member_added_again_under_the_same_name_uses_its_new_address(tmp_path):
     async def scenario():
         async with Growing(three_of(tmp_path)) as cluster:
             leader = await cluster.leader()
@@ -111,7 +111,7 @@ def test_reused_name_is_a_new_member_at_its_own_address(tmp_path):
     run(scenario())
 
 
-def test_join_mode_of_a_member_is_remembered_whatever_later_flags_are(tmp_path):
+def test_member_keeps_its_original_join_mode_when_restarted_with_other_flags(tmp_path):
     async def scenario():
         configurations = three_of(tmp_path)
         async with Growing(configurations) as cluster:
@@ -201,7 +201,7 @@ def test_a_removal_waits_for_a_member_that_has_not_responded_yet(tmp_path, monke
     run(scenario())
 
 
-def test_a_leader_can_be_removed_from_anywhere(tmp_path):
+def test_leader_can_be_removed_via_a_follower_or_via_itself(tmp_path):
     async def scenario():
         async with Growing(three_of(tmp_path)) as cluster:
             node = await follower(cluster)
@@ -223,7 +223,7 @@ def test_a_leader_can_be_removed_from_anywhere(tmp_path):
     run(scenario())
 
 
-def test_a_removal_that_would_cost_the_majority_is_refused(tmp_path):
+def test_member_removal_that_would_lose_quorum_is_rejected(tmp_path):
     async def scenario():
         async with Growing(three_of(tmp_path)) as cluster:
             leader = await cluster.leader()
@@ -238,7 +238,7 @@ def test_a_removal_that_would_cost_the_majority_is_refused(tmp_path):
     run(scenario())
 
 
-def test_leadership_goes_where_it_is_sent_without_a_failed_write(tmp_path):
+def test_leadership_transfer_to_a_chosen_member_fails_no_writes(tmp_path):
     async def scenario():
         async with Growing(three_of(tmp_path)) as cluster:
             old = await cluster.leader()
@@ -270,7 +270,7 @@ def test_leadership_goes_where_it_is_sent_without_a_failed_write(tmp_path):
     run(scenario())
 
 
-def test_a_leader_that_ends_on_request_hands_over_first(tmp_path, caplog):
+def test_leader_transfers_leadership_before_graceful_shutdown(tmp_path, caplog):
     caplog.set_level("INFO")
 
     async def scenario():

@@ -13,7 +13,7 @@ from minik8s.store.raft import cluster_configuration, messages
 @given(st.binary(max_size=200))
 @example(b"\x94\xd9\t\x00\x00\x00\x00\x00\x00\x00\x00\x80")  # found: a name that is not UTF-8
 @example(b"\x91\x81\xd9\t\x00\x00\x00\x00\x00\x00\x00\x00\x80")
-def test_any_bytes_as_a_message_or_an_entry_give_a_value_or_a_named_error(data):
+def test_arbitrary_bytes_decode_as_a_raft_message_or_raise_a_decode_error(data):
     for decode in (messages.decode_message, messages.decode_batch, cluster_configuration.decode_entry):
         for prefix in (b"", b"\0", b"\2"):
             with contextlib.suppress(msgspec.DecodeError):

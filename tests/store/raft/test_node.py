@@ -71,7 +71,7 @@ def test_any_member_takes_writes_and_then_reads_them(tmp_path):
     run(scenario())
 
 
-def test_a_thousand_writes_at_once_become_few_entries_and_keep_their_callers_order(tmp_path):
+def test_concurrent_writes_are_batched_into_few_entries_and_keep_their_order(tmp_path):
     async def scenario():
         async with Members(configs(tmp_path, "abc")) as cluster:
             leader = await cluster.leader()
@@ -104,7 +104,7 @@ def test_leader_crash_delays_callers_on_other_members_without_errors(tmp_path):
 
 
 @pytest.mark.slow
-def test_leadership_is_announced_when_it_begins_and_ends(tmp_path):
+def test_leadership_callback_fires_when_leadership_is_gained_and_lost(tmp_path):
     async def scenario():
         async with Members(configs(tmp_path, "abc")) as cluster:
             heard = {name: [] for name in cluster.nodes}
@@ -121,7 +121,7 @@ def test_leadership_is_announced_when_it_begins_and_ends(tmp_path):
     run(scenario())
 
 
-def test_without_a_majority_a_write_surely_did_not_happen_and_a_read_times_out(tmp_path):
+def test_without_quorum_writes_fail_with_no_leader_and_reads_time_out(tmp_path):
     async def scenario():
         three = configs(tmp_path, "abc", propose_timeout_s=0.3, read_timeout_s=0.3)
         async with Members({"a": three["a"]}) as cluster:
@@ -162,7 +162,7 @@ def test_unacceptable_proposal_is_rejected_at_once(tmp_path):
     run(scenario())
 
 
-def test_a_large_command_passes(tmp_path):
+def test_large_commands_proposed_on_a_follower_are_committed(tmp_path):
     async def scenario():
         async with Members(configs(tmp_path, "abc", propose_timeout_s=100)) as cluster:
             leader = await cluster.leader()
@@ -174,7 +174,7 @@ def test_a_large_command_passes(tmp_path):
     run(scenario())
 
 
-def test_a_member_that_is_not_running_refuses(tmp_path):
+def test_member_that_is_not_started_rejects_proposals_and_reads(tmp_path):
     async def scenario():
         config = configs(tmp_path, ["one"])["one"]
         node = RaftNode(config, Ledger(), clock=SystemClock(), rng=random.Random(1))
@@ -187,7 +187,7 @@ def test_a_member_that_is_not_running_refuses(tmp_path):
     run(scenario())
 
 
-def test_a_member_that_was_away_catches_up(tmp_path):
+def test_restarted_follower_catches_up_with_the_leader(tmp_path):
     async def scenario():
         async with Members(configs(tmp_path, "abc", max_batch_bytes=1000)) as cluster:
             leader = await cluster.leader()
@@ -213,7 +213,7 @@ class FailingDisk(FileRaftStorage):
         await super().append(group, preamble, last_index)
 
 
-def test_a_member_whose_disk_fails_stops_loudly_and_loses_nothing(tmp_path):
+def test_disk_failure_stops_the_member_with_an_error_and_keeps_committed_writes(tmp_path):
     async def scenario():
         config = configs(tmp_path, ["one"])["one"]
         disk = FailingDisk(config)
@@ -254,7 +254,7 @@ def test_state_machine_exception_stops_the_member(tmp_path):
     run(scenario())
 
 
-def test_a_corrupt_log_refuses_to_start(tmp_path):
+def test_member_with_a_corrupt_wal_refuses_to_start(tmp_path):
     async def scenario():
         config = configs(tmp_path, ["one"])["one"]
         async with Members({"one": config}) as cluster:

@@ -35,7 +35,7 @@ class Desk:
         self.proposer.on_batch_applied(decode_batch(entry), results)
 
 
-def test_commands_wait_for_a_leader_and_leave_as_one_batch():
+def test_proposals_wait_for_a_leader_and_are_forwarded_as_one_batch():
     async def scenario():
         desk = Desk()
         outcomes = [desk.proposer.queue_command(command) for command in (b"x", b"y")]
@@ -52,7 +52,7 @@ def test_commands_wait_for_a_leader_and_leave_as_one_batch():
     asyncio.run(scenario())
 
 
-def test_a_leader_logs_its_own_batches():
+def test_leader_appends_local_proposals_without_forwarding_them():
     async def scenario():
         desk = Desk()
         desk.proposer.queue_command(b"x")
@@ -76,7 +76,7 @@ def test_proposals_of_an_earlier_process_of_this_member_are_ignored():
 
 
 @pytest.mark.parametrize("how", ["refused", "passed by a later term"])
-def test_a_batch_that_surely_failed_is_proposed_again(how):
+def test_batch_is_proposed_again_after_a_refusal_or_an_ended_term(how):
     async def scenario():
         desk = Desk()
         outcome = desk.proposer.queue_command(b"x")
@@ -119,7 +119,7 @@ def test_batch_is_resent_to_the_same_leader_in_the_same_term_after_a_broken_conn
     asyncio.run(scenario())
 
 
-def test_a_leader_logs_a_batch_once_and_refuses_those_of_other_terms():
+def test_leader_deduplicates_forwarded_batches_and_rejects_stale_term_batches():
     desk = Desk()
     desk.proposer.on_propose("b", ProposeBatch(1, 5, 1, b"one"), term=1, is_leader=True)
     desk.proposer.on_propose("b", ProposeBatch(1, 5, 1, b"one"), term=1, is_leader=True)
@@ -133,7 +133,7 @@ def test_a_leader_logs_a_batch_once_and_refuses_those_of_other_terms():
     assert desk.logged == [b"one", b"new life"]
 
 
-def test_at_most_two_batches_are_under_way_and_they_do_not_outgrow_an_entry():
+def test_at_most_two_batches_are_in_flight_and_batch_size_is_limited():
     async def scenario():
         desk = Desk(max_batch_bytes=100)
         for _ in range(10):
@@ -144,7 +144,7 @@ def test_at_most_two_batches_are_under_way_and_they_do_not_outgrow_an_entry():
     asyncio.run(scenario())
 
 
-def test_under_load_a_batch_waits_a_little_to_grow():
+def test_proposer_under_load_delays_a_batch_briefly_to_collect_more_commands():
     async def scenario():
         desk = Desk(max_batch_bytes=64)
         for _ in range(64):
@@ -161,7 +161,7 @@ def test_under_load_a_batch_waits_a_little_to_grow():
     asyncio.run(scenario())
 
 
-def test_timeout_reports_whether_the_outcome_is_certain():
+def test_expired_proposal_fails_with_timeout_if_sent_and_no_leader_if_unsent():
     async def scenario():
         desk = Desk()
         sent = desk.proposer.queue_command(b"x")

@@ -63,7 +63,7 @@ def test_overridden_pysyncobj_methods_still_exist_and_are_called():
         assert f"self.{name}(" in source
 
 
-def test_a_copy_leaves_the_users_pysyncobj_alone():
+def test_loading_a_private_pysyncobj_copy_does_not_modify_the_installed_module():
     before = dict(vars(stock))
     first, second = load_syncobj_class(lambda: 1.0), load_syncobj_class(lambda: 2.0)
     assert first is not second
@@ -71,9 +71,9 @@ def test_a_copy_leaves_the_users_pysyncobj_alone():
     assert dict(vars(stock)) == before
 
 
-def test_no_member_can_unpickle():
+def test_pickle_is_disabled_in_the_private_pysyncobj_copy():
     assert load_syncobj_class(lambda: 0.0).__init__.__globals__["pickle"] is None
 
 
-def test_members_hash_alike_in_every_process():
+def test_member_hash_is_deterministic_across_processes():
     assert hash(PySyncObjNode("m0")) == 3075684281

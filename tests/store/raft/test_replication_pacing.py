@@ -42,7 +42,7 @@ def test_followers_of_a_leader_with_few_writes_apply_them_at_once():
     assert applied(cluster) == [index] * 3
 
 
-def test_a_busy_leader_commits_with_one_follower_and_serves_the_rest_in_the_next_round():
+def test_busy_leader_commits_with_one_follower_and_updates_the_other_next_round():
     cluster = led(is_busy=True)
     index = write(cluster)
     assert applied(cluster) == [index, index - 1, index - 1]
@@ -53,7 +53,7 @@ def test_a_busy_leader_commits_with_one_follower_and_serves_the_rest_in_the_next
     assert applied(cluster) == [index] * 3
 
 
-def test_a_follower_whose_client_waits_does_not_wait_for_the_round():
+def test_busy_leader_replicates_at_once_to_a_follower_with_a_waiting_client():
     cluster = led(is_busy=True)
     index = write(cluster)
     cluster.cores["L"].replicate_now("G", index)
@@ -61,7 +61,7 @@ def test_a_follower_whose_client_waits_does_not_wait_for_the_round():
     assert cluster.cores["G"].applied_index() == index
 
 
-def test_a_prompt_follower_that_stalls_is_replaced_after_two_rounds():
+def test_busy_leader_switches_to_another_follower_when_the_preferred_one_stalls():
     cluster = led(is_busy=True)
     index = write(cluster, "G")
     assert cluster.cores["L"].commit_index() < index

@@ -45,7 +45,7 @@ async def write(node, first, count):
         await node.propose(b"%04d" % number)
 
 
-def test_the_log_is_cut_behind_a_snapshot_and_a_start_needs_only_both(tmp_path):
+def test_wal_is_truncated_after_a_snapshot_and_restart_restores_all_entries(tmp_path):
     async def scenario():
         one = configs(tmp_path, ["one"], **SMALL)
         async with Members(one) as cluster:
@@ -137,7 +137,7 @@ def test_any_damage_to_a_snapshot_is_refused_with_file_and_offset(tmp_path):
         read(tmp_path)
 
 
-def test_a_newer_format_is_refused_before_anything_is_written(tmp_path):
+def test_snapshot_in_a_newer_format_is_rejected_without_changing_files(tmp_path):
     framer = SnapshotFrameEncoder()
     header = framer.encode_chunk(msgspec.msgpack.encode([9, 3, "members as later releases tell them", 2, "more"]))
     (tmp_path / f"{9:016x}.snap").write_bytes(header + b"chunks as later releases frame them")
@@ -165,14 +165,14 @@ def test_an_older_snapshot_never_replaces_a_newer_one(tmp_path):
     assert store.current == HEADER
 
 
-def test_a_log_that_does_not_reach_its_snapshot_is_refused():
+def test_gap_between_the_snapshot_and_the_log_is_rejected():
     with pytest.raises(ValueError, match="the log begins with entry 9, the snapshot ends with 7"):
         Journal(RecoveredLogState(entries=[(b"x", 9, 3)], snapshot=HEADER))
     with pytest.raises(ValueError, match="the log begins with entry 9, but there is no snapshot"):
         Journal(RecoveredLogState(entries=[(b"x", 9, 3)]))
 
 
-def test_crash_between_snapshot_and_log_of_an_install_is_recovered():
+def test_log_is_reset_to_the_snapshot_after_a_crash_during_snapshot_install():
     state = RecoveredLogState(entries=[(b"x", index, 1) for index in range(1, 10)], snapshot=HEADER, term=3)
     journal = Journal(state)
     assert (journal.first_index, journal.last_index, journal.is_dirty) == (7, 7, True)
@@ -195,7 +195,7 @@ class FullDisk(FileRaftStorage):
         return Draft()
 
 
-def test_a_member_that_cannot_write_its_snapshot_stops_loudly(tmp_path):
+def test_member_stops_with_an_error_if_it_cannot_write_a_snapshot(tmp_path):
     async def scenario():
         config = configs(tmp_path, ["one"], **SMALL)["one"]
         node = RaftNode(config, Ledger(), clock=SystemClock(), rng=random.Random(1), disk=FullDisk(config))
@@ -225,11 +225,11 @@ def check_snapshot(data: bytes, piece: int) -> list[bytes] | None:
 
 @settings(max_examples=400, deadline=None)
 @given(st.binary(max_size=300), st.integers(1, 100))
-def test_any_bytes_as_a_snapshot_give_chunks_or_a_named_error(data, piece):
+def test_arbitrary_snapshot_bytes_are_read_or_rejected_without_a_crash(data, piece):
     check_snapshot(data, piece)
 
 
 @settings(max_examples=600, deadline=None)
 @given(damaged(SNAPSHOT), st.integers(1, 100))
-def test_a_damaged_snapshot_gives_all_of_it_or_a_named_error(data, piece):
+def test_damaged_snapshot_is_read_completely_or_rejected(data, piece):
     assert check_snapshot(data, piece) in (None, [b"x" * 50, b"y" * 50])

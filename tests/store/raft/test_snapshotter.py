@@ -13,7 +13,7 @@ from tests.sim.store.world import CALM, Disk, Machine, World
 from tests.store.raft.members import configs
 
 
-def test_no_two_members_take_snapshots_at_the_same_place(tmp_path):
+def test_members_take_snapshots_at_staggered_log_indexes(tmp_path):
     members = ClusterConfiguration({name: MemberAddress("h", port) for port, name in enumerate("abc")})
     turns = {}
     for name, config in configs(tmp_path, "abc", secure=False, snapshot_entries=3000).items():

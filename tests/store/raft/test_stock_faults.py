@@ -118,7 +118,7 @@ def append(made, *entries, previous=(1, 0), term=1, commit_index=1):
 # S2: acknowledges before anything is on disk.
 
 
-def test_s2_stock_acknowledges_without_fsync(tmp_path):
+def test_s2_upstream_pysyncobj_acknowledges_without_fsync(tmp_path):
     follower = member(journalFile=str(tmp_path / "journal"))
     append(follower, (b"\1x", 2, 1))
     assert Links.queues["F", "L"][-1]["success"]
@@ -126,7 +126,7 @@ def test_s2_stock_acknowledges_without_fsync(tmp_path):
     assert "fdatasync" not in inspect.getsource(stock_journal)
 
 
-def test_s2_ours_acknowledges_when_the_disk_has_it():
+def test_s2_our_raft_acknowledges_only_after_fsync():
     cluster = HandCluster(syncs=False)
     cluster.cores["F"].step("L", AppendEntries(1, 0, 1, 1, 0, [(1, b"\0x")]))
     assert cluster.waiting("F", "L") == []
@@ -146,14 +146,14 @@ def stock_file(tmp_path):
     return path
 
 
-def test_s3_stock_takes_a_flipped_bit_for_data(tmp_path):
+def test_s3_upstream_pysyncobj_does_not_detect_a_flipped_bit_in_its_journal(tmp_path):
     path = stock_file(tmp_path)
     data = path.read_bytes()
     path.write_bytes(data.replace(b"command 3", b"kommand 3"))
     assert stock_journal.createJournal(str(path))[2][0] == b"kommand 3"
 
 
-def test_s3_stock_does_not_start_with_a_torn_tail(tmp_path):
+def test_s3_upstream_pysyncobj_cannot_start_with_a_torn_journal_tail(tmp_path):
     path = stock_file(tmp_path)
     data = path.read_bytes()
     last = data.index(b"command 4")
@@ -176,14 +176,14 @@ class Exploit:
         return (run_me, ("code of the sender",))
 
 
-def test_s4_stock_executes_pickled_frames():
+def test_s4_upstream_pysyncobj_unpickles_network_messages():
     received = TcpConnection.__dict__["_TcpConnection__processParseMessage"]
     assert "pickle.loads" in inspect.getsource(received)
     pickle.loads(pickle.dumps(Exploit()))
     assert ran.pop() == "code of the sender"
 
 
-def test_s4_ours_gives_a_decode_error():
+def test_s4_our_raft_rejects_a_pickled_message_with_a_decode_error():
     with pytest.raises(msgspec.DecodeError):
         decode_message(pickle.dumps(Exploit()))
     assert not ran
@@ -192,7 +192,7 @@ def test_s4_ours_gives_a_decode_error():
 # S5: acks without a term, and anyone's later term deposes a leader.
 
 
-def test_s5_stock_counts_an_ack_of_another_term():
+def test_s5_upstream_pysyncobj_counts_an_ack_of_another_term():
     node = leader()
     node.put(1)
     tick(node)
@@ -201,7 +201,7 @@ def test_s5_stock_counts_an_ack_of_another_term():
     assert node.kept == [1]
 
 
-def test_s5_ours_ignores_an_ack_of_another_term():
+def test_s5_our_raft_ignores_an_ack_of_another_term():
     cluster = HandCluster()
     cluster.elect("L", "F")
     core = cluster.cores["L"]
@@ -211,13 +211,13 @@ def test_s5_ours_ignores_an_ack_of_another_term():
     assert core.commit_index() < core.journal.last_index
 
 
-def test_s5_stock_is_deposed_by_a_member_that_was_cut_off():
+def test_s5_upstream_pysyncobj_leader_is_deposed_by_a_partitioned_member():
     node = leader()
     receive(node, "G", type="request_vote", term=99, last_log_index=1, last_log_term=0)
     assert not node._isLeader()
 
 
-def test_s5_ours_is_not_deposed_by_a_member_that_was_cut_off():
+def test_s5_our_raft_leader_is_not_deposed_by_a_partitioned_member():
     cluster = HandCluster()
     cluster.elect("L", "F")
     cluster.cores["L"].step("G", RequestVote(99, 1, 0))
@@ -227,7 +227,7 @@ def test_s5_ours_is_not_deposed_by_a_member_that_was_cut_off():
 # S6: compaction leaves two entries, so every lag costs a whole snapshot. Ours keeps 5,000: test_snapshots.
 
 
-def test_s6_stock_keeps_two_entries(tmp_path):
+def test_s6_upstream_pysyncobj_keeps_only_two_entries_after_log_compaction(tmp_path):
     node = leader("", fullDumpFile=str(tmp_path / "dump"), logCompactionMinEntries=10**6)
     for number in range(100):
         node.put(number)
@@ -240,7 +240,7 @@ def test_s6_stock_keeps_two_entries(tmp_path):
     assert node._getRaftLogSize() <= 3
 
 
-def test_s6_ours_keeps_some_for_slow_followers():
+def test_s6_our_raft_keeps_entries_for_slow_followers_after_log_compaction():
     journal = Journal()
     for index in range(1, 101):
         journal.add(b"\0x", index, 1)
@@ -253,7 +253,7 @@ def test_s6_ours_keeps_some_for_slow_followers():
 # S7: an apply that raises is retried for ever. Ours stops the member: test_node.
 
 
-def test_s7_stock_retries_a_failing_entry_forever_and_silently():
+def test_s7_upstream_pysyncobj_silently_retries_a_failing_entry_forever():
     node = leader("")
     reported = []
     node.fail(callback=lambda *outcome: reported.append(outcome))
@@ -269,14 +269,14 @@ def test_s7_stock_retries_a_failing_entry_forever_and_silently():
 # S8: a conflict is found one entry per round. Ours, in a few rounds: test_core.
 
 
-def test_s8_stock_goes_back_one_entry_a_round():
+def test_s8_upstream_pysyncobj_backtracks_one_entry_per_round_on_a_log_conflict():
     follower = member()
     append(follower, *((b"\1stale", index, 1) for index in range(2, 1002)))
     append(follower, previous=(1001, 5), term=5)
     assert Links.queues["F", "L"][-1]["next_node_idx"] == 1001
 
 
-def test_s8_ours_goes_back_a_whole_term():
+def test_s8_our_raft_backtracks_a_whole_term_on_a_log_conflict():
     cluster = HandCluster()
     core = cluster.cores["F"]
     core.step("L", AppendEntries(1, 0, 1, 1, 0, [(1, b"\0stale")] * 1000))
@@ -288,7 +288,7 @@ def test_s8_ours_goes_back_a_whole_term():
 # S9: nothing wakes the sender of a batch.
 
 
-def test_s9_stock_sends_nothing_until_its_next_tick():
+def test_s9_upstream_pysyncobj_delays_replication_until_its_next_tick():
     node = leader()
     Links.queues.clear()
     node.put(1)
@@ -296,7 +296,7 @@ def test_s9_stock_sends_nothing_until_its_next_tick():
     assert not hasattr(node, "_SyncObj__pipeNotifier")
 
 
-def test_s9_ours_sends_in_the_same_turn():
+def test_s9_our_raft_replicates_a_new_entry_without_waiting_for_a_tick():
     cluster = HandCluster()
     cluster.elect("L", "F")
     cluster.queues.clear()
@@ -308,7 +308,7 @@ def test_s9_ours_sends_in_the_same_turn():
 # S10: what was not sent is forgotten, and its caller waits for ever. Ours sends again or times out: test_proposer.
 
 
-def test_s10_stock_never_calls_back_for_a_command_that_was_not_sent():
+def test_s10_upstream_pysyncobj_never_calls_back_for_an_unsent_command():
     follower = member()
     append(follower)
     reported = []
@@ -325,7 +325,7 @@ def test_s10_stock_never_calls_back_for_a_command_that_was_not_sent():
 # S11: large entries in pieces, of which the last may be taken for the end too early.
 
 
-def test_s11_stock_cannot_always_read_a_large_entry():
+def test_s11_upstream_pysyncobj_fails_to_reassemble_some_large_entries():
     broken = 0
     for size in range(640, 760, 5):
         node = leader(appendEntriesBatchSizeBytes=400)
@@ -345,7 +345,7 @@ def test_s11_stock_cannot_always_read_a_large_entry():
     assert broken
 
 
-def test_s11_ours_limits_a_command_where_it_is_proposed_and_sends_entries_whole():
+def test_s11_our_raft_rejects_oversized_commands_and_sends_large_entries_whole():
     cluster = HandCluster()
     config = RaftConfig("L", Path("none"), {"L": ("L", 1)}, ("L", 1), max_command_bytes=100)
     proposer = Proposer(config, cluster.clock, 1, append=lambda entry: None, send=lambda *_: None, is_open=True)

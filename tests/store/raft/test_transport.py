@@ -149,7 +149,7 @@ def test_unknown_peer_is_rejected(tmp_path, wrong):
     [((3,), (3, 4), 3), ((3, 4), (3,), 3), ((3, 4), (4, 5), 4), ((4, 5), (3, 4), 4), ((3, 4), (3, 4), 4)],
     ids=str,
 )
-def test_members_of_neighbouring_releases_speak_the_newest_protocol_that_both_know(tmp_path, one, other, spoken):
+def test_peers_negotiate_the_newest_protocol_version_that_both_support(tmp_path, one, other, spoken):
     async def scenario():
         both = configs(tmp_path, "ab")
         newer = msgspec.structs.replace(both["b"], protocols=other)
@@ -237,7 +237,7 @@ def test_silent_peer_is_disconnected_and_others_can_connect(tmp_path):
     run(scenario())
 
 
-def test_a_newer_connection_replaces_an_older(tmp_path):
+def test_new_connection_from_a_peer_replaces_its_old_connection(tmp_path):
     async def scenario():
         config = plain(configs(tmp_path, "ab")["b"])
         async with Net(config) as b:
@@ -275,7 +275,7 @@ def test_bad_certificate_files_are_a_start_error(tmp_path, damage):
         asyncio.run(SocketNetwork(config, random.Random(1)).run(Inbox()))
 
 
-def test_only_the_newest_tls_is_spoken(tmp_path):
+def test_peer_listener_rejects_tls_1_2(tmp_path):
     async def scenario():
         both = configs(tmp_path, "ab")
         async with Net(both["b"]):
@@ -350,7 +350,7 @@ GREETING = messages.encode(messages.PeerHandshake(3, "", "b", "a"))
     st.booleans(),
     st.integers(1, 50),
 )
-def test_any_bytes_on_a_connection_give_messages_or_its_end(frames, says_hello, are_framed, piece):
+def test_arbitrary_bytes_from_a_peer_are_decoded_or_close_the_connection(frames, says_hello, are_framed, piece):
     async def scenario():
         network = Listener()
         link, wire = PeerLink(network, None), Wire()

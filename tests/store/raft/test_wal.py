@@ -88,7 +88,7 @@ def test_every_write_is_synced_unless_that_is_turned_off(tmp_path, monkeypatch, 
     assert syncs == {is_synced}
 
 
-def test_frames_overwrite_zeros_which_a_start_removes(tmp_path):
+def test_wal_is_preallocated_with_zeros_that_are_trimmed_on_restart(tmp_path):
     shorter, _ = killed(tmp_path / "shorter", [b"one"])
     data, end = killed(tmp_path, [b"one", b"two"])
     assert len(data) == len(shorter) > end
@@ -104,7 +104,7 @@ def test_frames_of_all_sizes_are_read_back_after_a_kill(tmp_path):
     assert commands(read(tmp_path)) == groups
 
 
-def test_zeros_after_the_last_frame_do_not_excuse_a_flipped_bit_in_it(tmp_path):
+def test_flipped_bit_in_the_last_frame_is_corruption_despite_trailing_zeros(tmp_path):
     _, start = killed(tmp_path / "shorter", [b"one"])
     data, end = killed(tmp_path, [b"one", b"x" * 600])
     for offset in [*range(start, start + 30), end - 1]:
@@ -114,7 +114,7 @@ def test_zeros_after_the_last_frame_do_not_excuse_a_flipped_bit_in_it(tmp_path):
 
 
 @pytest.mark.parametrize("length", range(380, 440, 3))  # The header of the last frame moves across the end of a sector.
-def test_a_frame_of_which_any_sector_is_missing_among_zeros_is_torn(tmp_path, length):
+def test_last_frame_with_a_zeroed_sector_is_discarded_as_a_torn_write(tmp_path, length):
     _, start = killed(tmp_path / "shorter", [b"y" * length])
     data, end = killed(tmp_path, [b"y" * length, b"x" * 1100])
     for sector in range(start - start % 512, end, 512):
@@ -123,7 +123,7 @@ def test_a_frame_of_which_any_sector_is_missing_among_zeros_is_torn(tmp_path, le
         assert commands(read(tmp_path)) == [b"y" * length]
 
 
-def test_a_segment_begins_with_the_state_before_its_first_group(tmp_path):
+def test_wal_recovers_when_a_truncation_and_commit_start_a_new_segment(tmp_path):
     """Found by simulation: the commit index that a group brings stood before the truncation within the same group."""
     disk = segments(tmp_path, segment_bytes=100)
     journal = Journal(disk.open())
@@ -156,7 +156,7 @@ def test_written_entries_are_read_back(tmp_path):
     assert (state.term, state.vote, state.commit_index) == (3, "b", 2)
 
 
-def test_a_truncation_at_a_conflict_is_read_back(tmp_path):
+def test_truncation_of_conflicting_entries_survives_reopening_the_wal(tmp_path):
     disk = segments(tmp_path)
     journal = Journal(disk.open())
     for index in (1, 2, 3):
@@ -170,7 +170,7 @@ def test_a_truncation_at_a_conflict_is_read_back(tmp_path):
     assert commands(read(tmp_path)) == [b"old1", b"new"]
 
 
-def test_segments_follow_one_another(tmp_path):
+def test_wal_rotates_segments_and_reads_entries_from_all_of_them(tmp_path):
     write(tmp_path, [[b"x" * 300] for _ in range(20)], segment_bytes=1000)
     assert len(files(tmp_path)) > 4
     assert len(read(tmp_path).entries) == 20
@@ -178,7 +178,7 @@ def test_segments_follow_one_another(tmp_path):
     assert len(read(tmp_path).entries) == 21
 
 
-def test_every_length_a_crash_can_leave_of_the_last_frame_is_cut_off(tmp_path):
+def test_partially_written_last_frame_is_truncated_at_any_length(tmp_path):
     write(tmp_path, [[b"one"], [b"two"], [b"three" * 10]])
     forget_the_stop(tmp_path)
     path = files(tmp_path)[0]
@@ -191,7 +191,7 @@ def test_every_length_a_crash_can_leave_of_the_last_frame_is_cut_off(tmp_path):
         assert path.stat().st_size == good
 
 
-def test_zeroed_sectors_at_the_end_are_a_torn_tail(tmp_path):
+def test_zeroed_sectors_at_the_end_are_discarded_as_a_torn_write(tmp_path):
     write(tmp_path, [[b"one"], [b"x" * 2000]])
     forget_the_stop(tmp_path)
     path = files(tmp_path)[0]
@@ -202,7 +202,7 @@ def test_zeroed_sectors_at_the_end_are_a_torn_tail(tmp_path):
     assert commands(read(tmp_path)) == [b"one"]
 
 
-def test_a_log_that_was_closed_is_refused_and_left_alone_if_its_end_is_missing(tmp_path):
+def test_cleanly_closed_wal_with_a_truncated_end_is_rejected_and_not_modified(tmp_path):
     write(tmp_path, [[b"one"], [b"two"]])
     path = files(tmp_path)[0]
     whole = path.read_bytes()
@@ -214,7 +214,7 @@ def test_a_log_that_was_closed_is_refused_and_left_alone_if_its_end_is_missing(t
 
 
 @pytest.mark.parametrize("kept", [0, 1])
-def test_a_log_that_was_closed_is_refused_without_its_last_segments(tmp_path, kept):
+def test_cleanly_closed_wal_with_missing_last_segments_is_rejected(tmp_path, kept):
     write(tmp_path, [[b"one"], [b"two"]], segment_bytes=1)
     for path in files(tmp_path)[kept:]:
         path.unlink()
@@ -222,7 +222,7 @@ def test_a_log_that_was_closed_is_refused_without_its_last_segments(tmp_path, ke
         read(tmp_path)
 
 
-def test_a_frame_that_is_torn_after_an_earlier_stop_is_removed(tmp_path):
+def test_torn_frame_written_after_an_earlier_clean_shutdown_is_discarded(tmp_path):
     write(tmp_path, [[b"one"]])
     end = (tmp_path / "wal/END").read_bytes()
     write(tmp_path, [[b"two"]])
@@ -233,7 +233,7 @@ def test_a_frame_that_is_torn_after_an_earlier_stop_is_removed(tmp_path):
         assert commands(read(tmp_path)) == [b"one"]
 
 
-def test_the_names_that_lead_to_the_log_are_durable_before_the_first_write(tmp_path, monkeypatch):
+def test_wal_directory_and_its_parents_are_fsynced_before_the_first_write(tmp_path, monkeypatch):
     synced = set()
     monkeypatch.setattr(os, "fsync", lambda descriptor: synced.add(os.fstat(descriptor).st_ino))
     data = tmp_path / "cluster/member"
@@ -259,7 +259,7 @@ def test_any_flipped_bit_prevents_the_start_and_reports_its_position(tmp_path):
 
 
 @pytest.mark.parametrize("damage", ["cut", "remove", "zero"])
-def test_damage_before_the_last_segment_refuses_to_start(tmp_path, damage):
+def test_corruption_before_the_last_segment_prevents_startup(tmp_path, damage):
     write(tmp_path, [[b"x" * 300] for _ in range(20)], segment_bytes=1000)
     path = files(tmp_path)[1]
     match damage:
@@ -273,7 +273,7 @@ def test_damage_before_the_last_segment_refuses_to_start(tmp_path, damage):
         read(tmp_path)
 
 
-def test_a_crash_while_a_segment_was_started_loses_nothing(tmp_path):
+def test_crash_during_segment_creation_loses_no_entries(tmp_path):
     write(tmp_path, [[b"one"]])
     directory = files(tmp_path)[0].parent
     (directory / f"{2:016x}.wal").write_bytes(b"")
@@ -282,7 +282,7 @@ def test_a_crash_while_a_segment_was_started_loses_nothing(tmp_path):
     assert commands(read(tmp_path)) == [b"one", b"two"]
 
 
-def test_a_second_process_is_refused_while_the_first_runs(tmp_path):
+def test_wal_directory_in_use_cannot_be_opened_a_second_time(tmp_path):
     disk = segments(tmp_path)
     disk.open()
     with pytest.raises(StartError, match="in use by another process"):
@@ -297,7 +297,7 @@ def test_another_members_directory_is_refused(tmp_path):
         read(tmp_path, member="b")
 
 
-def test_a_newer_format_is_refused_before_anything_is_written(tmp_path):
+def test_wal_in_a_newer_format_is_rejected_without_changing_files(tmp_path):
     write(tmp_path, [[b"one"]])
     newest = tmp_path / "wal" / f"{2:016x}.wal"
     newest.write_bytes(encode_frame(5, b"a\x002") + b"what only a later release can know")
@@ -332,26 +332,26 @@ def test_failed_write_is_reported_and_acknowledged_entries_survive(tmp_path):
     assert commands(read(tmp_path)) == [b"one"]
 
 
-def test_files_are_for_their_owner_only(tmp_path):
+def test_wal_files_are_accessible_only_to_their_owner(tmp_path):
     write(tmp_path, [[b"one"]])
     assert files(tmp_path)[0].stat().st_mode & 0o777 == 0o600
     assert (tmp_path / "wal").stat().st_mode & 0o777 == 0o700
 
 
-def test_commit_index_beyond_the_log_is_not_trusted():
+def test_commit_index_beyond_the_log_is_clamped_to_the_last_entry():
     journal = Journal(RecoveredLogState(entries=[(b"one", 1, 1)], commit_index=9))
     assert journal.getRaftCommitIndex() == 1
 
 
 @settings(max_examples=400, deadline=None)
 @given(st.binary(max_size=400))
-def test_any_bytes_as_a_log_give_a_state_or_a_named_error(data):
+def test_arbitrary_wal_bytes_are_recovered_or_rejected_without_a_crash(data):
     check_log(data)
 
 
 @settings(max_examples=600, deadline=None)
 @given(damaged(LOG))
-def test_a_damaged_log_gives_a_prefix_of_it_or_a_named_error(data):
+def test_damaged_wal_recovers_only_written_entries_or_is_rejected_as_corrupt(data):
     whole = recover(LOG)
     with contextlib.suppress(LogCorrupt):
         state = recover(data)
@@ -362,5 +362,5 @@ def test_a_damaged_log_gives_a_prefix_of_it_or_a_named_error(data):
 
 @settings(max_examples=400, deadline=None)
 @given(st.lists(st.binary(max_size=60), max_size=5))
-def test_whole_frames_of_any_bytes_give_a_state_or_a_named_error(groups):
+def test_valid_frames_with_arbitrary_payloads_are_recovered_or_rejected(groups):
     check_log(b"".join(encode_frame(number, group) for number, group in enumerate(groups, 1)))

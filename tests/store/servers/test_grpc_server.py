@@ -58,7 +58,7 @@ async def refusal(awaitable) -> tuple[str, str]:
         ("Auth/Authenticate", b"", ("FAILED_PRECONDITION", "etcdserver: authentication is not enabled")),
     ],
 )
-def test_a_refusal_has_etcds_code_and_text(method, request_, expected):
+def test_rejected_requests_get_the_grpc_code_and_message_of_etcd(method, request_, expected):
     async def main() -> None:
         async with serving() as (_, address), grpc.aio.insecure_channel(address) as channel:
             code, text = await refusal(call(channel, method, request_))
@@ -85,7 +85,7 @@ def test_half_closed_client_still_receives_watch_events():
     asyncio.run(main())
 
 
-def test_a_client_that_vanishes_leaves_no_watcher_behind():
+def test_watchers_are_removed_when_the_client_disconnects():
     async def main() -> None:
         async with serving() as (service, address):
             async with grpc.aio.insecure_channel(address) as channel:
@@ -98,7 +98,7 @@ def test_a_client_that_vanishes_leaves_no_watcher_behind():
     asyncio.run(main())
 
 
-def test_a_client_that_does_not_read_holds_up_no_one():
+def test_watch_client_that_does_not_read_does_not_block_other_watchers():
     async def main() -> None:
         async with serving() as (_, address), grpc.aio.insecure_channel(address) as channel:
             lazy, eager = watch_call(channel), watch_call(channel)
@@ -120,7 +120,7 @@ def test_a_client_that_does_not_read_holds_up_no_one():
 
 
 @pytest.mark.slow
-def test_idle_watchers_are_notified_of_progress_in_their_interval():
+def test_idle_watcher_gets_periodic_progress_notifications():
     async def main() -> None:
         async with (
             serving(progress_interval_s=0.3) as (_, address),
@@ -150,7 +150,7 @@ def test_require_leader_request_is_rejected_without_a_leader():
 
 
 @pytest.mark.slow
-def test_a_watch_that_requires_a_leader_ends_when_it_is_gone_for_long():
+def test_require_leader_watch_ends_with_unavailable_after_the_leader_is_lost():
     async def main() -> None:
         async with serving() as (service, address), grpc.aio.insecure_channel(address) as channel:
             stream = watch_call(channel, [("hasleader", "true")])
@@ -162,7 +162,7 @@ def test_a_watch_that_requires_a_leader_ends_when_it_is_gone_for_long():
     asyncio.run(main())
 
 
-def test_lease_keep_alive_answers_each_request_and_zero_for_a_lost_lease():
+def test_lease_keep_alive_returns_the_ttl_or_zero_for_an_unknown_lease():
     async def main() -> None:
         async with serving() as (_, address), grpc.aio.insecure_channel(address) as channel:
             await call(channel, "Lease/LeaseGrant", rpc.LeaseGrantRequest(ID=7, TTL=60).SerializeToString())
@@ -180,7 +180,7 @@ def test_lease_keep_alive_answers_each_request_and_zero_for_a_lost_lease():
     asyncio.run(main())
 
 
-def test_health_is_served_as_grpc_defines_it():
+def test_grpc_health_service_supports_check_and_watch():
     async def main() -> None:
         async with serving() as (_, address), grpc.aio.insecure_channel(address) as channel:
             health = "/grpc.health.v1.Health"

@@ -63,7 +63,7 @@ def test_errors_are_returned_as_json(path: str, body: Any, status: int, code: in
     asyncio.run(main())
 
 
-def test_a_watch_goes_on_until_its_client_leaves():
+def test_json_watch_streams_events_until_the_client_disconnects():
     async def main() -> None:
         async with serving() as (service, address):
             body = json.dumps({"create_request": {"key": A}})

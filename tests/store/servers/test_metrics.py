@@ -13,7 +13,7 @@ from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 
-def test_a_member_shows_its_state_under_etcds_names():
+def test_member_exports_prometheus_metrics_with_etcd_metric_names():
     machine = StoreStateMachine()
     service = KvWatchLeaseService(
         ServiceConfig(0xA1, 1), machine, SingleMemberConsensus(machine), clock=SystemClock(), rng=random.Random(1)

@@ -36,7 +36,7 @@ def test_lock_is_granted_in_order_of_arrival():
     asyncio.run(main())
 
 
-def test_a_lock_without_a_lease_gets_one():
+def test_lock_request_without_a_lease_is_granted_a_60_second_lease():
     async def main() -> None:
         store = service()
         answer = await LockService(store).lock(lock_pb2.LockRequest(name=b"l"))

@@ -55,7 +55,7 @@ def test_full_quota_rejects_writes_until_space_is_freed_and_the_alarm_disarmed()
     asyncio.run(main())
 
 
-def test_a_corrupt_cluster_is_not_read_from():
+def test_corrupt_alarm_rejects_range_and_txn_requests():
     async def main() -> None:
         store = service()
         await MaintenanceService(store).alarm(Action(action=Action.ACTIVATE, memberID=7, alarm=rpc.CORRUPT))

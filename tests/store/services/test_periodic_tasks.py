@@ -6,7 +6,7 @@ from tests.store.leases import World
 from tests.waiting import until
 
 
-def test_a_lease_ends_after_its_time_with_its_keys_in_one_revision():
+def test_lease_expires_after_its_ttl_and_deletes_its_keys_in_one_revision():
     async def main() -> None:
         async with World() as world:
             await world.grant(7, 10)
@@ -27,7 +27,7 @@ def test_a_lease_ends_after_its_time_with_its_keys_in_one_revision():
     asyncio.run(main())
 
 
-def test_renewals_keep_a_lease():
+def test_keep_alive_resets_the_lease_ttl():
     async def main() -> None:
         async with World() as world:
             await world.grant(7, 10)
@@ -41,7 +41,7 @@ def test_renewals_keep_a_lease():
     asyncio.run(main())
 
 
-def test_a_new_leader_lengthens_leases_and_never_shortens_them():
+def test_leader_change_resets_leases_to_their_full_ttl():
     async def main() -> None:
         async with World() as world:
             await world.grant(7, 10)
@@ -55,7 +55,7 @@ def test_a_new_leader_lengthens_leases_and_never_shortens_them():
     asyncio.run(main())
 
 
-def test_a_follower_ends_no_lease():
+def test_follower_does_not_expire_leases():
     async def main() -> None:
         async with World() as world:
             await world.grant(7, 10)
@@ -67,7 +67,7 @@ def test_a_follower_ends_no_lease():
     asyncio.run(main())
 
 
-def test_a_member_finishes_a_large_compaction_that_another_one_has_proposed():
+def test_background_task_frees_the_old_revisions_of_a_large_compaction():
     async def main() -> None:
         async with World() as world:
             mvcc = world.service.mvcc

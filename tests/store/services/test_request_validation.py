@@ -42,7 +42,7 @@ from tests.store.state.test_txn import delete, get, nested, put
     ],
 )
 @pytest.mark.parametrize("branch", ["success", "failure"])
-def test_a_request_is_checked_in_both_branches(operations, error, branch):
+def test_txn_validation_checks_both_success_and_failure_operations(operations, error, branch):
     request = rpc.TxnRequest(**{branch: operations})
     if error is None:
         request_validation.check_txn(request, operations_max=4)

@@ -64,7 +64,7 @@ def test_response_headers_have_member_id_and_revision():
     asyncio.run(main())
 
 
-def test_of_concurrent_creations_of_one_key_one_succeeds():
+def test_exactly_one_of_concurrent_creates_of_a_key_succeeds():
     async def main() -> None:
         store = local_store()
         absent = rpc.Compare(key=b"a", target=rpc.Compare.MOD, mod_revision=0)
@@ -122,7 +122,7 @@ def test_a_bad_request_is_refused_before_it_is_proposed(request_, error):
     asyncio.run(main())
 
 
-def test_member_without_a_leader_reports_it():
+def test_status_of_a_member_without_a_leader_reports_no_leader():
     async def main() -> None:
         service = failing_service(raft.NoLeader())
         service.consensus.leader, service.consensus.is_leader = None, False

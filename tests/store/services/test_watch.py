@@ -55,7 +55,7 @@ def events(responses) -> list[tuple[str, str, int]]:
     ]
 
 
-def test_created_comes_first_and_events_follow_in_order():
+def test_watch_sends_the_created_response_first_and_then_events_in_order():
     world = World()
     world.put("a")
     world.watch()
@@ -71,7 +71,7 @@ def test_created_comes_first_and_events_follow_in_order():
 @pytest.mark.parametrize(
     ("start", "expected"), [(1, [2, 3, 4, 5]), (3, [3, 4, 5]), (5, [5]), (0, [5]), (4, [4, 5]), (6, [])]
 )
-def test_a_watch_starts_where_it_is_asked_to(start, expected):
+def test_watch_delivers_events_from_its_start_revision(start, expected):
     world = World()
     for _ in range(3):
         world.put("a")
@@ -80,7 +80,7 @@ def test_a_watch_starts_where_it_is_asked_to(start, expected):
     assert [revision for _, _, revision in events(world.take())] == expected
 
 
-def test_a_watch_from_the_future_sleeps_until_then():
+def test_watch_with_a_future_start_revision_skips_earlier_events():
     world = World()
     world.watch(start_revision=4)
     world.take()
@@ -119,7 +119,7 @@ def test_filters_leave_out_events_and_send_no_empty_response(filters, expected):
     assert all(response.events for response in responses)
 
 
-def test_prev_kv_is_what_was_there_before():
+def test_watch_with_prev_kv_includes_the_previous_value():
     world = World()
     world.watch(prev_kv=True)
     world.put("a", value="1")
@@ -140,7 +140,7 @@ def test_prev_kv_is_what_was_there_before():
         ({"watch_id": 5}, "mvcc: duplicate watch ID provided on the WatchStream"),
     ],
 )
-def test_a_refused_watch_is_created_and_cancelled_at_once(request_, reason):
+def test_invalid_watch_request_gets_a_created_and_canceled_response_with_a_reason(request_, reason):
     world = World()
     world.watch(watch_id=5)
     world.take()
@@ -150,7 +150,7 @@ def test_a_refused_watch_is_created_and_cancelled_at_once(request_, reason):
     assert refusal.cancel_reason == reason
 
 
-def test_ids_are_counted_and_skip_those_given():
+def test_automatic_watch_ids_increment_and_skip_client_assigned_ids():
     world = World()
     world.watch(watch_id=1)
     for _ in range(3):
@@ -158,7 +158,7 @@ def test_ids_are_counted_and_skip_those_given():
     assert [response.watch_id for response in world.take()] == [1, 0, 2, 3]
 
 
-def test_a_cancelled_watch_is_silent_after_the_answer():
+def test_cancelled_watch_gets_no_events_after_the_cancel_response():
     world = World()
     world.watch()
     world.put("a")
@@ -184,7 +184,7 @@ def test_watch_from_below_the_compact_revision_gets_a_compacted_response(start, 
     )
 
 
-def test_a_watcher_that_compaction_overtakes_is_cancelled_and_others_are_not():
+def test_compaction_cancels_only_watchers_with_undelivered_compacted_events():
     world = World()
     world.watch("a")
     world.watch("b")
@@ -199,7 +199,7 @@ def test_a_watcher_that_compaction_overtakes_is_cancelled_and_others_are_not():
     assert events(world.take()) == [("put", "b", 5)], "nothing was compacted that the second wanted"
 
 
-def test_progress_comes_after_all_events_up_to_it():
+def test_progress_response_is_sent_after_all_events_up_to_its_revision():
     world = World()
     world.watch()
     world.take()
@@ -212,7 +212,7 @@ def test_progress_comes_after_all_events_up_to_it():
     assert world.take() == []
 
 
-def test_progress_waits_for_a_watch_from_the_future():
+def test_progress_response_is_delayed_while_a_watch_has_a_future_start_revision():
     world = World()
     world.watch(start_revision=4)
     world.take()
@@ -225,7 +225,7 @@ def test_progress_waits_for_a_watch_from_the_future():
     assert (progress.watch_id, progress.header.revision) == (-1, 3)
 
 
-def test_idle_watchers_that_asked_are_notified_at_the_second_tick():
+def test_progress_notify_is_sent_only_to_idle_watchers_that_requested_it():
     world = World()
     world.watch("a", progress_notify=True)
     world.watch("b")
@@ -241,7 +241,7 @@ def test_idle_watchers_that_asked_are_notified_at_the_second_tick():
     assert (progress.watch_id, progress.header.revision, len(progress.events)) == (0, 3, 0)
 
 
-def test_a_slow_client_gets_everything_and_holds_up_no_one():
+def test_slow_watcher_gets_all_events_and_does_not_block_other_watchers():
     world = World()
     other = world.open()
     world.watch("a")
@@ -259,7 +259,7 @@ def test_a_slow_client_gets_everything_and_holds_up_no_one():
     assert late == seen
 
 
-def test_large_responses_are_cut_between_revisions():
+def test_large_watch_responses_are_split_at_revision_boundaries():
     world = World()
     world.watch("a")
     world.take()
@@ -281,7 +281,7 @@ def test_large_revision_is_fragmented_only_on_request(fragment, sizes):
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_streams_equal_the_replay_of_history_whatever_the_timing(seed):
+def test_watch_events_match_the_write_history_under_random_timing(seed):
     rng = random.Random(seed)
     world = World()
     streams = [world.open() for _ in range(3)]
@@ -326,7 +326,7 @@ def test_streams_equal_the_replay_of_history_whatever_the_timing(seed):
         assert seen[place] == expected
 
 
-def test_the_iterator_waits_ends_and_fails():
+def test_watch_iterator_blocks_for_events_stops_on_close_and_raises_on_failure():
     async def main() -> None:
         world = World()
         world.watch()
@@ -349,7 +349,7 @@ def test_the_iterator_waits_ends_and_fails():
     asyncio.run(main())
 
 
-def test_replies_left_unread_hold_up_further_requests():
+def test_unread_watch_responses_apply_backpressure_to_new_requests():
     async def main() -> None:
         world = World()
         for _ in range(128):

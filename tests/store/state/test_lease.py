@@ -28,7 +28,7 @@ def test_expiry_overtaken_by_a_renewal_or_a_new_leader_is_ignored(before, is_voi
     assert (machine.space.leases.find(7) is not None) is is_void
 
 
-def test_grants_are_clamped_named_and_refused_as_etcd_does():
+def test_lease_grant_clamps_the_ttl_assigns_ids_and_rejects_invalid_requests():
     async def main() -> None:
         async with World() as world:
             assert (await world.grant(7, 0)).TTL == 2

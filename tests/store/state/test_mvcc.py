@@ -30,7 +30,7 @@ def test_an_empty_store_is_at_revision_one():
     assert not Mvcc().commit()
 
 
-def test_a_record_counts_its_versions_from_its_creation():
+def test_key_version_and_create_revision_restart_when_the_key_is_recreated():
     mvcc = written(("a", "1"), ("a", "2"), ("a", None), ("a", "3"), ("a", "4"))
     record = mvcc.get(b"a")
     assert (record.create_revision, record.mod_revision, record.version) == (5, 6, 2)
@@ -78,14 +78,14 @@ def test_key_range_selects_the_matching_keys(key, end, expected):
     assert [record.key for record in mvcc.range(FROM_KEY, FROM_KEY)[0] if in_range(record.key, key, end)] == expected
 
 
-def test_a_limit_cuts_the_records_but_not_the_count():
+def test_range_limit_truncates_the_results_but_not_the_count():
     mvcc = written(("a", "1"), ("b", "1"), ("c", "1"), ("c", "2"))
     for revision in (0, 4):
         records, count = mvcc.range(b"a", FROM_KEY, revision=revision, limit=2)
         assert ([record.key for record in records], count) == ([b"a", b"b"], 3)
 
 
-def test_compaction_keeps_what_reads_from_its_revision_on_can_see():
+def test_compaction_keeps_reads_at_and_after_the_compact_revision_unchanged():
     changes = (("a", "1"), ("b", "1"), ("a", "2"), ("b", None), ("c", "1"), ("a", "3"), ("c", None))
     for compacted in range(1, 9):
         plain, mvcc = written(*changes), written(*changes)
@@ -111,7 +111,7 @@ def test_compaction_drops_older_versions():
 
 
 @pytest.mark.parametrize(("revision", "error"), [(-1, COMPACTED), (3, COMPACTED), (2, COMPACTED), (6, FUTURE_REVISION)])
-def test_compaction_refuses_revisions_done_or_yet_to_come(revision, error):
+def test_compaction_rejects_already_compacted_and_future_revisions(revision, error):
     mvcc = written(("a", "1"), ("a", "2"), ("a", "3"))
     mvcc.compact(3)
     with pytest.raises(EtcdError) as caught:
@@ -197,7 +197,7 @@ def churned(rng: random.Random, revisions: int, keys: int, changes: int) -> Mvcc
 
 
 @pytest.mark.parametrize("end", [FROM_KEY, b"0040"])
-def test_pages_at_a_past_revision_count_the_keys_that_follow(end):
+def test_paginated_range_at_a_past_revision_counts_the_remaining_keys(end):
     rng = random.Random(1)
     mvcc = churned(rng, 150, 60, 2)
     mvcc.put(b"0030 is not committed", b"v", 0)
@@ -212,7 +212,7 @@ def test_pages_at_a_past_revision_count_the_keys_that_follow(end):
 
 
 @pytest.mark.parametrize("later_writes", [1, 2000])
-def test_a_list_in_pages_looks_at_each_key_only_a_few_times(later_writes):
+def test_paginated_range_reads_each_key_only_a_few_times(later_writes):
     class Counting(Mvcc):
         looks = 0
 
@@ -231,7 +231,7 @@ def test_a_list_in_pages_looks_at_each_key_only_a_few_times(later_writes):
 
 
 @pytest.mark.parametrize(("revisions", "changes"), [(1500, 4), (3, 2500)])
-def test_a_large_compaction_goes_in_steps_that_neither_reads_nor_snapshots_nor_hashes_show(revisions, changes):
+def test_incremental_compaction_does_not_affect_reads_snapshots_or_hashes(revisions, changes):
     swept, unswept = (churned(random.Random(2), revisions, 3000, changes) for _ in range(2))
     for mvcc in (swept, unswept):
         mvcc.compact(revisions)

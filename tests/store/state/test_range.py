@@ -8,7 +8,7 @@ from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.store.services.test_service import local_store
 
 
-def test_pages_at_one_revision_are_a_snapshot():
+def test_paginated_range_at_a_fixed_revision_ignores_concurrent_writes():
     async def main() -> None:
         store = local_store()
         keys = [f"k{number:03}".encode() for number in range(100)]
@@ -56,7 +56,7 @@ def test_count_ignores_limit_and_filters():
         (rpc.RangeRequest.KEY, rpc.RangeRequest.DESCEND, "cba"),
     ],
 )
-def test_answers_are_sorted_before_they_are_cut(target, order, expected):
+def test_range_results_are_sorted_before_the_limit_is_applied(target, order, expected):
     async def main() -> None:
         store = local_store()
         for key, value in [("a", "9"), ("b", "5"), ("c", "1"), ("a", "7")]:

@@ -103,7 +103,7 @@ def restored(stream):
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_restored_state_equals_the_pinned_one_and_behaves_like_it(seed):
+def test_restored_snapshot_equals_the_state_at_snapshot_time_despite_later_writes(seed):
     rng = random.Random(seed)
     machine = StoreStateMachine()
     machine.apply(commands.set_cluster_id_command(7))
@@ -123,7 +123,7 @@ def test_restored_state_equals_the_pinned_one_and_behaves_like_it(seed):
     assert summary(after) == summary(machine)
 
 
-def test_chunks_are_small():
+def test_snapshot_is_split_into_chunks_of_bounded_size():
     machine = StoreStateMachine()
     for number in range(3000):
         machine.apply(put(b"%d" % number, b"x" * 300))
@@ -173,14 +173,14 @@ def test_watcher_gets_no_repeated_events_after_a_snapshot_is_restored():
 
 @settings(max_examples=300, deadline=None)
 @given(st.lists(st.binary(max_size=200), max_size=4))
-def test_any_bytes_give_a_state_or_a_named_error(stream):
+def test_arbitrary_snapshot_bytes_are_restored_or_rejected_without_a_crash(stream):
     with contextlib.suppress(SnapshotUnreadable, NewerFormat):
         restored(stream)
 
 
 @settings(max_examples=300, deadline=None)
 @given(st.data())
-def test_a_damaged_snapshot_gives_a_state_or_a_named_error(data):
+def test_damaged_snapshot_is_restored_or_rejected_leaving_the_state_unchanged(data):
     machine = StoreStateMachine()
     for command in random_commands(random.Random(1), 60):
         machine.apply(command)
@@ -195,6 +195,6 @@ def test_a_damaged_snapshot_gives_a_state_or_a_named_error(data):
         assert target.space.mvcc.revision == 1
 
 
-def test_a_newer_format_is_refused_by_name():
+def test_snapshot_in_a_newer_format_is_rejected_with_the_format_version():
     with pytest.raises(NewerFormat, match="the store's state has format 2"):
         restored([msgspec.msgpack.encode([2, "what a later release has here"])])

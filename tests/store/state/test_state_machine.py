@@ -5,14 +5,14 @@ from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 
-def test_the_cluster_keeps_its_first_id():
+def test_cluster_id_cannot_be_changed_once_set():
     machine = StoreStateMachine()
     machine.apply(commands.set_cluster_id_command(5))
     machine.apply(commands.set_cluster_id_command(6))
     assert machine.cluster_id == 5
 
 
-def test_reused_name_is_another_member():
+def test_member_published_with_a_reused_name_replaces_the_old_member():
     machine = StoreStateMachine()
     for member_id in (1, 2):
         machine.apply(commands.PUBLISH + rpc.Member(ID=member_id, name="s1").SerializeToString())

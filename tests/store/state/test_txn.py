@@ -71,7 +71,7 @@ def test_comparison_selects_the_branch(condition, expected):
     assert run(space, rpc.TxnRequest(compare=[condition])).succeeded is expected
 
 
-def test_reads_see_the_writes_before_them_at_the_coming_revision():
+def test_range_in_a_txn_sees_earlier_puts_of_the_same_txn():
     space = space_with(a="1")
     answer = run(space, rpc.TxnRequest(success=[get("a"), put("a", "2"), get("a")]))
     before, _, after = answer.responses
@@ -80,7 +80,7 @@ def test_reads_see_the_writes_before_them_at_the_coming_revision():
     assert after.response_range.header.revision == 3
 
 
-def test_branches_are_decided_before_the_first_write():
+def test_nested_txn_compares_are_evaluated_before_any_write():
     space = space_with(a="1")
     absent = compare("new", rpc.Compare.VERSION, version=0)
     request = rpc.TxnRequest(success=[put("new", "x"), nested([put("then")], [put("else")], [absent])])
@@ -99,7 +99,7 @@ def test_branches_are_decided_before_the_first_write():
         (get("a", revision=9), FUTURE_REVISION),
     ],
 )
-def test_a_refused_operation_leaves_nothing_of_its_transaction(operation, error):
+def test_txn_with_a_rejected_operation_writes_nothing(operation, error):
     space = space_with(a="1")
     with pytest.raises(EtcdError) as caught:
         run(space, rpc.TxnRequest(success=[put("c", "1"), nested([operation])]))
@@ -113,7 +113,7 @@ def test_the_branch_not_taken_is_not_validated_against_the_state():
     assert run(space, rpc.TxnRequest(success=[put("b")], failure=[put("c", lease=7)])).succeeded
 
 
-def test_ignore_value_and_ignore_lease_keep_what_was_there():
+def test_put_with_ignore_value_or_ignore_lease_keeps_the_current_value_or_lease():
     space = space_with(a="1")
     space.leases.grant(7, 60)
     run(space, rpc.TxnRequest(success=[put("a", ignore_value=True, lease=7)]))

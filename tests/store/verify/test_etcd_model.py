@@ -18,7 +18,7 @@ from minik8s.store.verify.history import (
 from tests.store.verify.histories import A1, ALL
 
 
-def test_the_model_answers_as_etcd():
+def test_reference_model_returns_the_same_responses_as_etcd():
     state = ModelState()
     for request, answer in [
         (

@@ -71,7 +71,7 @@ def test_linearization_is_found_exactly_when_one_exists(calls, expected):
     assert linearize(calls, ModelState()).is_linearizable is expected
 
 
-def test_undecidable_outcomes_are_left_open():
+def test_call_with_an_unknown_outcome_is_left_for_a_later_linearization():
     """An unknown grant that explains nothing is not taken for done: a later episode may tell."""
     calls = [
         RecordedCall(1, "s", 0.0, 0.1, LeaseGrant(3)),

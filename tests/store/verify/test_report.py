@@ -23,7 +23,7 @@ def test_an_acknowledged_write_that_no_watch_shows_is_counted_as_lost():
     assert report.lost == 1 and not report.has_passed
 
 
-def test_members_that_hash_differently_are_named():
+def test_hash_mismatch_between_members_is_reported_as_a_violation():
     report = verify(
         [
             *history(1),
@@ -48,6 +48,6 @@ def test_serializable_read_must_match_some_earlier_state():
     assert not verify(records).has_passed
 
 
-def test_a_refused_write_that_happened_is_found():
+def test_rejected_write_that_took_effect_is_reported_as_a_violation():
     refused = msgspec.structs.replace(call(Put("a", "1"), None, 0, 1), refused="etcdserver: no leader")
     assert not verify([refused, call(Range("a"), ranged(2, A1), 2, 3)]).has_passed

@@ -84,7 +84,7 @@ def planned(runs: UndisturbedRuns) -> list[str]:
     return [each.id for each in plan_all_disturbances(runs) if each.kind not in GROUPS["requests"]]
 
 
-def test_all_classes_are_planned_from_the_undisturbed_runs() -> None:
+def test_all_disturbance_classes_are_planned_from_the_undisturbed_runs() -> None:
     created = "create:statefulsets:default/web:1"
     assert planned(undisturbed(has_changes=True, has_previous_release=True)) == [
         *("idle-restart", "upgraded", "deleted:StatefulSet:default/web", "edited:StatefulSet:default/web"),
@@ -96,26 +96,26 @@ def test_all_classes_are_planned_from_the_undisturbed_runs() -> None:
     ]
 
 
-def test_each_disturbance_has_an_id_that_repeats_it_and_a_description() -> None:
+def test_each_disturbance_has_a_parsable_id_and_a_description() -> None:
     for each in plan_all_disturbances(undisturbed(has_changes=True, has_previous_release=True)):
         assert parse_disturbance(each.id) == each
         assert "{" not in describe_cause(each)
 
 
 @pytest.mark.parametrize("text", ["sidecar:1", "deleted", "updated:Website:default/web:spec.a={", "sidecar+lost:x"])
-def test_a_wrong_id_is_refused(text: str) -> None:
+def test_invalid_disturbance_id_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="'"):
         parse_disturbance(text)
 
 
-def test_tests_and_scripts_only_get_disturbances_of_their_requests() -> None:
+def test_tests_and_scripts_get_only_api_request_disturbances() -> None:
     assert not planned(undisturbed(manifest=[]))
     runs = undisturbed()
     runs.runs[0].ended = frozenset({0})
     assert not planned(runs)
 
 
-def test_a_program_that_watches_one_namespace_gets_no_second_one() -> None:
+def test_single_namespace_operator_gets_no_disturbances_in_a_second_namespace() -> None:
     runs = undisturbed()
     runs.runs[0].start_requests = [LoggedRequest("watch", "websites", "default")]
     assert not {"namesake", "namespace-deleted"} & {*planned(runs)}
@@ -129,11 +129,13 @@ def test_a_program_that_watches_one_namespace_gets_no_second_one() -> None:
         ([LoggedRequest("watch", "statefulsets", may_be_stale=True)], True),
     ],
 )
-def test_a_program_looks_after_the_objects_that_it_reads(reads: list[LoggedRequest], is_looked_up: bool) -> None:
+def test_object_counts_as_monitored_only_if_the_operator_reads_or_watches_it(
+    reads: list[LoggedRequest], is_looked_up: bool
+) -> None:
     assert undisturbed(*reads).is_looked_up(ObjectId(("StatefulSet", "default", "web"))) == is_looked_up
 
 
-def test_pods_of_built_in_controllers_are_judged_by_their_owner() -> None:
+def test_pods_of_a_stateful_set_count_as_derived_objects_but_the_stateful_set_does_not() -> None:
     assert [is_derived_kind(kind, undisturbed()) for kind in ("Pod", "StatefulSet")] == [True, False]
 
 
@@ -147,7 +149,7 @@ def test_pods_of_built_in_controllers_are_judged_by_their_owner() -> None:
         (document("ServiceAccount"), ""),
     ],
 )
-def test_an_edit_is_of_a_field_that_has_no_default(one: Document, path: str) -> None:
+def test_edit_disturbance_picks_a_field_without_a_default(one: Document, path: str) -> None:
     assert ".".join(field_to_edit(one) or ()) == path
 
 
@@ -172,29 +174,31 @@ def event(kind: str, message: str) -> Document:
         ({}, [event("Website", "the object has been modified")], ""),
     ],
 )
-def test_a_reported_refusal_is_a_remark(status: Document, events: list[Document], text: str) -> None:
+def test_rejection_reported_in_status_or_an_event_is_not_harmful(
+    status: Document, events: list[Document], text: str
+) -> None:
     remarks = reported_refusal(StepEnd(0, 1, [WEBSITE | {"status": status}]), undisturbed(), events)
     assert "".join(each.actual for each in remarks) == text
     assert not any(map(is_harmful, remarks))
 
 
-def test_a_warning_that_undisturbed_runs_have_too_excuses_nothing() -> None:
+def test_warning_event_also_seen_in_undisturbed_runs_is_not_a_reported_rejection() -> None:
     runs = undisturbed()
     runs.runs[0].warning_reasons = frozenset({"Refused"})
     assert not reported_refusal(StepEnd(0, 1, [WEBSITE]), runs, [event("Website", "this field is deprecated")])
 
 
-def test_real_pods_get_no_sidecar() -> None:
+def test_sidecar_disturbance_is_planned_only_for_simulated_pods() -> None:
     assert {"sidecar", "defaulted"} & {*planned(undisturbed(has_simulated_pods=False))} == {"defaulted"}
 
 
-def test_pods_of_the_manifest_are_not_removed() -> None:
+def test_eviction_and_node_loss_are_not_planned_if_the_manifest_has_a_bare_pod() -> None:
     kinds = {each.partition(":")[0] for each in planned(undisturbed(manifest=[WEBSITE, pod()]))}
     assert "deleted" in kinds and not {"pod-evicted", "node-lost"} & kinds
 
 
 @pytest.mark.parametrize("is_refused", [True, False], ids=["in a webhook", "at the update"])
-def test_a_crash_at_a_changed_spec_does_harm(is_refused: bool) -> None:
+def test_operator_panic_after_a_spec_update_is_reported(is_refused: bool) -> None:
     run = Mock(undisturbed=undisturbed(), outcome=RunOutcome())
     run.events.return_value = run.exit_codes.return_value = run.differences.return_value = []
 
@@ -210,7 +214,7 @@ def test_a_crash_at_a_changed_spec_does_harm(is_refused: bool) -> None:
     assert update.hit_count
 
 
-def test_replaced_pods_are_named_by_the_object_of_the_program() -> None:
+def test_pod_replacement_is_reported_with_the_owning_workload_and_changed_field() -> None:
     before = [WEBSITE, workload("A", "B"), pod()]
     assert not replaced_pods("replaced", before, before, undisturbed())
     (found,) = replaced_pods("replaced", before, [WEBSITE, workload("B", "A"), pod("new")], undisturbed())
@@ -226,7 +230,7 @@ def test_replaced_pods_are_named_by_the_object_of_the_program() -> None:
         (workload("B", "A") | {"status": {"replicas": 1}}, []),
     ],
 )
-def test_only_other_contents_count_as_rewritten(after: Document, kinds: list[str]) -> None:
+def test_object_counts_as_rewritten_only_if_its_content_differs(after: Document, kinds: list[str]) -> None:
     assert [each.kind for each in rewritten_objects([workload("A", "B")], [after], undisturbed())] == kinds
 
 
@@ -235,12 +239,12 @@ def test_only_other_contents_count_as_rewritten(after: Document, kinds: list[str
     [("aab", True), ("bab", False), ("aaa", False), ("cab", False)],
     ids=["missed", "followed", "never followed", "new each time"],
 )
-def test_an_early_change_must_have_the_effect_of_a_later_one(versions: str, is_missed: bool) -> None:
+def test_early_spec_change_without_the_effect_of_a_later_one_is_reported(versions: str, is_missed: bool) -> None:
     states = [comparable_state([document("ConfigMap", data={"text": each})], NAMES) for each in versions]
     assert [each.path for each in missed_effects(*states)] == ["data.text"] * is_missed
 
 
-def test_an_object_that_only_a_later_change_creates_is_missing() -> None:
+def test_object_created_only_by_a_later_spec_change_is_reported_as_missing() -> None:
     assert [each.kind for each in missed_effects({}, {}, comparable_state([workload()], NAMES))] == ["missing"]
 
 
@@ -267,18 +271,18 @@ def test_resources_with_a_fixed_node_port_cannot_have_namesakes(message: str, is
     assert namesake.relevant_differences(StepEnd(0, 1, [WEBSITE]), [missing]) == [missing] * is_judged
 
 
-def test_a_namespace_that_stays_is_explained_by_the_finalizer() -> None:
+def test_stuck_namespace_deletion_is_reported_with_the_blocking_finalizer() -> None:
     held = document("Website", metadata={"namespace": "minik8s-sweep", "finalizers": ["example.com/a"]})
     (found,) = left_in_namespace([document("Namespace", "minik8s-sweep"), held, WEBSITE], undisturbed())
     assert describe_difference(found) == "Website minik8s-sweep/web stays in deletion, with the finalizer example.com/a"
 
 
-def test_objects_with_other_names_are_compared_by_their_number() -> None:
+def test_differently_named_objects_are_compared_by_count_per_kind() -> None:
     found = missing_kinds([workload(), pod(), pod()], [document("StatefulSet", "other"), pod()])
     assert [*map(describe_difference, found)] == ["only 1 of 2 Pod are ever created"]
 
 
-def test_a_pod_fails_until_it_is_ready_after_its_crash() -> None:
+def test_pod_with_an_injected_crash_counts_as_failing_until_restarted_and_ready() -> None:
     def crashing(restarts: int) -> Document:
         status = condition("Ready", "True") | {"containerStatuses": [{"restartCount": restarts}]}
         return document("Pod", metadata={"annotations": {"fake.minik8s.io/times": "1"}}, status=status)
@@ -286,20 +290,20 @@ def test_a_pod_fails_until_it_is_ready_after_its_crash() -> None:
     assert [*map(is_failing, (crashing(0), crashing(1), pod()))] == [True, False, False]
 
 
-def test_a_panic_counts_although_the_program_survives_it() -> None:
+def test_recovered_panic_in_the_operator_log_counts_as_a_crash() -> None:
     panic = "ERROR Observed a panic: nil pointer dereference"
     assert [each.actual for each in crash_differences(["ERROR no such Secret", panic], [], [])] == [panic]
     assert not crash_differences(["ERROR no such Secret", panic], [panic], [])
     assert crash_differences([], [], [2])
 
 
-def test_an_update_must_remove_labels_but_may_keep_volumes() -> None:
+def test_label_left_after_a_spec_update_is_harmful_but_a_leftover_pvc_is_not() -> None:
     label = Difference("changed", 0, ObjectId(("Service", "", "web")), "metadata.labels.minik8s-sweep", "", '"added"')
     claim = Difference("extra", 0, ObjectId(("PersistentVolumeClaim", "", "web")))
     assert [(each.kind, is_harmful(each)) for each in left_from_update([label, claim])] == [("outdated", True)]
 
 
-def test_a_write_of_a_recovery_is_disturbed_after_one_first_fault() -> None:
+def test_recovery_write_gets_second_faults_after_only_one_first_disturbance() -> None:
     runs, first = undisturbed(), parse_disturbance("edited:StatefulSet:default/web")
     recovery = replace(runs.runs[0], requests=[*runs.runs[0].requests, write("update", "statefulsets")])
     faults = RecoveryFaultPlanner(runs)

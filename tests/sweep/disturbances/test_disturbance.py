@@ -24,7 +24,7 @@ def planned(*runs: list[LoggedRequest]) -> list[str]:
     return [each.id for each in plan_disturbances([(START, run) for run in runs], names, ["pods"])]
 
 
-def test_each_effective_write_is_disturbed() -> None:
+def test_disturbances_are_planned_for_each_write_that_changes_an_object() -> None:
     runs = [
         [request("list", "pods"), request("create", "pods", f"web-{n}"), request("update", "pods/status", "a")]
         for n in "12"
@@ -50,7 +50,7 @@ def test_each_effective_write_is_disturbed() -> None:
     ]
 
 
-def test_writes_that_make_no_difference_are_left_out() -> None:
+def test_no_op_writes_events_and_leases_are_not_disturbed() -> None:
     idle = request("patch", "pods", "a", has_changed=False)
     assert planned([idle, request("create", "events", "b"), request("update", "leases", "c")]) == []
     assert planned([request("patch", "pods", "a")], []) == []
@@ -70,12 +70,12 @@ def test_only_watches_with_events_and_only_cached_reads_are_disturbed() -> None:
     assert "stale" not in {each.kind for each in found}
 
 
-def test_slow_creations_come_first_as_they_explain_most() -> None:
+def test_slow_create_disturbances_are_planned_first() -> None:
     run = [request("patch", "pods", "a"), request("create", "services", "b")]
     assert planned(run, run)[:2] == ["slow:create:services:default/b:1", "slow:patch:pods:default/a:1"]
 
 
-def test_later_writes_are_counted_as_the_api_server_counts_them() -> None:
+def test_occurrence_number_of_a_disturbed_write_includes_no_op_writes() -> None:
     idle, writes = request("patch", "pods", "a", has_changed=False), [request("patch", "pods", "a")] * 4
     assert [each for each in planned([idle, *writes]) if each.startswith("lost")] == [
         "lost:patch:pods:default/a:2",
@@ -83,7 +83,7 @@ def test_later_writes_are_counted_as_the_api_server_counts_them() -> None:
     ]
 
 
-def test_a_program_has_reacted_when_it_repeats_a_failed_write() -> None:
+def test_retry_of_a_failed_write_is_detected_in_the_request_log() -> None:
     disturbed = parse_disturbance("lost:create:pods:default/a:1").moment.request_filter
     failed, other = replace(request("create", "pods", "a"), fault="cut-answer"), request("create", "pods", "b")
     assert not is_write_repeated([request("create", "pods", "a")], disturbed)  # The failure is not in the log yet.
@@ -92,7 +92,7 @@ def test_a_program_has_reacted_when_it_repeats_a_failed_write() -> None:
     assert not is_write_repeated([failed, request("create", "pods", "a"), failed], disturbed)
 
 
-def test_programs_with_distorted_watches_do_not_serve_for_another_run() -> None:
+def test_late_repeated_and_stale_disturbances_are_marked_as_distorting_watches() -> None:
     write, watch = "create:configmaps:default/:1", "watch:configmaps:/:1"
     distorting = [f"late:start/{watch}", f"repeated:start/{watch}", f"stale:{write}"]
     assert all(parse_disturbance(text).distorts_watches for text in distorting)
@@ -101,7 +101,7 @@ def test_programs_with_distorted_watches_do_not_serve_for_another_run() -> None:
     )
 
 
-def test_a_disturbance_can_be_given_by_its_id() -> None:
+def test_disturbance_is_parsed_from_its_id() -> None:
     for text in ("lost:create:services:default/web:1", "killed:start/create:customresourcedefinitions:/a.b:2"):
         assert parse_disturbance(text).id == text
     changed = parse_disturbance("changed:websites.example.com:default/home:spec.replicas=3")

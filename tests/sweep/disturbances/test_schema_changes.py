@@ -31,7 +31,7 @@ SCHEMA = {
 }
 
 
-def test_numbers_booleans_and_enumerations_get_another_value() -> None:
+def test_number_boolean_and_enum_spec_fields_are_mutated() -> None:
     spec = {"replicas": 3, "size": 1, "debug": True, "mode": "fast", "image": "a", "nested": {"on": False}, "free": 1}
     assert [*alternative_values({"spec": spec}, SCHEMA)] == [
         (("spec", "replicas"), 2),
@@ -42,7 +42,7 @@ def test_numbers_booleans_and_enumerations_get_another_value() -> None:
     ]
 
 
-def test_items_of_lists_and_maps_get_another_value() -> None:
+def test_fields_inside_lists_and_maps_are_mutated() -> None:
     spec = {"replicas": 1, "debug": True, "mode": "fast", "pools": [{"count": 1}], "limits": {"a": 1, "b.c": 1}}
     assert [*alternative_values({"spec": spec}, SCHEMA)][3:] == [
         (("spec", "pools", "0", "count"), 2),
@@ -50,7 +50,7 @@ def test_items_of_lists_and_maps_get_another_value() -> None:
     ]
 
 
-def test_optional_fields_are_set_but_not_those_of_pods() -> None:
+def test_unset_optional_fields_are_mutated_except_in_pod_specs() -> None:
     assert [*alternative_values({"spec": {"nested": {}}}, SCHEMA)] == [
         (("spec", "nested", "on"), True),
         (("spec", "debug"), True),
@@ -59,7 +59,7 @@ def test_optional_fields_are_set_but_not_those_of_pods() -> None:
     assert [*alternative_values({"spec": {"containers": []}}, SCHEMA)] == []
 
 
-def test_a_change_is_a_patch() -> None:
+def test_field_change_is_converted_to_a_merge_patch() -> None:
     assert merge_patch({}, ("spec", "nested", "on"), True) == {"spec": {"nested": {"on": True}}}
     pools = {"spec": {"pools": [{"count": 1}, {"count": 2, "on": True}]}}
     path = ("spec", "pools", "1", "on")
@@ -90,7 +90,7 @@ APPLICATION = {
 }
 
 
-def test_each_field_is_changed_added_to_and_left_out_as_far_as_its_schema_allows() -> None:
+def test_fields_are_changed_extended_and_removed_as_the_crd_schema_allows() -> None:
     document = {"spec": {"image": "web", "version": "v1", "env": [{"name": "A", "value": "a"}]}}
     assert all_changes(document, APPLICATION) == [
         'spec.image="web:2"',
@@ -114,15 +114,15 @@ def test_each_field_is_changed_added_to_and_left_out_as_far_as_its_schema_allows
         ("spec.pod.ports+=[2]", {"ports": [1], "labels": {"a": "1"}, "pod": {"ports": [2]}}),
     ],
 )
-def test_a_change_as_text_is_applied(change: str, spec: object) -> None:
+def test_field_change_expression_is_applied_to_the_object(change: str, spec: object) -> None:
     assert apply_change({"spec": {"ports": [1], "labels": {"a": "1"}}}, change) == {"spec": spec}
 
 
-def test_a_patch_leads_from_one_version_to_another() -> None:
+def test_merge_patch_is_computed_between_two_object_versions() -> None:
     assert patch_between({"a": {"b": 1, "c": 1}, "d": [1]}, {"a": {"b": 1}, "d": [2]}) == {"a": {"c": None}, "d": [2]}
 
 
-def test_the_likeliest_change_is_of_the_replicas_or_else_of_the_image() -> None:
+def test_likeliest_spec_change_is_replicas_and_otherwise_the_image() -> None:
     assert likely_change({"spec": {"size": 1, "image": "a:1", "replicas": 1}}, SCHEMA) == "spec.replicas=2"
     assert likely_change({"spec": {"size": 1, "image": "a:1"}}, SCHEMA) == 'spec.image="a:12"'
     assert not likely_change({"spec": {}}, SCHEMA)

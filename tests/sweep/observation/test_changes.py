@@ -3,7 +3,7 @@
 from minik8s.sweep.observation.changes import ChangedObjects, ChangeLog, StoreChange, resource_of
 
 
-def test_resource_is_derived_from_the_key_of_an_object() -> None:
+def test_resource_is_derived_from_the_store_key_of_an_object() -> None:
     keys = {
         "pods/default/web": "pods",
         "minions/node-0": "nodes",
@@ -15,7 +15,7 @@ def test_resource_is_derived_from_the_key_of_an_object() -> None:
     assert {key: resource_of(key) for key in keys} == keys
 
 
-def test_late_deletions_of_the_run_before_are_no_changes_of_this_one() -> None:
+def test_late_deletions_from_the_previous_run_are_ignored() -> None:
     watch = ChangeLog()
     objects = ChangedObjects(watch, {})
     watch.changes += [StoreChange("secrets/a", value, bool(value), 1, 0.0) for value in (b"", b"{}", b"")]

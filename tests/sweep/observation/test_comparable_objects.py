@@ -13,7 +13,7 @@ def test_generated_parts_of_names_are_recognized() -> None:
     ]
 
 
-def test_fields_that_differ_in_any_two_runs_are_left_out() -> None:
+def test_uids_timestamps_node_names_and_pod_ips_are_excluded_from_comparison() -> None:
     pod = {
         "kind": "Pod",
         "metadata": {"name": "a", "uid": "1", "creationTimestamp": "2026-01-01T00:00:00Z", "labels": {"app": "a"}},
@@ -31,7 +31,7 @@ def test_fields_that_differ_in_any_two_runs_are_left_out() -> None:
     }
 
 
-def test_replica_sets_of_earlier_rollouts_do_not_count() -> None:
+def test_old_replica_sets_scaled_to_zero_are_excluded_from_comparison() -> None:
     old = {"kind": "ReplicaSet", "metadata": {"name": "web-1"}, "spec": {"replicas": 0}}
     assert not comparable_state([old], NamePatterns([]))
 
@@ -47,7 +47,7 @@ def test_maps_with_uids_as_keys_are_compared_as_a_set_of_values() -> None:
     assert comparable_fields(one) == {"status.children.*.kind": '"Pod", "Task"'}
 
 
-def test_maps_with_another_key_in_each_run_are_compared_as_a_set_of_values() -> None:
+def test_maps_with_generated_keys_are_compared_as_a_set_of_values() -> None:
     runs = [[workflow(f"a-{number}", "main", phase="Ready")] for number in range(5)]
     names = NamePatterns([["a"]] * 5, runs)
     found = [names.masked_fields(each) for each in (*runs[0], workflow("a-new", "main", phase="Ready"))]
@@ -57,7 +57,7 @@ def test_maps_with_another_key_in_each_run_are_compared_as_a_set_of_values() -> 
     )
 
 
-def test_keys_that_only_some_runs_have_are_not_generated() -> None:
+def test_map_keys_that_recur_in_some_runs_are_not_treated_as_generated() -> None:
     runs = [[workflow("one" if number % 2 else "other", "main")] for number in range(5)]
     names = NamePatterns([["a"]] * 5, runs)
     assert "status.children.one.kind" in names.masked_fields(*runs[1])

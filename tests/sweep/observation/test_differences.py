@@ -66,7 +66,7 @@ def test_a_condition_that_is_false_equals_one_that_is_absent() -> None:
         ("Web", False),
     ],
 )
-def test_a_field_is_ignored_with_all_below_it(pattern: str, is_ignored: bool) -> None:
+def test_ignoring_a_field_also_ignores_its_subfields(pattern: str, is_ignored: bool) -> None:
     assert Exemptions([pattern]).is_ignored(changed("status.conditions[Ready].status")) == is_ignored
 
 
@@ -74,6 +74,6 @@ def test_an_ignored_field_does_not_hide_a_missing_object() -> None:
     assert not Exemptions(["Website:*"]).is_ignored(Difference("missing", 0, WEB))
 
 
-def test_a_field_without_a_kind_is_refused() -> None:
+def test_ignore_pattern_without_a_kind_is_rejected() -> None:
     with pytest.raises(ValueError, match="is not a kind"):
         Exemptions(["status.phase"])

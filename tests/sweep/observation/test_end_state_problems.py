@@ -19,7 +19,7 @@ def kinds(run: RunOutcome, exemptions: Exemptions) -> list[str]:
     return [each.kind for each in run_problems(run, Baseline([run]).names, exemptions)]
 
 
-def test_an_accepted_refusal_does_not_hide_that_the_resource_fails() -> None:
+def test_accepted_403_finding_does_not_hide_logged_errors() -> None:
     refused = LoggedRequest("create", "events", code=403)
     run = RunOutcome(phases=[[_WEBSITE], []], steps=["apply"], refused={0: [refused]}, errors={0: ["error: no image"]})
     (refusal,) = run_problems(run, Baseline([run]).names, Exemptions())
@@ -27,12 +27,12 @@ def test_an_accepted_refusal_does_not_hide_that_the_resource_fails() -> None:
 
 
 @pytest.mark.parametrize(("failed", "expected"), [({0}, []), ({1}, ["crashing"]), ({0, 1}, ["crashing"])])
-def test_a_script_that_succeeds_excuses_only_its_own_failures(failed: set[int], expected: list[str]) -> None:
+def test_successful_script_does_not_excuse_crashes_of_another_program(failed: set[int], expected: list[str]) -> None:
     run = RunOutcome(phases=[[], []], ended=frozenset({0}), failed=frozenset(failed), exit_codes=[1, 1])
     assert kinds(run, Exemptions()) == expected
 
 
-def test_a_pod_that_cannot_start_explains_a_stuck_deletion_until_it_is_accepted() -> None:
+def test_stuck_deletion_is_reported_only_once_the_unready_pod_finding_is_accepted() -> None:
     pod = {"kind": "Pod", "metadata": {"name": "db"}, "status": {"phase": "Pending"}}
     deleted = {"kind": "Website", "metadata": {"name": "web", "deletionTimestamp": "2026-01-01T00:00:00Z"}}
     run = RunOutcome(phases=[[pod], [deleted]], steps=["apply"])

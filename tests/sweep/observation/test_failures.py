@@ -16,7 +16,7 @@ def after(*attempts: tuple[float, int]) -> list[int]:
     return [each.code for each in failures.requests]
 
 
-def test_a_request_is_still_refused_if_it_is_repeated_after_the_last_change() -> None:
+def test_request_rejected_repeatedly_after_the_last_change_is_a_persistent_failure() -> None:
     assert after((0.4, 403), (0.8, 403), (1.6, 403)) == [403]
 
 
@@ -25,11 +25,11 @@ def test_a_request_is_still_refused_if_it_is_repeated_after_the_last_change() ->
     [[(2, 403)], [(0.1, 403), (0.2, 403)], [(1, 403), (2, 403), (2.5, 200)], [(1, 409), (2, 409)]],
     ids=["once", "given up", "succeeded", "conflicts"],
 )
-def test_other_requests_do_not_count_as_still_refused(attempts: list[tuple[float, int]]) -> None:
+def test_transient_request_failures_are_not_persistent_failures(attempts: list[tuple[float, int]]) -> None:
     assert after(*attempts) == []
 
 
-def test_an_error_that_began_long_before_the_last_change_goes_on_during_its_long_pause() -> None:
+def test_logged_error_counts_as_ongoing_during_its_exponential_backoff() -> None:
     failures = RepeatedFailures()
     for now_s in (1, 2, 4, 8):
         failures.add(now_s, [], ["ERROR no label"], has_changed=True)
@@ -39,7 +39,7 @@ def test_an_error_that_began_long_before_the_last_change_goes_on_during_its_long
     assert not failures.logged_errors
 
 
-def test_an_error_goes_on_although_its_times_and_ids_differ() -> None:
+def test_error_lines_that_differ_only_in_timestamps_and_ids_count_as_repeated() -> None:
     failures = RepeatedFailures()
     lines = [f'{{"level":"error","ts":{n},"reconcileID":"{n}f3a-b{n}c","error":"no label"}}' for n in (1, 2)]
     for number, line in enumerate(lines, 1):
@@ -47,14 +47,14 @@ def test_an_error_goes_on_although_its_times_and_ids_differ() -> None:
     assert failures.logged_errors == lines[1:]
 
 
-def test_an_exception_is_an_error_at_any_level() -> None:
+def test_logged_exception_counts_as_an_error_at_any_log_level() -> None:
     failures = RepeatedFailures()
     for now_s in (1, 2):
         failures.add(now_s, [], ["WARNING cannot reconcile", "Traceback:", "KeyError: 'image'"], has_changed=False)
     assert failures.logged_errors == ["KeyError: 'image'"]
 
 
-def test_a_single_error_goes_on_until_its_announced_retry() -> None:
+def test_logged_error_counts_as_ongoing_until_its_announced_retry_time() -> None:
     failures, line = RepeatedFailures(), "[ERROR] Handler failed with an exception and will try again in 60 seconds"
     failures.add(1, [], [line], has_changed=True)
     failures.add(60, [], [], has_changed=False)

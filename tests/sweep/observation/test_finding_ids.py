@@ -16,10 +16,10 @@ from minik8s.sweep.observation.finding_ids import error_signature
         ("bad token [hidden: 8 bytes, abcdefab]", "bad token [hidden: 8 bytes, 01234567]"),
     ],
 )
-def test_times_generated_names_and_paths_do_not_count(one: str, other: str) -> None:
+def test_error_signature_ignores_timestamps_generated_names_and_paths(one: str, other: str) -> None:
     assert error_signature(one) == error_signature(other) != error_signature(f"forbidden: {one}")
 
 
-def test_a_program_ends_because_of_its_panic_or_its_last_error() -> None:
+def test_exit_cause_is_the_panic_or_else_the_last_error_in_the_log() -> None:
     assert last_error(["error: retry", "panic: no map", "panic({0x1, 0x2})", "exit"]) == "panic: no map"
     assert last_error(["error: retry", "KeyError: 'spec'", "bye"]) == "KeyError: 'spec'"

@@ -25,7 +25,7 @@ def said(baseline: Baseline, outcome: RunOutcome) -> list[tuple[str, str, str, s
     return [(each.kind, str(each.object), each.path, each.actual) for each in baseline.differences(outcome)]
 
 
-def test_only_what_undisturbed_runs_have_in_common_is_compared() -> None:
+def test_only_fields_that_are_equal_in_the_undisturbed_runs_are_compared() -> None:
     baseline = Baseline([run(thing("a", key="x", time=n), thing(f"b-{n}")) for n in (1, 2)])
     assert said(baseline, run(thing("a", key="x", time=3), thing("b-3"))) == []
     assert said(baseline, run(thing("a", key="y"), thing("b-3"))) == [("changed", "ConfigMap a", "data.key", '"y"')]
@@ -33,19 +33,19 @@ def test_only_what_undisturbed_runs_have_in_common_is_compared() -> None:
     assert said(baseline, run(thing("a", key="x"), thing("b-3"), thing("b-4"))) == [("extra", "ConfigMap b-*", "", "2")]
 
 
-def test_objects_that_the_deletion_leaves_are_found() -> None:
+def test_objects_left_after_deletion_are_reported() -> None:
     baseline = Baseline([run(thing("a"))] * 2)
     assert said(baseline, run(thing("a"), left=(thing("a"),))) == [("left", "ConfigMap a", "", "1")]
 
 
-def test_a_rare_result_does_not_hide_the_usual_one() -> None:
+def test_baseline_uses_the_usual_field_value_despite_one_outlier_run() -> None:
     good, spoiled = [run(thing("a", phase=phase, token=n)) for n, phase in enumerate(("Running", "Pending"))]
     baseline = Baseline([good, spoiled, good, run(thing("a", phase="Running", token=3)), good])
     assert said(baseline, good) == []
     assert said(baseline, spoiled) == [("changed", "ConfigMap a", "data.phase", '"Pending"')]
 
 
-def test_a_rare_object_is_unusual_and_a_frequent_one_does_not_count() -> None:
+def test_object_rare_in_the_baseline_is_reported_as_extra_but_a_frequent_one_is_not() -> None:
     baseline = Baseline([run(thing("a")), run(thing("a")), run(thing("a"), thing("b"))])
     assert said(baseline, run(thing("a"), thing("b"))) == [("extra", "ConfigMap *", "", "1")]
     baseline = Baseline([run(thing("a")), run(thing("a"), thing("b"))])
@@ -56,7 +56,7 @@ def change(kind: str, *, is_new: bool = False, **data: int) -> StoreChange:
     return StoreChange("any/a", json.dumps(thing("a", kind, **data)).encode(), is_new, 1, 0.0)
 
 
-def test_a_secret_that_is_deleted_and_created_again_is_found() -> None:
+def test_recreated_secret_is_reported_but_a_recreated_pod_is_not() -> None:
     gone = StoreChange("any/a", b"", is_new=False, revision=1, at_s=0.0)
     baseline = Baseline([run()] * 2)
     for kind, found in (("Secret", 1), ("Pod", 0)):
@@ -65,7 +65,7 @@ def test_a_secret_that_is_deleted_and_created_again_is_found() -> None:
         assert [each.kind for each in baseline.differences(outcome)] == ["recreated"] * found
 
 
-def test_an_additional_object_explains_a_number_although_it_is_deleted() -> None:
+def test_extra_created_pod_is_reported_even_if_it_was_deleted_later() -> None:
     suffixes = count(100)  # of generated names
 
     def pod(number: int) -> StoreChange:
@@ -84,14 +84,14 @@ def test_an_additional_object_explains_a_number_although_it_is_deleted() -> None
     assert baseline.differences(job(3)) == []
 
 
-def test_changes_that_never_end_are_found() -> None:
+def test_endless_object_updates_are_reported() -> None:
     outcome = run()
     outcome.unsettled_changes = [change("Service", n=n % 2) for n in range(6)]
     (found,) = Baseline([run()] * 2).differences(outcome)
     assert (found.kind, found.object) == ("endless", ObjectId(("Service", "default", "*")))
 
 
-def test_a_script_may_end_once_for_each_refused_request() -> None:
+def test_one_script_exit_per_injected_request_failure_is_not_a_crash() -> None:
     baseline = Baseline([run()] * 3)
     refused, crashing = run(), run()
     refused.hits, refused.exit_codes = 10, [1] * 10
@@ -101,7 +101,7 @@ def test_a_script_may_end_once_for_each_refused_request() -> None:
 
 
 @pytest.mark.parametrize(("is_owner_deleted", "expected"), [(False, 1), (True, 0)])
-def test_an_object_that_is_created_again_for_a_deleted_owner_is_no_loss(is_owner_deleted: bool, expected: int) -> None:
+def test_secret_recreated_after_its_owner_was_deleted_is_not_reported(is_owner_deleted: bool, expected: int) -> None:
     owner, secret = thing("home", "Website"), thing("password", "Secret")
     owner["metadata"]["uid"], secret["metadata"]["ownerReferences"] = "1", [{"uid": "1"}]
     writes = [("owner", owner), ("secret", secret), *[("owner", None)] * is_owner_deleted]
@@ -113,7 +113,7 @@ def test_an_object_that_is_created_again_for_a_deleted_owner_is_no_loss(is_owner
     assert count_recreations(changes, Baseline([run()]).names).total() == expected
 
 
-def test_an_accepted_forbidden_request_hides_no_harm() -> None:
+def test_accepted_forbidden_request_does_not_hide_a_missing_object() -> None:
     forbidden = Difference("forbidden", object=ObjectId(("events", "", "")), path="patch")
     baseline = Baseline([run(thing("a"))] * 2, Exemptions(accepted={forbidden.id: "rare"}))
     whole, harmed = run(thing("a")), run()

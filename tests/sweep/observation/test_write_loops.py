@@ -17,17 +17,17 @@ def pod(revision: int, *, is_new: bool = False) -> StoreChange:
     return StoreChange("pods/shop", json.dumps({"kind": "Pod", "metadata": metadata}).encode(), is_new, revision, 0.0)
 
 
-def test_an_object_that_is_replaced_without_end_names_its_creator() -> None:
+def test_endless_delete_and_create_loop_is_reported_with_the_creator() -> None:
     gone = StoreChange("pods/shop", b"", False, 3, 0.0)
     found = find_write_loops([pod(1, is_new=True), pod(2), gone] * 3, {1: "the program", 2: "system:node:a"}, NAMES)
     assert describe_effect(found) == "the changes of Pod shop never end: deletions and creations by the program"
 
 
-def test_writes_that_change_no_field_are_named() -> None:
+def test_write_loop_without_field_changes_is_reported_as_managed_fields() -> None:
     assert [each.path for each in find_write_loops([*map(pod, range(6))], {}, NAMES)] == ["metadata.managedFields"]
 
 
-def test_the_field_of_a_loop_can_be_ignored_as_the_report_names_it() -> None:
+def test_field_path_reported_for_a_write_loop_works_as_an_ignore_pattern() -> None:
     def beat(number: int, status: str = "True") -> StoreChange:
         conditions = [{"type": "Ready", "status": status, "lastHeartbeatTime": f"2026-01-01T00:00:0{number}Z"}]
         document = {"kind": "Website", "metadata": {"name": "shop"}, "status": {"conditions": conditions}}

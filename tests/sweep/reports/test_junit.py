@@ -13,7 +13,7 @@ LOST, SLOW, ERROR, KILLED = (
 )
 
 
-def test_each_disturbance_is_a_test_case() -> None:
+def test_junit_report_has_one_test_case_per_disturbance() -> None:
     found = Finding(LOST, [Difference("crashed", actual="1")], [], 3, 3, errors=["<b>\x00 hunter22"])
     result = SweepResult(
         [found], judged={LOST, SLOW}, not_tried=[SkippedSweepPart(ERROR.id, "busy")], over_budget=[KILLED]

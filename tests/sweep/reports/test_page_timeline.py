@@ -30,7 +30,7 @@ def run(fault: str, *, requests: bool = True) -> Timeline:
     )
 
 
-def test_a_killed_program_has_marks_for_its_end_and_start() -> None:
+def test_timeline_marks_the_kill_and_restart_of_the_program() -> None:
     shown = with_program_marks(run("slow-answer"), parse_disturbance("killed:patch:a:default/b:1"), [KILLED, RESTARTED])
     assert [(mark.text, mark.type, mark.at_ms, mark.object) for mark in shown.marks] == [
         ("killed store-0", "fault", 200, None),
@@ -40,17 +40,17 @@ def test_a_killed_program_has_marks_for_its_end_and_start() -> None:
     assert not any(request.fault for request in shown.requests)
 
 
-def test_a_disturbed_request_is_not_also_a_mark() -> None:
+def test_disturbed_request_is_flagged_without_a_duplicate_timeline_mark() -> None:
     shown = with_program_marks(run("error"), parse_disturbance("error:patch:a:default/b:1"), [])
     assert [mark.text for mark in shown.marks] == ["killed store-0"]
     assert [request.fault for request in shown.requests] == ["", "error"]
 
 
-def test_a_disturbed_watch_has_a_mark_in_the_words_of_the_report() -> None:
+def test_disturbed_watch_gets_a_timeline_mark_with_its_description() -> None:
     shown = with_program_marks(run("watch-repeated", requests=False), parse_disturbance("repeated:watch:pods:/:1"), [])
     assert [mark.text for mark in shown.marks] == ["each event of watch pods comes twice", "killed store-0"]
 
 
-def test_a_run_without_a_disturbance_keeps_its_marks() -> None:
+def test_timeline_of_an_undisturbed_run_keeps_its_fault_and_exit_marks() -> None:
     ended = ProgramEvent(2.0, "exit", "the program ended with the exit code 3")
     assert [mark.type for mark in with_program_marks(run("error"), None, [ended]).marks] == ["fault", "fault", "exit"]

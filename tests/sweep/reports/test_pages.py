@@ -38,7 +38,7 @@ def data_of(page: Path) -> Any:
     return json.loads(re.findall(r'type="application/json">(.*?)</script>', page.read_text())[0])
 
 
-def test_a_page_opens_at_the_cause_beside_an_undisturbed_run(tmp_path: Path) -> None:
+def test_finding_page_focuses_on_the_cause_and_compares_with_an_undisturbed_run(tmp_path: Path) -> None:
     outcome = RunOutcome(requests=[CREATE, CREATE], log=["password <hunter22>"], timeline=encode(TIMELINE))
     result = SweepResult([build_finding(LOST, EXTRA, each, 3, 3) for each in (outcome, RunOutcome(), outcome)])
     result.usual_run = RunOutcome(requests=[CREATE], timeline=encode(TIMELINE))

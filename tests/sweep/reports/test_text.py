@@ -21,7 +21,7 @@ def request(verb: str, resource: str, name: str, code: int = 200) -> LoggedReque
     )
 
 
-def test_a_report_begins_with_cause_and_effect_and_ends_with_a_command() -> None:
+def test_report_begins_with_cause_and_effect_and_ends_with_a_reproduce_command() -> None:
     missing = [
         Difference("missing", 0, ObjectId(("Pod", "default", "web-*")), expected="2", actual="0"),
         Difference("missing", 0, GROUP, expected="1", actual="0"),
@@ -77,13 +77,13 @@ def test_report_shows_how_often_the_problem_occurs_without_a_disturbance() -> No
     ]
 
 
-def test_a_disturbed_watch_is_explained_by_the_writes_after_it() -> None:
+def test_finding_for_a_disturbed_watch_lists_the_writes_after_it() -> None:
     late = parse_disturbance("late:start/watch:services:/:1")
     outcome = RunOutcome(start_requests=[request("watch", "services", "")], requests=[request("create", "pods", "a")])
     assert build_finding(late, [Difference("missing", 0, GROUP)], outcome, seen=3, runs=3).requests == outcome.requests
 
 
-def test_each_effect_has_a_description() -> None:
+def test_each_kind_of_difference_has_a_sentence_in_the_report() -> None:
     stays = Difference("changed", 0, GROUP, "status.phase", '"Running"', '"Pending"')
     effects = {
         stays: '`status.phase` of WorkerGroup web stays "Pending" instead of "Running"',
@@ -105,14 +105,14 @@ def test_each_effect_has_a_description() -> None:
         assert found.sentence == f"If the response to `create services web` is lost, {effect}."
 
 
-def test_a_sentence_names_a_later_step() -> None:
+def test_finding_names_the_scenario_step_if_it_is_not_the_first() -> None:
     found = build_finding(
         LOST, [Difference("missing", 1, GROUP, "", "1", "0")], RunOutcome(steps=["a", "apply b"]), 3, 3
     )
     assert found.sentence.endswith("is lost, after `apply b`, no WorkerGroup web is ever created.")
 
 
-def test_a_report_ends_with_what_was_not_tried() -> None:
+def test_summary_lists_the_disturbances_that_were_not_tried() -> None:
     result = SweepResult(disturbances=1, planned=6, tried=5, not_tried=[SkippedSweepPart(LOST.id, "TimeoutError: x")])
     assert summary_lines(result) == [
         "1 disturbance in 0 s: no findings, but the sweep is incomplete",
@@ -121,7 +121,7 @@ def test_a_report_ends_with_what_was_not_tried() -> None:
     ]
 
 
-def test_report_names_what_has_ended_the_sweep() -> None:
+def test_summary_names_the_error_or_interrupt_that_ended_the_sweep() -> None:
     result = SweepResult(planned=6, tried=5, error="KeyError: 'a'", unconfirmed=[LOST])
     assert summary_lines(result)[1:] == [
         "ended early by an error (KeyError: 'a'): 5 of 6 disturbances were tried",

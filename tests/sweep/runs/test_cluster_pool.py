@@ -56,7 +56,7 @@ def test_a_run_that_always_fails_does_not_stop_the_others() -> None:
         assert other.result() == 4
 
 
-def test_no_more_clusters_start_if_none_has_worked_for_long() -> None:
+def test_pool_stops_starting_clusters_after_30_failed_starts() -> None:
     clusters = Clusters(*range(1000))
     with pool_of(clusters) as pool:
         runs = [pool.submit(fail_before(0)) for _ in range(50)]

@@ -52,61 +52,63 @@ def settle(
         (GoalMatch.WRONG, (WaitDecision.MISSED, 8)),
     ],
 )
-def test_the_wait_depends_on_the_objects(match: GoalMatch, end: tuple[WaitDecision, int]) -> None:
+def test_settle_time_depends_on_how_well_objects_match_the_expected_state(
+    match: GoalMatch, end: tuple[WaitDecision, int]
+) -> None:
     assert settle(goal=lambda _: match) == end
 
 
-def test_the_wait_begins_again_with_each_change() -> None:
+def test_settle_timer_restarts_on_each_object_change() -> None:
     assert settle(lambda now_s: change(now_s) if now_s in (2, 4) else {}) == (WaitDecision.REACHED, 7)
 
 
-def test_a_goal_that_is_reached_without_a_change_ends_the_wait() -> None:
+def test_settling_ends_when_the_goal_is_reached_without_an_object_change() -> None:
     assert settle(goal=lambda now_s: GoalMatch.TOLERABLE if now_s > 4 else GoalMatch.WRONG) == (WaitDecision.REACHED, 5)
 
 
-def test_late_events_prolong_the_wait() -> None:
+def test_delayed_watch_events_extend_the_settle_time() -> None:
     assert settle(goal=lambda _: GoalMatch.EXACT, delay_s=1.5) == (WaitDecision.REACHED, 2)
 
 
-def test_change_revealed_by_the_last_request_counts() -> None:
+def test_change_found_by_the_final_sync_continues_the_wait() -> None:
     settling = SettleDetector(TIMEOUTS, ActivityTracker(TIMEOUTS), 0.0)
     assert settling.decide(ActivitySample(3.0, 3.0)) is WaitDecision.SYNC
     assert settling.decide(ActivitySample(3.0, 0.0, is_synced=True, **change(3.0))) is WaitDecision.WAIT
 
 
-def test_a_busy_machine_gets_more_time_for_its_work_but_not_for_pauses() -> None:
+def test_cpu_contention_extends_the_settle_time_but_not_the_recovery_timeout() -> None:
     assert settle(running_share=0.25) == (WaitDecision.REACHED, 12)
     assert settle(goal=lambda _: GoalMatch.WRONG, running_share=0.25) == (WaitDecision.MISSED, 20)
 
 
 @pytest.mark.parametrize("activity", ["is_busy", "is_starting", "is_disturbed"])
-def test_a_program_that_is_active_is_waited_for(activity: str) -> None:
+def test_run_does_not_settle_while_the_program_is_active(activity: str) -> None:
     assert settle(lambda now_s: {activity: now_s <= 20}) == (WaitDecision.REACHED, 23)
 
 
 @pytest.mark.parametrize(("activity", "end_s"), [("is_starting", 33), ("has_script", 33), ("is_busy", 120)])
-def test_no_program_is_waited_for_without_end(activity: str, end_s: int) -> None:
+def test_wait_for_an_always_active_program_times_out(activity: str, end_s: int) -> None:
     assert settle(lambda _: {activity: True})[1] == end_s
 
 
-def test_a_script_may_take_long_if_it_is_not_idle_for_long() -> None:
+def test_long_script_is_awaited_while_it_keeps_changing_objects() -> None:
     def script(now_s: float) -> dict[str, Any]:
         return {"has_script": now_s <= 70} | (change(now_s, str(now_s)) if now_s in (20, 40, 60) else {})
 
     assert settle(script) == (WaitDecision.REACHED, 73)
 
 
-def test_a_program_that_always_fails_is_not_waited_for() -> None:
+def test_crash_looping_program_does_not_prevent_settling() -> None:
     assert settle(lambda now_s: {"is_busy": True, "exits": int(now_s)}) == (WaitDecision.REACHED, 7)
 
 
 @pytest.mark.parametrize("running_share", [1.0, 0.1])
-def test_a_loop_is_recognized_within_seconds_also_on_a_busy_machine(running_share: float) -> None:
+def test_write_loop_is_detected_within_seconds_even_on_a_busy_machine(running_share: float) -> None:
     loop = settle(lambda now_s: change(now_s, count=round(now_s * 10)), running_share=running_share)
     assert loop == (WaitDecision.ENDLESS, 11)
 
 
-def test_a_rollout_is_no_loop() -> None:
+def test_rollout_is_not_mistaken_for_a_write_loop() -> None:
     def rollout(now_s: float) -> dict[str, Any]:
         key = f"pod-{now_s}" if now_s % 4 == 0 else "owner"
         return change(now_s, key, ready=round(now_s * 10)) if now_s <= 25 else {}
@@ -114,5 +116,5 @@ def test_a_rollout_is_no_loop() -> None:
     assert settle(rollout) == (WaitDecision.REACHED, 28)
 
 
-def test_new_objects_without_end_do_not_settle() -> None:
+def test_endless_object_creation_is_reported_as_never_settling() -> None:
     assert settle(lambda now_s: change(now_s, str(now_s))) == (WaitDecision.ENDLESS, 33)

@@ -27,7 +27,7 @@ def test_a_manifest_that_cannot_be_read_is_refused_before_any_cluster_starts() -
 
 
 @pytest.mark.slow
-def test_an_installed_operator_is_disturbed_and_a_wrong_sample_is_refused(tmp_path: Path) -> None:
+def test_installed_operator_is_swept_and_an_invalid_sample_manifest_is_rejected(tmp_path: Path) -> None:
     if reason := why_no_sandbox():
         pytest.skip(reason)
     installation = project.load_installation([greeter.MANIFESTS], [[*greeter.PROGRAM, "--generate-names=true"]])

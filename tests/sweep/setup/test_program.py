@@ -23,7 +23,7 @@ def has_ended(programs: ProgramSupervisor) -> bool:
     return bool(restarted(programs).finished_programs) or bool(programs.events)
 
 
-def test_a_kill_and_the_start_after_it_are_recorded(tmp_path: Path) -> None:
+def test_program_kill_and_restart_are_recorded_as_events(tmp_path: Path) -> None:
     command = [sys.executable, "-c", "import time; time.sleep(600)"]
     programs = ProgramSupervisor([ProgramUnderTest(command, {}, tmp_path / "log", user) for user in ("one", "two")])
     programs.start()
@@ -35,7 +35,7 @@ def test_a_kill_and_the_start_after_it_are_recorded(tmp_path: Path) -> None:
         programs.stop()
 
 
-def test_a_new_start_stops_those_that_still_run(tmp_path: Path) -> None:
+def test_starting_the_programs_again_stops_their_old_processes(tmp_path: Path) -> None:
     commands = ["import time; time.sleep(600)", ""]
     programs = ProgramSupervisor(
         [ProgramUnderTest([sys.executable, "-c", each], {}, tmp_path / "log") for each in commands]
@@ -63,7 +63,7 @@ def test_a_failed_program_is_recorded_with_its_exit_code(tmp_path: Path) -> None
         programs.stop()
 
 
-def test_only_a_script_that_succeeds_has_ended(tmp_path: Path) -> None:
+def test_script_counts_as_finished_only_with_exit_code_0(tmp_path: Path) -> None:
     for code in (0, 3):
         programs = ProgramSupervisor(
             [ProgramUnderTest([sys.executable, "-c", f"raise SystemExit({code})"], {}, tmp_path / "log")]
@@ -75,16 +75,14 @@ def test_only_a_script_that_succeeds_has_ended(tmp_path: Path) -> None:
         programs.stop()
 
 
-def test_a_program_that_waits_for_a_cpu_now_and_then_is_idle() -> None:
+def test_program_with_little_cpu_use_counts_as_idle_despite_cpu_wait_time() -> None:
     assert cpu_utilization(used_s=0.01, waited_s=0.4, passed_s=0.6) < 0.1
     assert cpu_utilization(used_s=0.06, waited_s=0.54, passed_s=0.6) > 0.9
     assert cpu_utilization(used_s=0.0, waited_s=0.0, passed_s=0.0) == 0
 
 
 @pytest.mark.parametrize("pods", [["web"], ["web", "web-1"]], ids=["alone", "with a standby"])
-def test_the_leader_is_killed_and_waits_for_its_lease_only_if_another_can_take_it(
-    tmp_path: Path, pods: list[str]
-) -> None:
+def test_leader_is_killed_and_its_lease_is_deleted_only_if_it_has_no_standby(tmp_path: Path, pods: list[str]) -> None:
     watch, deleted = ChangeLog(), list[str]()
     lease = b'{"spec": {"holderIdentity": "web_1234"}}'
     watch.changes += [

@@ -18,6 +18,8 @@ from minik8s.sweep.setup.scenario import has_created_object
         ("delete", "deployments", 200, False),
     ],
 )
-def test_only_created_objects_are_deleted(verb: str, resource: str, code: int, expected: bool) -> None:
+def test_only_objects_created_by_the_scenario_are_deleted_at_its_end(
+    verb: str, resource: str, code: int, expected: bool
+) -> None:
     request = LoggedRequest(verb, resource, "default", "web", code=code, has_changed=True)
     assert has_created_object(request) is expected

@@ -32,21 +32,21 @@ def forbidden(verb: str) -> LoggedRequest:
     return request(verb, code=403, message=f'forbidden: User "{ACCOUNT}" cannot {verb} resource "deployments"')
 
 
-def test_a_request_that_only_a_disturbance_reaches_is_forbidden() -> None:
+def test_rbac_denial_seen_only_in_a_disturbed_run_is_reported() -> None:
     permissions = Permissions(role("get"), [request("get"), forbidden("list")])
     quota = request("create", code=403, message="exceeded quota")
     found = permissions.record_and_find_forbidden([request("get"), forbidden("list"), forbidden("update"), quota])
     assert [(each.id, each.actual) for each in found] == [("forbidden:deployments:update", "default/operator")]
 
 
-def test_undisturbed_runs_may_find_out_what_they_can_read() -> None:
+def test_forbidden_writes_in_undisturbed_runs_are_findings_but_forbidden_reads_are_not() -> None:
     permissions = Permissions(role("get"), [forbidden("list"), forbidden("patch")])
     (found,) = permissions.findings(RunOutcome(), [])
     assert found.id == "forbidden:deployments:patch"
     assert not permissions.findings(RunOutcome(), [found])
 
 
-def test_an_administrator_is_judged_by_the_only_account_that_allows_its_usual_requests() -> None:
+def test_admin_requests_are_checked_against_the_only_matching_service_account() -> None:
     usual, rare = [request("get", ADMINISTRATOR)], [request("update", ADMINISTRATOR)]
     assert Permissions(role("get") + role("list", account="other"), usual).record_and_find_forbidden(rare)
     assert not Permissions(role("get", "update"), usual).record_and_find_forbidden(rare)

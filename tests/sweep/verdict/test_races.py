@@ -33,18 +33,18 @@ def test_an_object_that_only_some_runs_leave_is_a_race() -> None:
     ]
 
 
-def test_runs_that_only_ended_too_early_show_no_race() -> None:
+def test_runs_that_differ_only_by_ending_too_early_are_no_race() -> None:
     assert sentences([run(0), run(), run(0), run(), run(0)], [run()] * 5) == []
 
 
-def test_numbers_and_random_values_are_no_race() -> None:
+def test_differing_counters_and_random_values_are_no_race() -> None:
     retried = [run(retries=1), *[run(retries=0)] * 4]
     assert sentences(retried, retried) == []
     random = [run(token=f"t{number}") for number in range(5)]
     assert sentences(random, [run(token="other")] * 5) == []
 
 
-def test_an_object_that_most_disturbances_create_is_missing_in_undisturbed_runs() -> None:
+def test_object_created_only_under_most_disturbances_is_reported_as_a_race() -> None:
     runs = [*[run(0)] * 4, run()]
     differences = Baseline(runs).differences(run())
     disturbances = [Disturbance("slow", DisturbanceTarget("create", "jobs", "default", "report", n)) for n in range(6)]

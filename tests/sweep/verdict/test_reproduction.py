@@ -29,7 +29,7 @@ def repeat(tried: ReproductionTracker, phase: str = "Pending") -> list[tuple[Dis
     return [(trial.disturbance, count) for trial, count in wanted]
 
 
-def test_a_result_that_occurs_again_has_a_cause() -> None:
+def test_disturbance_is_confirmed_as_the_cause_when_its_result_reproduces() -> None:
     tried = trials(*["Running"] * 5)
     assert not tried.add_first_run(LOST, run())
     assert tried.add_first_run(SLOW, run("Pending"))
@@ -49,7 +49,7 @@ def test_a_result_that_also_occurs_undisturbed_needs_more_repetitions() -> None:
     assert (cause.seen, cause.runs, by_chance) == (3, 3, 1)
 
 
-def test_a_random_result_does_not_hide_its_cause() -> None:
+def test_cause_is_still_found_when_the_first_candidate_does_not_reproduce() -> None:
     tried = trials(*["Running"] * 9, "Pending")
     for each in (LOST, KILLED, SLOW):
         tried.add_first_run(each, run("Pending"))
@@ -87,20 +87,20 @@ def test_all_outdated_fields_of_an_object_are_one_effect() -> None:
     assert len({effect_key(Difference("outdated", 0, pod, path)) for path in ("spec.a", "spec.b")}) == 1
 
 
-def test_result_that_never_recurs_has_no_cause() -> None:
+def test_result_that_does_not_reproduce_stays_unconfirmed() -> None:
     tried = trials(*["Running"] * 5)
     tried.add_first_run(SLOW, run("Pending"))
     repeat(tried, "Running")
     assert (repeat(tried), tried.confirmed_causes, tried.unconfirmed_disturbances) == ([], [], [SLOW])
 
 
-def test_an_additional_object_is_the_same_effect_whether_it_is_deleted_or_not() -> None:
+def test_extra_object_is_the_same_effect_whether_it_is_later_deleted_or_not() -> None:
     pod = ObjectId(("Pod", "default", "job-*"))
     left, deleted = (Difference(kind, 0, pod, expected="3", actual="4") for kind in ("extra", "created"))
     assert effect_key(left) == effect_key(deleted)
 
 
-def test_copies_in_several_namespaces_are_one_effect() -> None:
+def test_same_missing_object_in_several_namespaces_is_one_effect() -> None:
     one, other = (Difference("missing", 0, ObjectId(("Secret", namespace, "copy"))) for namespace in "ab")
     assert (effect_key(one), one.id) == (effect_key(other), other.id)
 

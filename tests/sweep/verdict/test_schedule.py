@@ -14,26 +14,26 @@ def schedule(clusters: int, first_runs: int, repetitions: int, clusters_max: int
     return runs
 
 
-def test_repetitions_wait_beside_other_runs_in_half_of_the_clusters() -> None:
+def test_confirmation_runs_use_half_of_the_clusters_while_other_runs_are_queued() -> None:
     assert [each.is_repetition for each in schedule(4, 9, 9).start_attempts(0)] == [True, True, False, False]
     assert [each.is_repetition for each in schedule(4, 1, 9).start_attempts(0)] == [True, True, False, True]
 
 
-def test_a_single_cluster_confirms_at_the_end() -> None:
+def test_single_cluster_runs_new_disturbances_before_confirmation_runs() -> None:
     assert [each.is_repetition for each in schedule(1, 9, 9).start_attempts(0)] == [False]
 
 
-def test_the_time_left_is_known_from_the_start() -> None:
+def test_remaining_time_is_estimated_before_the_first_run() -> None:
     assert schedule(8, 80, 0).estimate_remaining_s(0) == 40
 
 
-def test_the_time_left_falls_while_a_repetition_waits() -> None:
+def test_remaining_time_estimate_decreases_during_confirmation_runs() -> None:
     runs = schedule(8, 0, 2)
     assert len([*runs.start_attempts(0)]) == 2
     assert [runs.estimate_remaining_s(now_s) for now_s in (0, 30, 60)] == [94, 64, 34]
 
 
-def test_a_slow_kind_at_the_end_of_the_plan_counts_from_the_start() -> None:
+def test_remaining_time_estimate_samples_each_disturbance_kind_early() -> None:
     planned = [
         parse_disturbance(f"{kind}:create:pods:default/{name}:1") for kind in ("lost", "throttling") for name in "abc"
     ]

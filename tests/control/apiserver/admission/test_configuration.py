@@ -59,7 +59,7 @@ def test_invalid_pod_security_config_is_rejected(given, why):
         parse_pod_security({"apiVersion": version, "kind": "PodSecurityConfiguration"} | given)
 
 
-def test_plugins_are_configured_in_the_file_or_in_others():
+def test_plugin_configuration_is_read_inline_or_from_a_referenced_file():
     plugins = [{"name": "EventRateLimit", "path": "a.yaml"}, {"name": "PodSecurity", "configuration": {"b": 1}}]
     plugins += [{"name": "PodSecurity", "path": "second"}, {"name": "LimitRanger"}, {"name": "off", "path": "b.yaml"}]
     found = parse(HEAD | {"plugins": plugins}, str, lambda name: name != "off")

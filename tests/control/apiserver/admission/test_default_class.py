@@ -8,7 +8,7 @@ DEFAULT = {"storageclass.kubernetes.io/is-default-class": "true"}
 
 
 @scenario
-async def test_a_claim_without_a_class_gets_the_default_one_and_a_finalizer():
+async def test_pvc_gets_the_default_storage_class_and_the_protection_finalizer():
     async with cluster() as made:
         plain = await made.create("persistentvolumeclaims", {"metadata": {"name": "before"}, "spec": CLAIM})
         assert "storageClassName" not in plain["spec"]

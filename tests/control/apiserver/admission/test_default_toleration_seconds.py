@@ -6,7 +6,7 @@ from minik8s.control.apiserver.admission.default_toleration_seconds import Defau
 from tests.control.apiserver.admission.test_namespace_lifecycle import admit, attributes
 
 
-def test_pods_stay_five_minutes_on_a_failing_node():
+def test_pod_gets_300_second_not_ready_and_unreachable_tolerations():
     spec = admit(DefaultTolerationSeconds(), {"spec": {}}, attributes())["spec"]
     assert spec["tolerations"] == [
         {

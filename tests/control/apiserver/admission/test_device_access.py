@@ -15,7 +15,7 @@ RESULT = {"request": "r", "driver": "a.b", "pool": "p", "device": "d"}
 
 
 @scenario
-async def test_admin_access_needs_a_labelled_namespace():
+async def test_resource_claim_with_admin_access_needs_a_labelled_namespace():
     async with local_api() as api:
         client = Client(api.as_user(ADMIN), field_manager="test")
         template = {"metadata": {"name": "c"}, "spec": {"spec": ADMIN_ACCESS}}
@@ -48,7 +48,7 @@ async def allow(admin, name, *rules):
 
 
 @scenario
-async def test_only_schedulers_allocate_and_only_drivers_report_the_state_of_their_devices():
+async def test_resource_claim_allocation_and_device_status_need_extra_permissions():
     async with local_api() as api:
         admin = Client(api.as_user(ADMIN), field_manager="test")
         status = rule(["resourceclaims/status"], "patch")

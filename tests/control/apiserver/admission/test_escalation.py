@@ -52,7 +52,7 @@ def binding(role, *, kind="ClusterRole"):
     ],
 )
 @scenario
-async def test_a_role_holds_at_most_what_its_writer_has(held, given, expected):
+async def test_user_cannot_create_a_cluster_role_with_permissions_they_lack(held, given, expected):
     async with local_core() as core:
         await with_rights(core, held)
         try:
@@ -90,7 +90,7 @@ async def test_permissions_of_one_namespace_can_only_be_granted_there():
 
 
 @scenario
-async def test_a_change_is_checked_whichever_way_it_is_made():
+async def test_role_update_and_patch_are_checked_for_privilege_escalation():
     async with local_core() as core:
         await with_rights(core, "get pods")
         await as_eve(core, "create", "roles", "default", rules=[parse_rule("get pods")])
@@ -133,7 +133,7 @@ async def test_escalate_verb_can_be_limited_to_a_role_name(name, expected):
     ],
 )
 @scenario
-async def test_a_binding_gives_at_most_what_its_writer_has(held, namespace, expected):
+async def test_user_cannot_bind_a_role_without_its_permissions_or_the_bind_verb(held, namespace, expected):
     async with local_core() as core:
         await with_rights(core, held)
         await write(core, "create", "clusterroles", name="bound", rules=[parse_rule("get pods")])

@@ -29,7 +29,7 @@ def event(name="p", component="c"):
     ],
 )
 @scenario
-async def test_events_are_counted_by_limit_type(kind, others, key):
+async def test_events_beyond_the_burst_get_429_for_each_limit_type(kind, others, key):
     clock = HandClock()
     plugin = EventRateLimit([Limit(kind, qps=2, burst=3)], clock)
 
@@ -59,7 +59,7 @@ async def test_least_recently_used_buckets_are_dropped():
 
 
 @scenario
-async def test_events_of_the_newer_group_are_not_counted():
+async def test_events_of_the_events_k8s_io_group_are_not_rate_limited():
     config = AdmissionConfig(["EventRateLimit"], event_limits=[Limit("Server", qps=1, burst=1)])
     async with cluster(CoreConfig(admission=config)) as made:
         about = {"involvedObject": {"kind": "Pod", "name": "p", "namespace": "default"}}

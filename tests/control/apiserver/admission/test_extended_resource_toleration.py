@@ -33,6 +33,6 @@ OTHER = {"key": "a.b/gpu", "operator": "Equal", "value": "x", "effect": "NoSched
     ],
     ids=["none of others", "each once, in order", "beside another", "there already"],
 )
-def test_a_pod_tolerates_the_taints_of_what_it_asks_for(spec, tolerations):
+def test_pod_gets_tolerations_for_the_extended_resources_it_requests(spec, tolerations):
     found = admit(ExtendedResourceToleration(), {"spec": spec}, attributes())
     assert found["spec"].get("tolerations") == tolerations

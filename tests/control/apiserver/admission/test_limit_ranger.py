@@ -95,7 +95,7 @@ def test_minimum_and_maximum_are_enforced(kind, parts, containers, why):
 
 
 @scenario
-async def test_claims_are_bounded_and_unchanged_values_are_not_checked_again():
+async def test_pvc_above_the_limit_range_maximum_is_rejected_but_existing_pvc_can_be_patched():
     claim = {
         "metadata": {"name": "c"},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "5Gi"}}},

@@ -57,7 +57,7 @@ def test_limited_resource_without_a_covering_quota_is_rejected(limit, quotas, do
     ],
     ids=["not asked for", "as before", "covered by two", "of another kind", "out of scope", "covered"],
 )
-def test_unlimited_resources_are_admitted(limit, quotas, document, old):
+def test_request_is_admitted_if_it_adds_no_limited_resource_or_a_quota_covers_it(limit, quotas, document, old):
     check_limited_resources([limit], quotas, document, attributes(old=old), now_s=0)
 
 

@@ -7,7 +7,7 @@ from tests.control.apiserver.admission.test_namespace_lifecycle import admit, at
 
 
 @pytest.mark.parametrize("verb", ["create", "update", "delete"])
-def test_a_write_needs_its_namespace(verb):
+def test_write_in_a_missing_namespace_returns_404(verb):
     found = refusal(NamespaceExists(), {}, attributes(verb=verb, old={}, namespace="nope"))
     assert (found.code, found.message) == (404, 'namespaces "nope" not found')
     admit(NamespaceExists(), {}, attributes(verb=verb, old={}))

@@ -16,7 +16,9 @@ POLICY = {"metadata": {"name": "a"}, "spec": {"podSelector": {}}}
     ("has_shared_network", "has_running_pods", "warnings"),
     [(True, True, (WARNING,)), (False, True, ()), (True, False, ())],
 )
-def test_a_policy_without_effect_causes_a_warning(has_shared_network, has_running_pods, warnings):
+def test_creating_a_network_policy_warns_if_the_cluster_cannot_enforce_it(
+    has_shared_network, has_running_pods, warnings
+):
     async def scenario() -> None:
         config = CoreConfig(has_running_pods=has_running_pods)
         async with local_core(config=config, allow_loopback=has_shared_network) as core:

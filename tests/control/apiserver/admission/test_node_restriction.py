@@ -210,13 +210,13 @@ NOT_ITSELF = "can only create pods with an owner reference set to itself"
         ),
     ],
 )
-def test_a_node_may_write_nothing_else(given, document, why):
+def test_forbidden_kubelet_writes_such_as_to_another_node_return_403(given, document, why):
     with pytest.raises(StatusError) as caught:
         run(NodeRestriction().mutate(document, given))
     assert (caught.value.code, caught.value.message.partition(" is forbidden: ")[2]) == (403, why)
 
 
-def test_a_node_evicts_its_own_pods():
+def test_node_may_evict_only_pods_bound_to_it():
     check_eviction(N1, OWN_POD)
     check_eviction(ADMIN, OTHER_POD)
     with pytest.raises(StatusError, match=r"node n1 can only evict pods with spec.nodeName set to itself"):
@@ -238,7 +238,7 @@ POD = {"apiVersion": "v1", "kind": "Pod", "name": "own", "uid": "u1"}
         (POD | {"name": "gone"}, 'pods "gone" not found'),
     ],
 )
-def test_a_node_asks_for_tokens_of_its_own_pods(reference, why):
+def test_node_may_request_only_tokens_bound_to_pods_on_that_node(reference, why):
     run(check_token_request(ADMIN, "default", "sa", reference, Wanting()))
     if not why:
         run(check_token_request(N1, "default", "sa", reference, Wanting()))
@@ -277,7 +277,7 @@ class Wanting(Objects):
         (["vault", "store"], "node may only request 0 or 1 audiences"),
     ],
 )
-def test_a_node_asks_for_tokens_that_volumes_want(audiences, why):
+def test_node_may_request_only_token_audiences_used_by_the_pod_volumes(audiences, why):
     run(check_token_request(ADMIN, "default", "sa", POD, Wanting(), audiences=audiences))
     if not why:
         run(check_token_request(N1, "default", "sa", POD, Wanting(), audiences=audiences))
@@ -286,6 +286,6 @@ def test_a_node_asks_for_tokens_that_volumes_want(audiences, why):
         run(check_token_request(N1, "default", "sa", POD, Wanting(), audiences=audiences))
 
 
-def test_a_node_asks_for_no_token_that_no_volume_wants():
+def test_node_token_request_is_denied_if_no_pod_volume_uses_a_token():
     with pytest.raises(StatusError, match="not found in pod spec volume"):
         run(check_token_request(N1, "default", "sa", POD, Objects()))

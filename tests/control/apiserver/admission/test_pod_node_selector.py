@@ -60,6 +60,6 @@ def test_conflicting_node_selector_is_rejected(selectors, said, own, why):
         ("a=b c", '[a]: Invalid value: "b c": a valid label must be'),
     ],
 )
-def test_a_selector_that_cannot_be_read_is_a_failure(said, why):
+def test_malformed_namespace_node_selector_annotation_returns_500(said, why):
     found = refusal(PodNodeSelector({}), pod(), attributes(reader=Saying(said)))
     assert (found.code, found.message[: len(why)]) == (500, why)

@@ -30,7 +30,7 @@ def asking(**requests):
     ],
     ids=["cpu", "memory"],
 )
-def test_a_pod_does_not_outgrow_its_node(requests, short):
+def test_resize_beyond_node_allocatable_is_rejected_with_403(requests, short):
     @scenario
     async def story():
         async with cluster() as made:
@@ -44,7 +44,7 @@ def test_a_pod_does_not_outgrow_its_node(requests, short):
 
 
 @scenario
-async def test_a_pod_grows_to_the_size_of_its_node():
+async def test_resize_up_to_node_allocatable_is_allowed():
     async with cluster() as made:
         await place(made)
         grown = await made.patch("pods", "p", asking(cpu="2", memory="1Gi"), subresource="resize")
@@ -52,7 +52,7 @@ async def test_a_pod_grows_to_the_size_of_its_node():
 
 
 @scenario
-async def test_pods_of_other_systems_are_not_resized():
+async def test_resize_of_a_pod_on_a_windows_node_is_rejected():
     async with cluster() as made:
         await place(made, system="windows")
         found = await refusal(made.patch("pods", "p", asking(cpu="2", memory="64Mi"), subresource="resize"))
@@ -61,7 +61,7 @@ async def test_pods_of_other_systems_are_not_resized():
 
 
 @scenario
-async def test_a_pod_without_its_node_is_not_resized():
+async def test_resize_is_rejected_if_the_node_of_the_pod_does_not_exist():
     async with cluster() as made:
         await place(made, on="n2")
         found = await refusal(made.patch("pods", "p", asking(cpu="2", memory="64Mi"), subresource="resize"))

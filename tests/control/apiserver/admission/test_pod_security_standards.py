@@ -130,11 +130,11 @@ def test_restricted_requires_dropping_privileges(spec, why):
         ("restricted", 7, good({"allowPrivilegeEscalation": None}), 0),
     ],
 )
-def test_a_namespace_can_pin_the_standards_of_a_release(level, minor, spec, count):
+def test_checks_depend_on_the_pinned_pod_security_version(level, minor, spec, count):
     assert len(violations_of(level, spec, minor=minor)) == count
 
 
-def test_init_and_ephemeral_containers_count_too():
+def test_privileged_init_and_ephemeral_containers_violate_baseline():
     spec = GOOD | {
         "initContainers": [{"name": "i", "securityContext": {"privileged": True}}],
         "ephemeralContainers": [{"name": "e", "securityContext": {"privileged": True}}],

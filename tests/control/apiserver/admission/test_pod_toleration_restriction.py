@@ -69,7 +69,7 @@ def test_new_pod_gets_the_default_tolerations(rules, said, document, tolerations
     assert admit(plugin, document, attributes(reader=Saying(**said)))["spec"]["tolerations"] == tolerations
 
 
-def test_a_pod_that_is_changed_gets_no_defaults():
+def test_pod_update_gets_no_default_tolerations():
     plugin = PodTolerationRestriction(TolerationRules(defaults=(A,)))
     changed = admit(plugin, pod(B), attributes(verb="update", old={}, reader=Saying()))
     assert changed["spec"]["tolerations"] == [B]
@@ -88,7 +88,7 @@ def test_toleration_outside_the_whitelist_is_rejected(rules, said, scope):
 
 
 @pytest.mark.parametrize("said", ["{", [{"key": 1}]])
-def test_an_annotation_that_cannot_be_read_is_a_failure(said):
+def test_malformed_default_tolerations_annotation_returns_500(said):
     found = refusal(PodTolerationRestriction(TolerationRules()), pod(), attributes(reader=Saying(defaults=said)))
     assert (found.code, found.message.startswith(DEFAULTS)) == (500, True)
 

@@ -23,7 +23,7 @@ class WithDefault(Namespaces):
         return [*OTHERS.values(), {"metadata": {"name": "gold"}, "value": 7, "globalDefault": True}]
 
 
-def test_every_pod_has_a_priority():
+def test_pod_priority_defaults_to_zero_and_system_node_critical_is_resolved():
     assert admit(Priority(), {}, attributes())["spec"] == {"priority": 0, "preemptionPolicy": "PreemptLowerPriority"}
     critical = admit(Priority(), {"spec": {"priorityClassName": "system-node-critical"}}, attributes())
     assert critical["spec"]["priority"] == 2_000_001_000
@@ -36,12 +36,12 @@ def test_clients_cannot_set_the_priority_value():
     assert found.message == 'pods "x" is forbidden: no PriorityClass with name iron was found'
 
 
-def test_pods_that_name_no_class_are_of_the_default_one():
+def test_pod_without_priority_class_name_gets_the_global_default_class():
     spec = admit(Priority(), {}, attributes(reader=WithDefault()))["spec"]
     assert (spec["priorityClassName"], spec["priority"]) == ("gold", 7)
 
 
-def test_there_is_one_default_class():
+def test_second_global_default_priority_class_is_rejected():
     silver = {"metadata": {"name": "silver"}, "value": 5, "globalDefault": True}
     found = refusal(Priority(), silver, attributes("PriorityClass", namespace="", name="silver", reader=WithDefault()))
     why = "PriorityClass gold is already marked as default. Only one default can exist"

@@ -110,7 +110,7 @@ async def test_quota_without_a_status_rejects_requests():
 
 
 @scenario
-async def test_an_update_is_charged_what_it_adds():
+async def test_update_is_charged_only_for_the_increase_in_usage():
     async with cluster() as made:
         await limit(made, {"services.nodeports": "2", "services": "5"})
         service = {"metadata": {"name": "s"}, "spec": {"ports": [{"port": 1, "name": "a"}, {"port": 2, "name": "b"}]}}
@@ -134,7 +134,7 @@ async def test_a_pod_that_gets_a_deadline_is_charged_to_the_quota_of_terminating
 
 
 @scenario
-async def test_a_claim_is_charged_by_class():
+async def test_pvc_is_charged_to_the_quota_of_its_storage_class():
     hard = {"requests.storage": "10Gi", "gold.storageclass.storage.k8s.io/requests.storage": "1Gi"}
     claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}}
     async with cluster() as made:
@@ -170,7 +170,7 @@ async def test_a_claim_is_charged_by_class():
         ({"scopes": ["PriorityClass"]}, pod("p", priorityClassName="system-node-critical"), pod("p")),
     ],
 )
-def test_a_quota_counts_what_is_in_its_scopes(scope, inside, outside):
+def test_scoped_quota_applies_only_to_pods_that_match_its_scopes(scope, inside, outside):
     @scenario
     async def main():
         async with cluster() as made:

@@ -6,7 +6,7 @@ from tests.control.apiserver.harness import scenario
 
 
 @scenario
-async def test_a_runtime_class_brings_its_overhead_and_its_nodes():
+async def test_pod_gets_overhead_and_scheduling_constraints_from_its_runtime_class():
     scheduling = {"nodeSelector": {"vm": "yes"}, "tolerations": [{"key": "vm", "operator": "Exists"}]}
     kind = {
         "metadata": {"name": "vm"},

@@ -49,7 +49,7 @@ def pod(**spec):
 
 
 @scenario
-async def test_a_pod_runs_as_default_and_sees_its_token_in_every_container():
+async def test_pod_gets_the_default_service_account_and_a_token_mount_in_every_container():
     spec = await admit(pod(initContainers=[{"name": "i"}]))
     assert (spec["serviceAccountName"], spec["serviceAccount"]) == ("default", "default")
     (volume,) = spec["volumes"]
@@ -83,7 +83,7 @@ async def test_existing_mount_at_the_token_path_is_kept():
 
 
 @scenario
-async def test_a_pod_that_was_read_from_a_cluster_keeps_its_volume():
+async def test_pod_with_an_existing_token_volume_gets_no_second_one():
     first = await admit(pod())
     again = await admit({"metadata": {"uid": "other"}, "spec": copy.deepcopy(first)})
     assert again == first
@@ -121,7 +121,7 @@ async def test_missing_service_account_is_rejected():
 
 
 @scenario
-async def test_the_default_account_is_waited_for_a_moment():
+async def test_admission_waits_briefly_for_the_default_service_account_to_exist():
     assert (await admit(pod(), Accounts(late=2)))["serviceAccountName"] == "default"
 
 
@@ -136,7 +136,7 @@ async def test_the_default_account_is_waited_for_a_moment():
         ),
     ],
 )
-def test_mirror_pods_get_nothing(spec, why):
+def test_mirror_pod_may_not_reference_service_accounts_or_secrets(spec, why):
     given = pod(**spec) | {"metadata": {"annotations": {"kubernetes.io/config.mirror": "x"}}}
     with pytest.raises(StatusError, match=why):
         asyncio.run(admit(given))
@@ -152,7 +152,7 @@ async def test_only_pod_creation_is_checked():
     ("verb", "subresource", "field"),
     [("create", "", "containers"), ("update", "ephemeralcontainers", "ephemeralContainers")],
 )
-def test_a_pod_may_not_use_secrets_that_its_account_withholds(verb, subresource, field):
+def test_pod_may_use_only_the_mountable_secrets_of_its_service_account(verb, subresource, field):
     using = {"name": "x", "envFrom": [{"secretRef": {"name": "other"}}]}
     given = pod(serviceAccountName="limited")
     given["spec"][field] = [using]

@@ -30,19 +30,19 @@ def allocate(document, cidr=SMALL, old=None, seed=1):
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_an_address_is_picked_from_the_range(seed):
+def test_service_gets_a_cluster_ip_from_the_service_cidr(seed):
     spec = allocate(service(), seed=seed)
     assert spec["clusterIP"] in {f"10.0.0.{host}" for host in range(2, 15)}
     assert spec["clusterIPs"] == [spec["clusterIP"]]
     assert (spec["ipFamilies"], spec["ipFamilyPolicy"]) == (["IPv4"], "SingleStack")
 
 
-def test_low_addresses_are_reserved_for_explicit_requests():
+def test_low_cluster_ips_are_reserved_for_services_that_request_them():
     hosts = {int(allocate(service(), "10.0.0.0/24", seed=seed)["clusterIP"].rpartition(".")[2]) for seed in range(50)}
     assert min(hosts) >= 16
 
 
-def test_an_address_that_is_asked_for_is_honoured():
+def test_service_gets_the_cluster_ip_that_it_requests():
     assert allocate(service(clusterIP="10.0.0.9"))["clusterIPs"] == ["10.0.0.9"]
 
 
@@ -53,7 +53,7 @@ def test_allocated_node_ports_are_distinct():
     assert set(picked) <= set(NODE_PORTS)
 
 
-def test_ports_that_differ_in_protocol_alone_share_a_node_port():
+def test_tcp_and_udp_service_ports_with_the_same_number_share_a_node_port():
     both = [{"name": "a", "port": 53}, {"name": "b", "port": 53, "protocol": "UDP"}]
     for ports in (both, [both[0], both[1] | {"nodePort": 30053}]):
         first, second = allocate(service(*ports, type="NodePort"))["ports"]
@@ -61,7 +61,7 @@ def test_ports_that_differ_in_protocol_alone_share_a_node_port():
     assert first["nodePort"] == 30053
 
 
-def test_load_balancers_get_a_port_for_health_checks_and_node_ports_unless_they_decline():
+def test_load_balancer_service_gets_health_check_and_node_ports_as_its_spec_requires():
     spec = allocate(service(type="LoadBalancer", externalTrafficPolicy="Local", allocateLoadBalancerNodePorts=False))
     assert spec["healthCheckNodePort"] in NODE_PORTS
     assert "nodePort" not in spec["ports"][0]
@@ -74,7 +74,7 @@ def test_load_balancers_get_a_port_for_health_checks_and_node_ports_unless_they_
     ("document", "lacks"),
     [(service(clusterIP="None"), "nodePort"), (service(type="ExternalName", externalName="a.b"), "clusterIP")],
 )
-def test_headless_services_get_no_address(document, lacks):
+def test_headless_and_external_name_services_get_no_ip_or_node_port_allocated(document, lacks):
     assert lacks not in json.dumps(allocate(document))
 
 
@@ -112,7 +112,7 @@ def test_headless_services_get_no_address(document, lacks):
         ),
     ],
 )
-def test_addresses_and_ports_outside_the_ranges_are_rejected(document, message):
+def test_cluster_ips_and_node_ports_outside_their_ranges_are_rejected(document, message):
     with pytest.raises(StatusError) as caught:
         allocate(document)
     assert caught.value.message == f'Service "x" is invalid: {message}'
@@ -131,12 +131,12 @@ BOTH = ["IPv4", "IPv6"]
         ({"ipFamilyPolicy": "PreferDualStack"}, ("PreferDualStack", ["IPv4"])),
     ],
 )
-def test_ip_families_follow_from_the_policy_and_the_selector(fields, expected):
+def test_service_ip_families_default_from_ip_family_policy_and_selector(fields, expected):
     spec = allocate(service(**fields))
     assert (spec["ipFamilyPolicy"], spec["ipFamilies"]) == expected
 
 
-def test_an_update_gives_up_the_second_family_by_the_policy_alone():
+def test_service_drops_its_second_ip_family_only_if_ip_family_policy_is_single_stack():
     old = {"metadata": {"name": "s"}, "spec": allocate(service(clusterIP="None"))}
     assert allocate(service(clusterIP="None", ipFamilyPolicy="SingleStack", ipFamilies=BOTH), old=old)[
         "ipFamilies"
@@ -160,18 +160,18 @@ V4_V6 = f"{V4},{V6}"
         ({"clusterIP": "2000::1:1"}, ("SingleStack", ["IPv6"])),
     ],
 )
-def test_a_dual_stack_cluster_gives_an_address_of_each_family(fields, expected):
+def test_service_in_a_dual_stack_cluster_gets_a_cluster_ip_per_requested_ip_family(fields, expected):
     spec = allocate(service(selector={"a": "b"}, **fields), V4_V6)
     assert (spec["ipFamilyPolicy"], spec["ipFamilies"]) == expected
     assert ["IPv6" if ":" in address else "IPv4" for address in spec["clusterIPs"]] == spec["ipFamilies"]
     assert spec["clusterIP"] == spec["clusterIPs"][0] == fields.get("clusterIP", spec["clusterIP"])
 
 
-def test_the_first_range_is_that_of_the_default_family():
+def test_first_service_cidr_sets_the_default_ip_family():
     assert allocate(service(), f"{V6},{V4}")["ipFamilies"] == ["IPv6"]
 
 
-def test_an_update_adds_and_releases_the_second_address():
+def test_changing_ip_family_policy_adds_or_releases_the_secondary_cluster_ip():
     old = {"metadata": {"name": "s"}, "spec": allocate(service(), V4_V6)}
     first = old["spec"]["clusterIP"]
     kept = {"clusterIP": first, "clusterIPs": [first]}
@@ -186,7 +186,7 @@ def test_an_update_adds_and_releases_the_second_address():
         allocate(service(ipFamilyPolicy="PreferDualStack", **kept), V4_V6, dual)
 
 
-def test_the_port_for_health_checks_is_no_node_port():
+def test_health_check_node_port_cannot_be_reused_as_a_node_port():
     fields = {"type": "LoadBalancer", "externalTrafficPolicy": "Local"}
     old = {"metadata": {"name": "s"}, "spec": allocate(service(**fields))}
     number = old["spec"]["healthCheckNodePort"]
@@ -195,12 +195,12 @@ def test_the_port_for_health_checks_is_no_node_port():
         allocate({"spec": old["spec"] | {"ports": ports}}, old=old)
 
 
-def test_a_service_that_prefers_two_families_stays_as_it_is_when_the_cluster_gets_a_second_one():
+def test_prefer_dual_stack_service_is_unchanged_when_the_cluster_becomes_dual_stack():
     spec = allocate(service(ipFamilyPolicy="PreferDualStack"), V4)
     assert allocate({"spec": dict(spec)}, V4_V6, {"metadata": {"name": "s"}, "spec": spec}) == spec
 
 
-def test_two_apiservers_never_give_out_an_address_twice():
+def test_two_apiservers_never_allocate_the_same_cluster_ip():
     async def scenario():
         config = CoreConfig(service_cidr=SMALL)
         async with (
@@ -269,7 +269,7 @@ async def test_both_addresses_of_a_dual_stack_service_are_recorded():
 
 
 @scenario
-async def test_a_cluster_that_gets_a_second_range_adds_it_to_its_first_one():
+async def test_default_service_cidr_object_gains_the_second_cidr_on_dual_stack_upgrade():
     async with local_store() as store:
         for cidr, expected in ((V4, [V4]), (V4_V6, [V4, V6]), (V4, [V4, V6])):
             async with local_core(config=CoreConfig(service_cidr=cidr), store=store) as core:
@@ -279,7 +279,7 @@ async def test_a_cluster_that_gets_a_second_range_adds_it_to_its_first_one():
 
 
 @scenario
-async def test_a_range_without_free_addresses_is_passed_over():
+async def test_cluster_ip_allocation_skips_a_service_cidr_without_free_addresses():
     async with cluster(config=CoreConfig(service_cidr=V4)) as made:
         for name, cidr in (("a", "10.5.0.0/32"), ("b", "10.6.0.0/31"), ("c", "fd00::/127")):
             await made.create("servicecidrs", {"metadata": {"name": name}, "spec": {"cidrs": [cidr]}})
@@ -290,7 +290,7 @@ async def test_a_range_without_free_addresses_is_passed_over():
 
 
 @scenario
-async def test_an_update_that_needs_an_address_of_a_full_range_fails():
+async def test_service_update_to_dual_stack_fails_if_the_secondary_cidr_is_full():
     async with cluster(config=CoreConfig(service_cidr=f"{V4},2000::/126")) as made:  # Room for one address of IPv6.
         for name in ("first", "second"):
             await made.create("services", service() | {"metadata": {"name": name}})
@@ -312,7 +312,7 @@ async def test_address_taken_by_another_ipaddress_is_not_given_to_a_service():
 
 
 @scenario
-async def test_the_first_range_is_there_and_addresses_of_older_services_are_recorded():
+async def test_default_service_cidr_exists_and_missing_ipaddress_objects_are_recreated():
     async with cluster() as made:
         first = await made.get("servicecidrs", "kubernetes")
         assert (first["spec"]["cidrs"], first["status"]["conditions"][0]["status"]) == (["10.96.0.0/16"], "True")

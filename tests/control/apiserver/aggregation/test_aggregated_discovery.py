@@ -26,7 +26,7 @@ async def test_openapi_of_an_extension_server_is_indexed_and_proxied(tmp_path):
             assert (await answer.json())["info"]["title"] == "fruits"
 
 
-def test_versions_of_other_servers_come_in_the_order_of_their_priority():
+def test_discovery_lists_aggregated_api_versions_in_priority_order():
     remotes = AggregatedDiscovery()
     for version in ("v1beta1", "v1"):  # As they were found.
         remotes.store_check_result(version, AggregatedGroupVersion("example.org", version, ()))

@@ -11,7 +11,7 @@ from tests.control.apiserver.harness import ADMIN, scenario
 
 
 @scenario
-async def test_requests_are_answered_by_the_server_behind_the_service(tmp_path):
+async def test_apiservice_requests_are_proxied_to_the_extension_server(tmp_path):
     scene = Scene(tmp_path)
     async with scene.playing() as server, scene.session(server) as session:
         async with session.get("/apis/fruit.example.org/v1/fruits") as answer:

@@ -6,7 +6,7 @@ from tests.control.apiserver.harness import scenario
 
 
 @scenario
-async def test_invalid_text_is_still_written(tmp_path):
+async def test_audit_event_with_invalid_unicode_is_written_with_replacement_characters(tmp_path):
     hostile = RequestOrigin("/api/\udcff", ("127.0.0.1",), "agent \udcfe\ud800")
 
     async def work(log):

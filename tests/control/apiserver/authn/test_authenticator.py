@@ -31,7 +31,7 @@ def bearing(token):
 
 
 @scenario
-async def test_a_certificate_counts_before_a_token(certificate):
+async def test_client_certificate_takes_precedence_over_a_bearer_token(certificate):
     credentials = RequestCredentials(certificate, [("authorization", "Bearer bad")])
     assert (await authenticator().authenticate(credentials)).name == "me"
 
@@ -62,7 +62,7 @@ async def test_valid_token_authenticates_its_user():
 @pytest.mark.parametrize(
     "value", ["Bearer bad", "Bearer unheard-of", "Bearer", "Bearer ", "Basic Ym9iOnB3", "x", "Bearer " + "a" * 100_000]
 )
-def test_bad_credentials_are_never_just_anonymous(value):
+def test_invalid_credentials_return_401_instead_of_falling_back_to_anonymous(value):
     @scenario
     async def check():
         with pytest.raises(StatusError) as caught:

@@ -46,7 +46,7 @@ async def test_bootstrap_token_authenticates_a_bootstrapper():
 
 
 @pytest.mark.parametrize("token", ["abcdef", "ABCDEF.0123456789abcdef", "abcdef.0123456789abcdef\n", "a.b.c", ""])
-def test_other_tokens_are_not_for_bootstrapping(token):
+def test_tokens_not_in_bootstrap_token_format_are_ignored(token):
     @scenario
     async def check():
         assert await BootstrapTokenAuthenticator(Secrets(), SystemClock()).authenticate(token, ["a"]) is None
@@ -73,7 +73,7 @@ REFUSED = {
 
 
 @pytest.mark.parametrize(("token", "secrets"), REFUSED.values(), ids=REFUSED.keys())
-def test_bootstrap_tokens_that_are_refused(token, secrets):
+def test_invalid_bootstrap_tokens_are_rejected(token, secrets):
     @scenario
     async def check():
         with pytest.raises(InvalidCredentials):
@@ -83,7 +83,7 @@ def test_bootstrap_tokens_that_are_refused(token, secrets):
 
 
 @scenario
-async def test_bootstrap_tokens_work_where_they_are_enabled():
+async def test_bootstrap_token_authenticates_only_if_bootstrap_token_auth_is_enabled():
     for is_enabled in (True, False):
         given = CoreConfig(authentication=AuthenticationConfig(are_bootstrap_tokens_enabled=is_enabled))
         async with local_core(config=given) as core:

@@ -26,7 +26,7 @@ async def test_a_certificate_names_the_user_and_its_groups(certificate):
 
 
 @scenario
-async def test_a_certificate_that_has_expired_is_refused_but_a_good_token_beside_it_counts(certificate):
+async def test_expired_certificate_returns_401_unless_a_valid_token_is_also_sent(certificate):
     reader = CertificateAuthenticator(HandClock(time.time() + 10 * 365 * 86400))
     with pytest.raises(StatusError) as caught:
         await authenticator(certificates=reader).authenticate(RequestCredentials(certificate))

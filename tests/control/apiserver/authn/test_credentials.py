@@ -24,7 +24,7 @@ def test_token_is_read_from_its_headers(headers, token):
     assert bearer_token(RequestCredentials(headers=headers)) == token
 
 
-def test_a_websocket_token_may_hold_any_character():
+def test_bearer_token_is_base64url_decoded_from_the_websocket_protocol_header():
     text = base64.urlsafe_b64encode(b"a.b~c>?").decode().rstrip("=")
     header = ("sec-websocket-protocol", f"a, base64url.bearer.authorization.k8s.io.{text}")
     assert bearer_token(RequestCredentials(headers=[header])) == "a.b~c>?"

@@ -66,6 +66,6 @@ async def test_front_proxy_headers_of_other_clients_are_not_trusted(proxy_world)
 
 
 @scenario
-async def test_a_front_proxys_certificate_makes_it_no_user_itself(proxy_world):
+async def test_front_proxy_certificate_without_user_headers_is_anonymous(proxy_world):
     authenticator, certificates = proxy_world
     assert await authenticator.authenticate(RequestCredentials(certificates["proxy"])) == ANONYMOUS

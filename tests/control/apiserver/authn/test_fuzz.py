@@ -59,7 +59,7 @@ def outcome(credentials):
         return error.code
 
 
-def test_unchanged_claims_of_the_fuzz_test_are_valid():
+def test_baseline_token_of_the_fuzz_tests_authenticates():
     assert outcome(bearing(signing_key().sign(GOOD))) == GOOD["sub"]
 
 

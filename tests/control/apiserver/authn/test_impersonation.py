@@ -55,7 +55,7 @@ async def test_impersonated_user_is_authenticated_and_audit_has_the_original_use
 
 
 @scenario
-async def test_extras_are_authorized_one_by_one_and_unescaped():
+async def test_impersonate_extra_headers_are_unescaped_and_authorized_per_value():
     asked = Asked()
     pairs = [("user", "bob"), ("extra-scopes", "view"), ("extra-scopes", "edit"), ("extra-acme.com%2fproject", "x")]
     user = await act_as(*pairs, authorizer=asked)

@@ -135,7 +135,7 @@ def test_configuration_that_upstream_accepts_is_accepted(place, value):
     jwt_config.issuers_from_document(with_value(place, value))
 
 
-def test_an_email_address_may_be_verified_by_a_rule(tmp_path):
+def test_email_username_expression_is_accepted_with_an_email_verified_rule(tmp_path):
     document = with_value(USERNAME, {"expression": "claims.email"})
     document["jwt"][0]["issuer"]["certificateAuthority"] = CertificateAuthority(tmp_path, "ca").cert_file.read_text()
     document["jwt"][0]["claimValidationRules"] = [{"expression": "claims.?email_verified.orValue(true) == true"}]

@@ -166,7 +166,7 @@ async def test_bad_claims_are_refused(issuer):
 
 
 @at_issuer
-async def test_other_keys_and_other_algorithms_are_refused(issuer):
+async def test_token_with_an_unknown_signing_key_or_disallowed_algorithm_is_rejected(issuer):
     reader = issuer.reader()
     stranger = signing_key("rsa")
     with pytest.raises(InvalidCredentials):
@@ -179,7 +179,7 @@ async def test_other_keys_and_other_algorithms_are_refused(issuer):
 
 
 @at_issuer
-async def test_an_email_counts_unless_it_is_not_verified(issuer):
+async def test_email_claim_is_the_username_only_if_email_verified_is_true_or_absent(issuer):
     reader = issuer.reader(issuer.config(username_claim="email"))
     assert (await issuer.user(issuer.token(email="a@b.c"), reader)).name == "a@b.c"
     assert (await issuer.user(issuer.token(email="a@b.c", email_verified=True), reader)).name == "a@b.c"
@@ -207,7 +207,7 @@ async def test_keys_are_cached_and_refetched_at_a_limited_rate_for_unknown_ids(i
 
 
 @at_issuer
-async def test_keys_outlive_an_issuer_that_does_not_answer(issuer):
+async def test_cached_signing_keys_are_still_used_when_the_issuer_fails(issuer):
     reader = issuer.reader()
     await issuer.user(issuer.token(), reader)
     issuer.break_with = "status"
@@ -228,7 +228,7 @@ async def test_issuer_with_invalid_responses_authenticates_no_user(issuer):
 
 @pytest.mark.slow
 @at_issuer
-async def test_an_issuer_that_hangs_is_waited_for_once_and_not_long(issuer):
+async def test_hanging_issuer_gets_one_shared_request_and_authentication_times_out(issuer):
     issuer.break_with, reader = "hang", issuer.reader()
     begun_s = asyncio.get_running_loop().time()
     waiting = [asyncio.ensure_future(issuer.user(issuer.token(), reader)) for _ in range(10)]

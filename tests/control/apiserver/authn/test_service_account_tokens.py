@@ -45,7 +45,7 @@ async def test_token_authenticates_its_service_account():
 
 
 @scenario
-async def test_a_token_of_a_pod_names_the_pod_and_its_node():
+async def test_pod_bound_token_has_pod_and_node_extras_and_is_invalid_after_pod_deletion():
     async with local_core(config=config()) as core:
         await make(core.api, "serviceaccounts", "robot")
         node = await make(core.api, "nodes", "n1", "")
@@ -131,7 +131,7 @@ def _claims(account, **changes):
 
 
 @scenario
-async def test_keys_are_rotated_and_issuers_too():
+async def test_token_of_an_old_key_and_issuer_is_valid_only_while_they_are_configured():
     old, new = signing_key(), signing_key("rsa")
     both = config(signing_key=new, keys=(new.public, old.public), issuers=("https://new", ISSUER))
     async with local_core(config=both) as core:
@@ -171,7 +171,7 @@ BAD_CLAIMS = {
 
 
 @scenario
-async def test_good_signatures_under_bad_claims_are_refused():
+async def test_correctly_signed_token_with_invalid_claims_is_rejected():
     async with local_core(config=config()) as core:
         made = await make(core.api, "serviceaccounts", "robot")
         for name, changes in BAD_CLAIMS.items():

@@ -9,7 +9,7 @@ from tests.control.apiserver.harness import scenario
 
 
 @scenario
-async def test_a_token_file_names_users(tmp_path):
+async def test_static_token_file_maps_tokens_to_users(tmp_path):
     file = tmp_path / "tokens.csv"
     file.write_text('secret1,bob,u1,"devs,ops"\nsecret2,eve,u2\n\nsecret1,mallory,u3\n,nobody,u4\n')
     known = token_file.load(file)

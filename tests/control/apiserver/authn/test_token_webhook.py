@@ -75,7 +75,7 @@ async def test_webhook_result_authenticates_the_user_and_is_cached_for_two_minut
 
 
 @at_webhook
-async def test_audiences_are_checked(hook, reader):
+async def test_token_is_rejected_unless_the_webhook_confirms_a_requested_audience(hook, reader):
     hook.answer = {"authenticated": True, "user": BOB}
     with pytest.raises(InvalidCredentials, match="other audiences"):  # It says none: it means this API.
         await reader.authenticate("t", ["vault"])

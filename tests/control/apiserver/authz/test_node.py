@@ -77,7 +77,7 @@ NO_RELATION = "no relationship found between node 'n1' and this object"
 
 
 @scenario
-async def test_a_node_reads_what_its_pods_refer_to():
+async def test_node_may_read_only_secrets_and_volumes_referenced_by_its_pods():
     async with local_core() as core:
         await create(core, "serviceaccounts", {}, name="sa")
         for name, node in (("own", "n1"), ("other", "n2")):
@@ -172,7 +172,7 @@ NOW = b'{"gracePeriodSeconds": 0}'
 
 
 @scenario
-async def test_a_node_has_its_own_node_lease_and_csinode():
+async def test_node_may_access_only_its_own_node_object_lease_and_csinode():
     async with local_core() as core:
         rows = [
             ("get nodes /n1", True),

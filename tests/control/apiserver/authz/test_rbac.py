@@ -50,7 +50,7 @@ async def allowed(core, intent):
 
 
 @scenario
-async def test_a_cluster_binding_holds_everywhere_and_a_binding_in_its_namespace():
+async def test_cluster_role_binding_applies_everywhere_and_role_binding_in_one_namespace():
     async with local_core() as core:
         await write(core, "create", "clusterroles", name="r", rules=[parse_rule("get,list pods")])
         await bind(core, "r", user("bob"), namespace="default")
@@ -117,7 +117,7 @@ async def test_denial_names_user_verb_resource_and_missing_role():
 
 
 @scenario
-async def test_a_role_in_a_namespace_may_let_one_read_that_namespace():
+async def test_role_binding_to_view_allows_get_of_that_namespace_object_only():
     async with local_core() as core:
         await bind(core, "view", user("bob"), namespace="default")
         handler = core.api.as_user(BOB)
@@ -261,7 +261,7 @@ def naive(documents, intent):
 
 
 @scenario
-async def test_decisions_equal_the_definition_whatever_the_policy():
+async def test_decisions_match_a_reference_implementation_for_random_policies():
     rng = random.Random(4)
     some = lambda *values: rng.sample(values, rng.randint(1, 2))  # noqa: E731
     async with local_core() as core:

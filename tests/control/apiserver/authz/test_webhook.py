@@ -116,7 +116,7 @@ async def test_webhook_responses_are_cached(allowed, kept_s):
 
 
 @scenario
-async def test_a_webhook_that_fails_is_asked_again_and_then_it_is_an_error():
+async def test_failing_webhook_is_retried_and_then_gives_no_opinion_with_an_error():
     async with webhook(500) as (authorizer, asked, url):
         verdict = await authorizer.authorize(pods())
         assert verdict == (Decision.NO_OPINION, "", f'Post "{url}": the webhook returned status 500')
@@ -124,7 +124,7 @@ async def test_a_webhook_that_fails_is_asked_again_and_then_it_is_an_error():
 
 
 @scenario
-async def test_modes_before_the_webhook_decide_without_it():
+async def test_webhook_is_not_called_if_an_earlier_authorizer_allows_the_request():
     async with webhook({"allowed": False, "reason": "not you"}) as (_, asked, url):
         config = CoreConfig(authorization_modes=("RBAC", "Webhook"), authorization_webhook=WebhookConfig(url))
         async with local_core(config=config) as core:

@@ -55,7 +55,7 @@ def test_large_integers_are_accepted(kind, document):
     assert decode(kind, json.dumps(document))
 
 
-def test_the_certificate_of_an_api_service_is_base64():
+def test_apiservice_ca_bundle_with_invalid_base64_is_rejected():
     assert refusal("APIService", '{"spec":{"caBundle":"a b"}}').endswith("illegal base64 data at input byte 1")
 
 
@@ -133,7 +133,7 @@ def test_hostile_bodies_are_rejected_without_an_internal_error(body, content_typ
     refusal("Lease", body, content_type)
 
 
-def test_other_formats_are_unsupported():
+def test_unsupported_content_type_is_rejected_with_the_accepted_media_types():
     assert "accepted media types include: application/json, application/yaml" in refusal("Pod", "{}", "text/html")
 
 

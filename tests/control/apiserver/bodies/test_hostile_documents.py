@@ -107,7 +107,7 @@ def run_quietly(coroutine):
 
 
 @pytest.mark.parametrize("kind", sorted(KINDS))
-def test_mutilated_documents_are_refused_or_handled(kind):
+def test_randomly_corrupted_objects_are_accepted_or_rejected_with_400_or_422(kind):
     rng = random.Random(20)
     handled = 0
     seed = copy.deepcopy(SEEDS[kind])

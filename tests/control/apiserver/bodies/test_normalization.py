@@ -53,7 +53,7 @@ def test_empty_non_pointer_structs_are_dropped(kind, spec, kept):
     assert {name: value for name, value in got.items() if name in spec} == kept
 
 
-def test_a_stored_null_stands_for_an_empty_list():
+def test_canonicalizing_a_crd_status_tolerates_null_conditions():
     """As in a CustomResourceDefinition before its controller has written conditions."""
     document = {"status": {"conditions": None, "storedVersions": ["v1"]}}
     canonicalize(document, CUSTOMRESOURCEDEFINITIONS.model, is_complete=True)

@@ -80,7 +80,7 @@ SPREAD = {"spec": {"containers": [{"name": "web", "env": [{"name": "A", "value":
         (JSON_PATCH, [{"op": "add", "path": "/spec", "value": SPREAD["spec"]}]),
     ],
 )
-def test_changing_the_result_does_not_change_the_patch(content_type, change):
+def test_patched_object_shares_no_mutable_data_with_the_patch(content_type, change):
     before = json.dumps(change)
     document = patch.apply({"kind": "Pod"}, patch.Patch(content_type, change), PODS.model)
     document["spec"]["containers"][0]["env"][0]["value"] = "2"

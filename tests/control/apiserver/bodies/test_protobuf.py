@@ -53,24 +53,24 @@ def test_zero_values_are_kept_only_for_optional_fields(given, expected):
     assert decoded(head | given) == head | expected
 
 
-def test_attributes_of_devices_may_be_zero():
+def test_resource_slice_device_attributes_keep_false_zero_and_empty_values():
     attributes = {"healthy": {"bool": False}, "index": {"int": 0}, "model": {"string": ""}}
     devices = [{"name": "d", "attributes": attributes}]
     document = {"kind": "ResourceSlice", "apiVersion": "resource.k8s.io/v1", "spec": {"devices": devices}}
     assert decoded(document) == document
 
 
-def test_options_have_no_group_of_their_own():
+def test_delete_options_with_api_version_v1_are_decoded():
     options = {"kind": "DeleteOptions", "apiVersion": "v1", "propagationPolicy": "Background", "gracePeriodSeconds": 0}
     assert decoded(options) == options
 
 
-def test_evictions_may_be_sent_in_their_removed_version():
+def test_eviction_with_api_version_policy_v1beta1_is_decoded():
     eviction = {"kind": "Eviction", "apiVersion": "policy/v1beta1", "metadata": {"name": "x"}}
     assert decoded(eviction) == eviction
 
 
-def test_a_document_within_a_document_is_json():
+def test_raw_extension_field_is_decoded_as_embedded_json():
     raw = message({"metadata": {"name": "x"}}, "apps.v1.ControllerRevision")
     body = raw + field(2, field(1, b'{"a":[1,null]}')) + one(3, 7, "int64")
     made = json.loads(to_json(envelope("apps/v1", "ControllerRevision", body)))
@@ -79,7 +79,7 @@ def test_a_document_within_a_document_is_json():
         to_json(envelope("apps/v1", "ControllerRevision", field(2, field(1, b"{"))))
 
 
-def test_numbers_may_be_packed_and_negative():
+def test_packed_repeated_and_negative_integers_are_decoded():
     packed = field(1, field(4, b"".join(map(varint, (1, 2, (1 << 64) - 3)))))
     body = field(2, field(14, packed[2:]))
     made = json.loads(to_json(envelope("v1", "Pod", body)))
@@ -91,7 +91,7 @@ def test_unknown_protobuf_fields_are_skipped():
     assert json.loads(to_json(envelope("v1", "ConfigMap", raw))) == {"kind": "ConfigMap", "apiVersion": "v1"}
 
 
-def test_json_in_an_envelope_is_json():
+def test_protobuf_envelope_with_json_content_type_yields_the_json_unchanged():
     body = MAGIC + field(2, b'{"a":1}') + field(4, b"application/json")
     assert to_json(body) == b'{"a":1}'
 
@@ -115,7 +115,7 @@ def test_json_in_an_envelope_is_json():
     ],
     ids=range(13),
 )
-def test_bad_bytes_are_a_bad_request(body):
+def test_malformed_protobuf_body_returns_400(body):
     with pytest.raises(StatusError) as caught:
         to_json(body)
     assert (caught.value.code, caught.value.reason) == (400, "BadRequest")
@@ -130,7 +130,7 @@ def test_deeply_nested_messages_get_a_response():
         to_json(envelope("apiextensions.k8s.io/v1", "CustomResourceDefinition", schema_))
 
 
-def test_random_damage_is_refused_or_decoded():
+def test_randomly_corrupted_protobuf_is_decoded_or_rejected_with_400():
     rng = random.Random(5)
     bodies = [encode(whole(kind)) for kind in sorted(SEEDS.keys() - WITH_RAW)]
     for _ in range(3000):

@@ -112,7 +112,7 @@ def test_unknown_fields_are_dropped_and_reported_in_warn_mode():
     assert decode("ConfigMap", body, field_validation="Ignore") == (kept, [])
 
 
-def test_the_last_of_repeated_fields_counts():
+def test_duplicate_field_keeps_the_last_value_and_gives_a_warning():
     document, warnings = decode("ConfigMap", '{"data":{"a":"1"},"data":{"a":"2"}}', field_validation="Warn")
     assert (document["data"], warnings) == ({"a": "2"}, ['duplicate field "data"'])
 

@@ -74,7 +74,7 @@ async def test_role_with_autoupdate_false_is_not_changed():
 
 
 @scenario
-async def test_a_binding_to_another_role_is_replaced():
+async def test_default_cluster_role_binding_with_a_wrong_role_ref_is_replaced():
     async with local_core() as core:
         await write(core, "delete", "clusterrolebindings", name="system:discovery")
         other = {"kind": "ClusterRole", "name": "view", "apiGroup": RBAC}
@@ -93,7 +93,7 @@ async def test_complete_policy_causes_no_writes():
 
 
 @scenario
-async def test_several_apiservers_may_start_at_once():
+async def test_concurrently_starting_apiservers_create_the_default_rbac_policy():
     async with local_store() as store:
         opened = [local_core(store=store, seed=seed) for seed in range(3)]
         cores = await asyncio.gather(*(each.__aenter__() for each in opened))

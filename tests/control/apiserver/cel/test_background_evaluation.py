@@ -46,7 +46,7 @@ async def test_exhausted_budget_is_reported():
 
 
 @scenario
-async def test_other_errors_are_reported_at_once():
+async def test_division_by_zero_is_reported_without_a_background_evaluation():
     budget = CostBudget()
     with pytest.raises(CelError, match="division by zero"):
         await evaluate_with_offload(budget, lambda: cel.compile("1 / 0").evaluate({}, budget.sub_budget()))

@@ -19,7 +19,7 @@ optional.ofNonZeroValue(duration('0s')) == optional.none() && optional.ofNonZero
 
 
 @pytest.mark.parametrize("source", TRUE.strip().splitlines())
-def test_expressions_evaluate_to_true(source):
+def test_list_set_and_optional_functions_return_the_expected_results(source):
     assert holds(source)
 
 

@@ -3,7 +3,7 @@
 from tests.control.apiserver.cel.evaluation import failure, holds
 
 
-def test_expression_evaluates_to_true():
+def test_list_and_map_literals_with_optional_elements_evaluate_as_expected():
     assert holds("[1, ?optional.none(), ?optional.of(2)] == [1, 2] && {?'a': optional.none(), 'b': 1} == {'b': 1}")
 
 

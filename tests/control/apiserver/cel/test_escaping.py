@@ -22,23 +22,23 @@ from minik8s.control.apiserver.cel.escaping import (
         ("_if", "_if"),
     ],
 )
-def test_fields_have_identifiers(name, identifier):
+def test_field_names_are_escaped_to_cel_identifiers_and_back(name, identifier):
     assert escape_field_name(name) == identifier
     assert unescape_field_name(identifier) == name
 
 
 @pytest.mark.parametrize("name", ["1a", "a b", ""])
-def test_some_fields_have_no_identifier(name):
+def test_empty_field_names_and_names_with_a_space_or_leading_digit_cannot_be_escaped(name):
     assert escape_field_name(name) is None
 
 
 @pytest.mark.parametrize("name", sorted(KEYWORDS))
-def test_a_field_called_as_a_keyword_has_two_names(name):
+def test_field_named_like_a_cel_keyword_is_accessible_escaped_and_unescaped(name):
     fields = EscapedFields({f"__{name}__": 1})
     assert (fields[name], fields[f"__{name}__"], name in fields) == (1, 1, True)
 
 
-def test_fields_of_a_document_without_a_schema_have_identifiers():
+def test_fields_of_schemaless_objects_are_accessible_by_escaped_names():
     document = with_escaped_fields({"a.b": [{"c-d": 1}]})
     assert document["a__dot__b"][0]["c__dash__d"] == 1
     assert "a__dash__b" not in document

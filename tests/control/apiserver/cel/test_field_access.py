@@ -16,7 +16,7 @@ self.?details.a.orValue(0) == 1 && self.items[?5].hasValue() == false && self.de
 
 
 @pytest.mark.parametrize("source", TRUE.strip().splitlines())
-def test_expressions_evaluate_to_true(source):
+def test_field_key_and_index_access_expressions_evaluate_to_true(source):
     assert holds(source)
 
 

@@ -22,7 +22,7 @@ quantity('1.5').asApproximateFloat() == 1.5 && sign(quantity('-1')) == -1
 
 
 @pytest.mark.parametrize("source", TRUE.strip().splitlines())
-def test_expressions_evaluate_to_true(source):
+def test_quantity_semver_and_format_functions_return_the_expected_results(source):
     assert holds(source)
 
 

@@ -11,7 +11,7 @@ TRUE = r"""
 
 
 @pytest.mark.parametrize("source", TRUE.strip().splitlines())
-def test_expressions_evaluate_to_true(source):
+def test_literals_and_identifiers_are_lexed_and_evaluate_as_expected(source):
     assert holds(source)
 
 

@@ -94,7 +94,7 @@ HOSTILE = [
 
 
 @pytest.mark.parametrize("source", HOSTILE, ids=range(len(HOSTILE)))
-def test_hostile_texts_are_refused_quickly(source):
+def test_hostile_expressions_finish_quickly_with_a_value_or_a_cel_error(source):
     attempt(source)
 
 

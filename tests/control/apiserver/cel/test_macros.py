@@ -27,7 +27,7 @@ self.?name.optMap(n, n + '!').orValue('') == 'web-1!' && optional.ofNonZeroValue
 
 
 @pytest.mark.parametrize("source", TRUE.strip().splitlines())
-def test_expressions_evaluate_to_true(source):
+def test_cel_macros_return_the_expected_results(source):
     assert holds(source)
 
 

@@ -20,7 +20,7 @@ cidr('10.0.0.0/8').prefixLength() == 8 && isCIDR('::/0')
 
 
 @pytest.mark.parametrize("source", TRUE.strip().splitlines())
-def test_expressions_evaluate_to_true(source):
+def test_url_ip_and_cidr_functions_return_the_expected_results(source):
     assert holds(source)
 
 

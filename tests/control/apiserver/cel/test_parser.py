@@ -30,6 +30,6 @@ def test_invalid_expressions_fail_at_compile_time(source, message, position):
     assert found.position == position
 
 
-def test_long_chains_of_logic_are_one_step():
+def test_chain_of_2000_logical_ands_compiles_and_evaluates():
     source = " && ".join(["self.replicas > 0"] * 2000)
     assert evaluate(source) is True

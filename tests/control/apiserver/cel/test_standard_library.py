@@ -21,7 +21,7 @@ string(1000000.0) == '1e+06' && string(123456.5) == '123456.5' && string(0.00001
 
 
 @pytest.mark.parametrize("source", TRUE.strip().splitlines())
-def test_expressions_evaluate_to_true(source):
+def test_standard_operators_conversions_and_size_evaluate_as_expected(source):
     assert holds(source)
 
 

@@ -20,7 +20,7 @@ strings.quote('a"b') == '"a\\"b"'
 
 
 @pytest.mark.parametrize("source", TRUE.strip().splitlines())
-def test_expressions_evaluate_to_true(source):
+def test_string_regex_and_format_functions_return_the_expected_results(source):
     assert holds(source)
 
 

@@ -19,7 +19,7 @@ timestamp(self.expired) < timestamp('2024-01-01T00:00:00Z') && duration('61s').g
 
 
 @pytest.mark.parametrize("source", TRUE.strip().splitlines())
-def test_expressions_evaluate_to_true(source):
+def test_timestamp_and_duration_expressions_evaluate_as_expected(source):
     assert holds(source)
 
 

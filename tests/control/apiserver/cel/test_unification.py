@@ -32,6 +32,6 @@ def test_null_is_assignable_only_to_objects_and_time_types():
     assert not any(known.unify(NULL, kind) for kind in (INT, STRING, list_of(INT), map_of(INT)))
 
 
-def test_less_specific_type_is_the_more_general_one():
+def test_unifying_dyn_with_a_concrete_type_gives_dyn():
     assert TypeUnifier().more_general(list_of(DYN), list_of(INT)) == list_of(DYN)
     assert TypeUnifier().more_general(INT, DYN) == DYN

@@ -44,7 +44,7 @@ def test_damaged_ciphertext_is_reported(cipher, damage):
         algorithm.decrypt(KEY, damage(algorithm.encrypt(KEY, b"value")))
 
 
-def test_value_moved_to_another_key_does_not_decrypt():
+def test_ciphertext_moved_to_another_storage_path_does_not_decrypt():
     algorithm = AesGcm(b"k" * 16, os.urandom)
     with pytest.raises(DecryptionFailed):
         algorithm.decrypt(b"/registry/secrets/default/b", algorithm.encrypt(KEY, b"value"))

@@ -42,7 +42,7 @@ def test_invalid_configuration_error_names_the_field(document, why):
         keyring.parse_keyrings(document, os.urandom)
 
 
-def test_the_older_name_of_a_configuration_is_read():
+def test_legacy_encryption_config_kind_is_accepted():
     document = configuration({"identity": {}})
     assert keyring.parse_keyrings(document | {"apiVersion": "v1", "kind": "EncryptionConfig"}, os.urandom).keys() == {
         "secrets"

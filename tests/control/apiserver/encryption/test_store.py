@@ -54,7 +54,7 @@ async def test_store_has_ciphertext_and_clients_get_plaintext():
 
 
 @scenario
-async def test_keys_are_changed_by_writing_every_object_anew():
+async def test_rewriting_a_secret_reencrypts_it_with_the_first_provider_key():
     async with local_store() as below:
         async with local_core(store=below) as core:
             await core.api.as_user(ADMIN).call(request("create", body=SECRET))
@@ -74,7 +74,7 @@ async def test_keys_are_changed_by_writing_every_object_anew():
 
 
 @scenario
-async def test_undecryptable_value_fails_only_its_own_kind():
+async def test_undecryptable_secret_returns_500_and_other_resources_stay_readable():
     async with local_store() as below:
         async with local_core(store=sealed(below, GCM1)) as core:
             await core.api.as_user(ADMIN).call(request("create", body=SECRET))

@@ -56,7 +56,7 @@ def two_versions(server):
 
 
 @scenario
-async def test_objects_are_read_and_written_in_either_version(tmp_path):
+async def test_conversion_webhook_lets_custom_objects_be_read_and_written_in_both_versions(tmp_path):
     async with local_api() as api, webhook_server(tmp_path) as server:
         server.handlers["/convert"] = convert
         handler = api.as_user(ADMIN)

@@ -10,7 +10,7 @@ from tests.waiting import until
 
 @pytest.mark.parametrize("is_served", [True, False])
 @scenario
-async def test_deleting_a_definition_deletes_its_objects(is_served):
+async def test_deleting_a_crd_deletes_its_custom_objects(is_served):
     async with local_api() as api:
         handler = api.as_user(ADMIN)
         await define(handler)
@@ -39,7 +39,7 @@ async def test_deleting_a_definition_deletes_its_objects(is_served):
 
 
 @scenario
-async def test_objects_in_a_version_that_was_dropped_cannot_be_read_nor_deleted():
+async def test_custom_objects_stored_in_a_removed_version_fail_reads_and_block_crd_deletion():
     name, v2 = "gadgets.example.com", ("example.com", "v2", "gadgets")
     async with local_api() as api:
         handler = api.as_user(ADMIN)

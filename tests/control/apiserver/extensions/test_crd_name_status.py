@@ -11,7 +11,7 @@ def accepted(name, **names):
     return crd_name_status.with_naming_status(made, [], "2026-11-20T00:00:00Z")
 
 
-def test_conflicting_names_are_accepted_only_once():
+def test_crd_with_conflicting_names_is_not_accepted_until_the_conflict_is_gone():
     first = accepted("gadgets", shortNames=["gd"])
     assert [each["status"] for each in first["status"]["conditions"]] == ["True", "True"]
     second = accepted("widgets", shortNames=["gd", "wd"], kind="Gadgets")

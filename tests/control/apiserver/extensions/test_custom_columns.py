@@ -24,7 +24,7 @@ def test_cells_have_the_type_of_their_column():
     assert [column.name for column in printer_columns([])] == ["Name", "Age"]
 
 
-def test_columns_stop_at_an_invalid_jsonpath():
+def test_printer_columns_from_the_first_invalid_jsonpath_on_are_dropped():
     asked = [
         {"name": name, "type": "string", "jsonPath": path} for name, path in (("A", ".a"), ("B", ".b["), ("C", ".c"))
     ]

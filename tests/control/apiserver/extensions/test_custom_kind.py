@@ -40,7 +40,7 @@ async def test_custom_kind_is_served_and_supports_its_lifecycle():
 
 @pytest.mark.parametrize("plural", ["endpoints", "ingresses", "nodes", "persistentvolumeclaims", "pods", "services"])
 @scenario
-async def test_custom_kind_with_a_built_in_name_has_its_own_rules(plural):
+async def test_crd_with_the_plural_of_a_built_in_kind_gets_no_built_in_behavior(plural):
     """As services.serving.knative.dev."""
     names = {"plural": plural, "kind": "Gadget"}
     made = definition(names=names) | {"metadata": {"name": f"{plural}.example.com"}}
@@ -54,7 +54,7 @@ async def test_custom_kind_with_a_built_in_name_has_its_own_rules(plural):
 
 
 @scenario
-async def test_list_kind_comes_from_the_definition():
+async def test_custom_resource_list_kind_comes_from_the_crd_names():
     async with local_api() as api:
         handler = api.as_user(ADMIN)
         names = {"plural": "gadgets", "kind": "Gadget", "listKind": "Gadgetry"}
@@ -63,7 +63,7 @@ async def test_list_kind_comes_from_the_definition():
 
 
 @scenario
-async def test_an_update_must_name_the_version_it_replaces():
+async def test_custom_resource_update_requires_a_resource_version():
     async with local_api() as api:
         handler = api.as_user(ADMIN)
         await define(handler)
@@ -76,7 +76,7 @@ async def test_an_update_must_name_the_version_it_replaces():
 
 
 @scenario
-async def test_versions_of_a_kind_show_the_same_objects():
+async def test_custom_objects_are_shared_by_all_served_versions_of_a_crd():
     async with local_api() as api:
         handler = api.as_user(ADMIN)
         beta = version("v1beta1", storage=False, deprecated=True)
@@ -107,7 +107,7 @@ async def test_fields_unknown_to_the_storage_version_are_pruned():
 
 
 @scenario
-async def test_a_field_can_change_from_one_to_true():
+async def test_custom_resource_field_change_from_1_to_true_is_stored():
     """In Python they are equal."""
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     async with local_api() as api:

@@ -34,13 +34,13 @@ def with_default(value):
 
 
 @scenario
-async def test_object_unaffected_by_its_definition_is_returned_byte_for_byte():
+async def test_custom_object_needing_no_defaulting_or_pruning_is_returned_byte_for_byte():
     (shown,) = await reading().convert_bodies([STORED])
     assert shown is STORED
 
 
 @scenario
-async def test_each_definition_revision_has_its_own_decoding():
+async def test_decoding_cache_is_separate_per_crd_revision_and_api_version():
     memory = ConversionCache()
     for _ in range(2):
         assert await reading(memory=memory).convert_bodies([STORED]) == [STORED]
@@ -51,7 +51,7 @@ async def test_each_definition_revision_has_its_own_decoding():
 
 
 @scenario
-async def test_a_version_that_the_definition_does_not_have_cannot_be_read():
+async def test_custom_object_stored_in_a_version_missing_from_the_crd_cannot_be_read():
     with pytest.raises(StatusError, match=r"request to convert CR from an invalid group/version: example\.com/v3"):
         await reading().convert_bodies([STORED.replace(b"com/v1", b"com/v3")])
 
@@ -99,7 +99,7 @@ async def test_new_default_applies_to_reads_of_existing_objects():
 
 
 @scenario
-async def test_watch_ends_when_its_definition_changes():
+async def test_custom_resource_watch_ends_when_the_crd_schema_changes():
     async with local_api() as api:
         handler = api.as_user(ADMIN)
         made = await define(handler)
@@ -117,7 +117,7 @@ async def test_watch_ends_when_its_definition_changes():
 
 
 @scenario
-async def test_a_webhook_is_asked_at_each_read(tmp_path):
+async def test_conversion_webhook_is_called_on_every_read(tmp_path):
     answers = iter(["first", "second"])
 
     async def convert(request):

@@ -32,7 +32,7 @@ def test_defaults_are_filled_in(schema, given_spec, filled):
 
 
 @scenario
-async def test_create_response_has_the_defaults_of_the_status():
+async def test_create_response_includes_the_status_defaults_of_the_crd_schema():
     schema = copy.deepcopy(SCHEMA)
     schema["properties"]["status"] = {
         "type": "object",

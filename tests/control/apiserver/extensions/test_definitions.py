@@ -11,7 +11,7 @@ from tests.waiting import until
 
 
 @scenario
-async def test_a_kind_defined_at_one_apiserver_is_served_by_the_other():
+async def test_crd_created_at_one_apiserver_is_served_by_another():
     async with local_store() as store, local_core(store=store) as one, local_core(store=store, seed=2) as other:
         await define(one.api.as_user(ADMIN))
         made = gadget("g", count=3)
@@ -21,7 +21,7 @@ async def test_a_kind_defined_at_one_apiserver_is_served_by_the_other():
 
 
 @scenario
-async def test_discovery_and_openapi_of_every_apiserver_follow_definitions():
+async def test_discovery_and_openapi_of_another_apiserver_reflect_crd_creation_and_deletion():
     def shown(core):
         documents = documents_of[core]
         groups = msgspec.json.decode(documents.find("/apis", "application/json").body)["groups"]
@@ -46,7 +46,7 @@ async def test_discovery_and_openapi_of_every_apiserver_follow_definitions():
 
 
 @scenario
-async def test_existing_definitions_are_served_after_a_restart():
+async def test_existing_crds_are_served_after_an_apiserver_restart():
     async with local_store() as store:
         async with local_core(store=store) as core:
             await define(core.api.as_user(ADMIN))

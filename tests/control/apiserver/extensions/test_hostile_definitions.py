@@ -48,7 +48,7 @@ def accepted(rng):
     return None if resource.validate_create(document) else document
 
 
-def test_no_object_of_an_accepted_kind_makes_the_server_fail():
+def test_custom_objects_of_any_accepted_crd_never_cause_a_server_error():
     rng = random.Random(9)
     plain = copy.deepcopy(DEFINITION)
     CUSTOMRESOURCEDEFINITIONS.prepare_create(plain)

@@ -6,7 +6,7 @@ from tests.control.apiserver.harness import ADMIN, local_api, scenario
 
 
 @scenario
-async def test_status_and_scale_are_written_apart():
+async def test_custom_resource_status_and_scale_subresources_write_only_their_fields():
     subresources = {
         "status": {},
         "scale": {"specReplicasPath": ".spec.count", "statusReplicasPath": ".status.replicas"},
@@ -35,7 +35,7 @@ async def test_status_and_scale_are_written_apart():
 
 
 @scenario
-async def test_scale_replicas_must_be_a_valid_integer():
+async def test_scale_spec_replicas_path_must_exist_and_fit_in_int32():
     scale = {"specReplicasPath": ".spec.count", "statusReplicasPath": ".status.replicas"}
     async with local_api() as api:
         handler = api.as_user(ADMIN)

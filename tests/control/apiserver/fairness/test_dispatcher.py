@@ -40,7 +40,7 @@ def test_request_is_not_delayed_long_by_a_greedy_user():
     assert {"ann", "bob"} <= set(world.order(4))
 
 
-def test_greedy_user_fills_only_its_own_queues():
+def test_greedy_user_overflows_its_queues_while_other_users_are_still_queued():
     world = World()
     assert sum(world.arrive("greedy") is not None for _ in range(400)) == 6 * 50
     assert world.arrive("ann")
@@ -56,7 +56,7 @@ def test_expensive_request_delays_the_next_one_of_its_flow():
     assert world.order(20).count("getter") >= 15
 
 
-def test_continuously_busy_client_does_not_delay_others():
+def test_user_with_many_concurrent_requests_gets_no_more_turns_than_other_users():
     """Each user asks again as soon as he is answered: twenty have one request at a time, one has four."""
     world = World()
     users = [f"user-{number}" for number in range(20)]
@@ -72,7 +72,7 @@ def test_continuously_busy_client_does_not_delay_others():
     assert min(had.values()) >= 15 and max(had.values()) <= 25, "20 turns are everybody's part"
 
 
-def test_a_level_that_had_no_seats_does_not_make_up_for_its_turns():
+def test_priority_level_that_was_out_of_seats_gets_no_catch_up_turns():
     world = World(seats=60)
     account, groups = "system:serviceaccount:a:b", ["system:serviceaccounts"]
     running = [world.arrive("bob", is_free=True) for _ in range(world.dispatcher.levels["global-default"].limit)]
@@ -91,7 +91,7 @@ def test_a_level_that_had_no_seats_does_not_make_up_for_its_turns():
     assert order.count(account) >= 8, "100 shares against 20"
 
 
-def test_levels_are_dispatched_in_proportion_to_their_shares():
+def test_priority_levels_are_dispatched_in_proportion_to_their_concurrency_shares():
     world = World()
     for _ in range(200):
         world.arrive("bob")
@@ -100,7 +100,7 @@ def test_levels_are_dispatched_in_proportion_to_their_shares():
     assert 45 <= order.count("system:serviceaccount:a:b") <= 55, "100 shares against 20"
 
 
-def test_seat_exhaustion_affects_only_its_own_level():
+def test_priority_level_without_free_seats_does_not_block_other_levels():
     world = World(seats=60)
     limit = world.dispatcher.levels["global-default"].limit
     running = [world.arrive("bob", is_free=True) for _ in range(limit)]
@@ -114,14 +114,14 @@ def test_seat_exhaustion_affects_only_its_own_level():
     assert world.dispatcher.dispatch_next(1) is late and world.dispatcher.dispatch_next(1) is None
 
 
-def test_a_level_without_queues_refuses():
+def test_priority_level_with_limit_response_reject_rejects_requests_beyond_its_seats():
     reject = {"type": "Limited", "limited": {"nominalConcurrencyShares": 20, "limitResponse": {"type": "Reject"}}}
     world = World(levels=LEVELS | {"global-default": {"metadata": {"name": "global-default"}, "spec": reject}})
     limit = world.dispatcher.levels["global-default"].limit
     assert [world.arrive() is not None for _ in range(limit + 1)] == [True] * limit + [False]
 
 
-def test_unused_seats_are_lent_after_a_while():
+def test_busy_priority_level_borrows_unused_seats_after_the_adjustment_period():
     world = World(seats=60)
     before = world.dispatcher.levels["global-default"].limit
     for _ in range(40):
@@ -130,7 +130,7 @@ def test_unused_seats_are_lent_after_a_while():
     assert world.dispatcher.levels["global-default"].limit > 2 * before
 
 
-def test_every_level_keeps_a_seat():
+def test_idle_priority_level_keeps_at_least_one_seat():
     world = World(seats=2)
     for at_s in (0, 2 * ADJUSTMENT_S, 4 * ADJUSTMENT_S):
         world.dispatcher.finish_request(world.arrive("n", groups=["system:nodes"], is_free=True, at_s=at_s), at_s)

@@ -20,5 +20,5 @@ def test_next_request_starts_when_the_event_loop_is_idle():
     assert began([8] * 9) == [2, 5, 8], "its first steps are short"
 
 
-def test_a_server_that_is_never_idle_lets_requests_begin():
+def test_requests_still_start_when_the_event_loop_is_never_idle():
     assert began([1000] * 24) == [11, 23]

@@ -40,7 +40,7 @@ PODS = {"resource": "pods", "namespace": "web"}
         (Attributes(BOB, "create", **PODS), "global-default", "bob"),
     ],
 )
-def test_the_first_schema_that_matches_counts(intent, schema, flow):
+def test_request_gets_the_first_matching_flow_schema(intent, schema, flow):
     found = next(each for each in ORDER if each.matches(intent))
     assert (found.name, found.flow_distinguisher(intent)) == (schema, flow)
 

@@ -39,7 +39,7 @@ class World:
 
 
 @scenario
-async def test_default_objects_are_created_and_recreated():
+async def test_default_flow_schemas_and_priority_levels_are_created_and_recreated():
     async with local_api() as api:
         world = World(api)
         await world.keeper.reconcile_all()
@@ -59,7 +59,7 @@ async def test_default_objects_are_created_and_recreated():
 
 
 @scenario
-async def test_user_changes_are_kept_except_on_mandatory_objects():
+async def test_default_priority_level_edits_persist_only_with_autoupdate_off_unless_mandatory():
     async with local_api() as api:
         world = World(api)
         await world.keeper.reconcile_all()

@@ -76,7 +76,7 @@ async def test_other_users_are_served_between_the_requests_of_a_greedy_user():
 
 
 @scenario
-async def test_greedy_user_rarely_interleaves_with_another_request():
+async def test_greedy_user_delays_the_request_of_another_user_by_at_most_two_requests():
     thread_cpu_s = [0.0]
     world = World(pace=EventLoopLoadMeter(lambda: thread_cpu_s[0]), clock=HandClock())
     between = []
@@ -103,7 +103,7 @@ async def test_greedy_user_rarely_interleaves_with_another_request():
 
 @pytest.mark.parametrize(("pause_s", "together"), [(0.0, 2), (1.0, 64)], ids=["with other clients", "alone"])
 @scenario
-async def test_requests_of_one_user_run_together_without_contention(pause_s, together):
+async def test_requests_of_one_user_run_concurrently_only_while_no_other_user_is_active(pause_s, together):
     clock = HandClock()
     world = World(seats=2000, clock=clock)
 
@@ -121,7 +121,7 @@ async def test_requests_of_one_user_run_together_without_contention(pause_s, tog
 
 
 @scenario
-async def test_requests_of_nodes_and_the_scheduler_begin_together():
+async def test_requests_of_nodes_and_the_scheduler_are_dispatched_concurrently():
     clock = HandClock()
     world = World(seats=2000, clock=clock)
     nodes = [User(f"system:node:n{number}", ("system:nodes",)) for number in range(50)]
@@ -199,7 +199,7 @@ async def test_queued_request_starts_when_its_level_borrows_a_seat():
 
 
 @scenario
-async def test_a_watch_takes_a_seat_until_it_has_begun():
+async def test_watch_holds_a_seat_only_until_its_response_starts():
     world = World(seats=1, timeout_s=0.4)  # A quarter of it is waited for.
     async with world.serving("watch") as exchange:
         with pytest.raises(StatusError):

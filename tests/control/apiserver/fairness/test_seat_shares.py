@@ -30,7 +30,7 @@ def test_default_levels_have_the_same_seats_as_in_kube_apiserver():
     assert found["global-default"].most == 649
 
 
-def test_a_level_borrows_as_far_as_it_may():
+def test_borrowing_limit_percent_caps_the_seats_of_a_priority_level():
     spec = {"type": "Limited", "limited": {"nominalConcurrencyShares": 1, "borrowingLimitPercent": 50}}
     assert seat_bounds_by_level({"a": spec, "b": spec}, 20)["a"] == SeatBounds(10, 10, 15)
 
@@ -69,7 +69,7 @@ def test_exempt_requests_reduce_the_lendable_seats():
     assert limits == {name: each.least for name, each in bounds.items()} | {"exempt": 590}
 
 
-def test_demand_is_weighed_over_time():
+def test_seat_demand_statistics_are_time_weighted_and_smoothed():
     demand = SeatDemandTracker()
     demand.add(4, 0)
     demand.add(-4, 5)

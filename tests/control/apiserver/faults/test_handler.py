@@ -75,7 +75,7 @@ async def test_injected_error_describes_the_failure(
 
 
 @scenario
-async def test_a_connection_ends_before_or_after_the_write(tmp_path: Path) -> None:
+async def test_cut_faults_drop_the_connection_before_or_after_the_write(tmp_path: Path) -> None:
     async with hurt(tmp_path) as maps:
         for kind, there in (("cut", 0), ("cut-answer", 1)):
             with maps.fault(kind), pytest.raises(DropConnection):
@@ -84,7 +84,7 @@ async def test_a_connection_ends_before_or_after_the_write(tmp_path: Path) -> No
 
 
 @scenario
-async def test_stale_fault_affects_only_lists_that_allow_old_data(tmp_path: Path) -> None:
+async def test_stale_fault_affects_only_lists_with_resource_version_0(tmp_path: Path) -> None:
     async with hurt(tmp_path) as maps:
         made = await maps.call("create")
         with maps.fault("stale", times=0, revision=int(made["metadata"]["resourceVersion"])):
@@ -94,7 +94,7 @@ async def test_stale_fault_affects_only_lists_that_allow_old_data(tmp_path: Path
 
 
 @scenario
-async def test_cached_gets_and_the_start_of_a_watch_may_be_old(tmp_path: Path) -> None:
+async def test_stale_fault_serves_old_data_to_cached_gets_and_initial_watch_events(tmp_path: Path) -> None:
     """Informers begin with a watch that has no revision, and sends the current objects first."""
     async with hurt(tmp_path) as maps:
         made = await maps.call("create", body={"data": {"k": "old"}})
@@ -118,7 +118,7 @@ async def test_cached_gets_and_the_start_of_a_watch_may_be_old(tmp_path: Path) -
 
 
 @scenario
-async def test_a_response_can_come_late_after_the_write(tmp_path: Path) -> None:
+async def test_slow_answer_fault_delays_the_response_but_not_the_write(tmp_path: Path) -> None:
     async with hurt(tmp_path) as maps:
         with maps.fault("slow-answer", delay_s=3600):
             late = asyncio.ensure_future(maps.call("create"))
@@ -148,7 +148,7 @@ async def _seen(maps: Hurt, number: int) -> list[str]:
 
 
 @scenario
-async def test_watches_end_or_repeat_themselves(tmp_path: Path) -> None:
+async def test_watch_faults_end_expire_repeat_or_slow_down_a_watch(tmp_path: Path) -> None:
     async with hurt(tmp_path) as maps:
         for name in ("a", "b"):
             await maps.call("create", name)
@@ -165,7 +165,7 @@ async def test_watches_end_or_repeat_themselves(tmp_path: Path) -> None:
 
 
 @scenario
-async def test_slow_requests_are_served_late(tmp_path: Path) -> None:
+async def test_slow_fault_delays_only_the_matching_requests(tmp_path: Path) -> None:
     async with hurt(tmp_path) as maps:
         with maps.fault("slow", delay_s=3600, meant=RequestFilter(("create",))):
             late = asyncio.ensure_future(maps.call("create"))
@@ -174,7 +174,7 @@ async def test_slow_requests_are_served_late(tmp_path: Path) -> None:
             late.cancel()
 
 
-def test_clients_meet_faults_over_http(tmp_path: Path) -> None:
+def test_injected_faults_reach_http_clients_as_disconnects_and_503(tmp_path: Path) -> None:
     world = World(tmp_path)
     world.config = replace(world.config, faults_dir=tmp_path / "faults")
 
@@ -198,7 +198,7 @@ def test_clients_meet_faults_over_http(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("user", "is_hit"), [(ADMIN.name, True), ("robot", True), ("other", False)])
 @scenario
-async def test_an_impersonated_request_is_hit_by_the_faults_of_both_users(tmp_path, user, is_hit):
+async def test_faults_match_both_the_impersonating_and_the_impersonated_user(tmp_path, user, is_hit):
     faults = FaultInjectingHandler(None, ActiveFaultsDirectory(tmp_path), User("robot", impersonator=ADMIN))
     with active_fault(Fault("slow", RequestFilter(user=user), delay_s=0), tmp_path, "slow"):
         assert bool(await faults.inject_request_faults(Request("list", "", "v1", "configmaps"))) is is_hit

@@ -27,14 +27,14 @@ async def test_apply_creates_a_missing_object_and_owns_its_fields(api):
 
 
 @cluster
-async def test_the_same_apply_twice_is_one_write(api):
+async def test_repeated_server_side_apply_leaves_the_object_unchanged(api):
     first = await api.apply("deployments", deployment())
     second = await api.apply("deployments", deployment())
     assert second == first
 
 
 @cluster
-async def test_field_of_one_manager_is_a_conflict_for_another(api):
+async def test_applying_a_field_owned_by_another_manager_returns_409(api):
     await api.apply("deployments", deployment(), "kubectl")
     error = await refused(api.apply("deployments", deployment(replicas=5), "other"))
     assert (error.code, error.reason) == (409, "Conflict")
@@ -57,7 +57,7 @@ async def test_several_conflicts_are_listed_by_manager(api):
 
 
 @cluster
-async def test_force_takes_the_fields_from_their_owners(api):
+async def test_forced_apply_takes_ownership_of_conflicting_fields(api):
     await api.apply("deployments", deployment(), "kubectl")
     forced = await api.apply("deployments", deployment(replicas=5), "other", force="true")
     assert forced["spec"]["replicas"] == 5
@@ -66,7 +66,7 @@ async def test_force_takes_the_fields_from_their_owners(api):
 
 
 @cluster
-async def test_equal_values_are_shared_and_stay_until_the_last_owner_gives_them_up(api):
+async def test_co_owned_field_is_removed_only_when_its_last_manager_stops_applying_it(api):
     await api.apply("configmaps", configmap({"a": "1", "b": "1"}), "first")
     await api.apply("configmaps", configmap({"a": "1"}), "second")
     kept = await api.apply("configmaps", configmap({"b": "1"}), "first")
@@ -77,7 +77,7 @@ async def test_equal_values_are_shared_and_stay_until_the_last_owner_gives_them_
 
 
 @cluster
-async def test_fields_owned_by_an_updater_are_not_removed(api):
+async def test_apply_does_not_remove_a_field_taken_over_by_an_update_manager(api):
     await api.apply("configmaps", configmap({"a": "1"}), "first")
     await api.merge("configmaps", "a", {"data": {"a": "2"}}, "second")
     kept = await api.apply("configmaps", configmap(), "first")
@@ -102,7 +102,7 @@ async def test_server_side_apply_takes_over_client_side_applied_fields(api):
 
 
 @cluster
-async def test_dry_run_answers_and_writes_nothing(api):
+async def test_dry_run_apply_returns_the_object_without_storing_it(api):
     made = await api.apply("configmaps", configmap({"a": "1"}), dryRun="All")
     assert owners(made)["ME"]
     assert (await refused(api.call("get", "configmaps", "a"))).code == 404
@@ -149,7 +149,7 @@ async def test_a_list_element_without_its_key_is_refused(api):
 
 
 @cluster
-async def test_force_is_for_apply_alone(api):
+async def test_force_is_rejected_on_non_apply_patches(api):
     await api.create("configmaps", configmap())
     error = await refused(api.merge("configmaps", "a", {}, force="true"))
     assert error.message == (
@@ -158,7 +158,7 @@ async def test_force_is_for_apply_alone(api):
 
 
 @cluster
-async def test_yaml_in_flow_style_is_no_json(api):
+async def test_apply_accepts_flow_style_yaml_that_is_not_valid_json(api):
     text = b'{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"a": "1",}}'
     made = await api.call("patch", "configmaps", "a", text, content_type=APPLY_PATCH, fieldManager="m")
     assert made["data"] == {"a": "1"}

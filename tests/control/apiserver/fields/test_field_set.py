@@ -51,7 +51,7 @@ def members(fields, prefix=()):
 
 
 @given(PATHS, PATHS)
-def test_operations_are_those_of_sets_of_paths(left, right):
+def test_field_set_union_difference_and_intersection_match_plain_sets_of_paths(left, right):
     ours, theirs = tree(left), tree(right)
     assert members(ours) == left
     assert union(ours, theirs) == tree(left | right)
@@ -62,7 +62,7 @@ def test_operations_are_those_of_sets_of_paths(left, right):
 
 
 @given(PATHS, PATHS)
-def test_operations_leave_their_arguments_alone(left, right):
+def test_field_set_operations_do_not_modify_their_arguments(left, right):
     ours, theirs = tree(left), tree(right)
     for operation in (union, difference, intersection, recursive_difference):
         operation(ours, theirs)
@@ -75,7 +75,7 @@ def test_elements_are_ordered_by_name_key_and_value_with_numeric_comparison():
     assert json.dumps(sort_fields(fields), separators=(",", ":")) == expected
 
 
-def test_paths_read_as_upstream_writes_them():
+def test_field_paths_are_formatted_as_in_upstream():
     fields = {"f:spec": {"f:ports": {'k:{"containerPort":80,"protocol":"TCP"}': {".": {}, "f:name": {}}}, "f:x": {}}}
     fields["f:metadata"] = {"f:finalizers": {'v:"a/b"': {}}, "f:labels": {"f:a.b/c": {}}}
     assert list(field_set.member_paths(fields)) == [

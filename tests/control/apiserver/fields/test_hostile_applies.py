@@ -34,7 +34,7 @@ def seed_of(kind):
 
 
 @pytest.mark.parametrize("kind", sorted(KINDS))
-def test_mutilated_configurations_are_refused_or_applied(kind):
+def test_randomly_corrupted_apply_configurations_are_rejected_or_applied_idempotently(kind):
     resource, rng = KINDS[kind], random.Random(7)
     live, _ = decoding.check_document(seed_of(kind), resource)
     entries = ownership.entries_after_write(resource, resource, request({}), None, [], live, None, NOW)
@@ -93,7 +93,7 @@ OWNERS = [
 ]
 
 
-def test_hostile_bodies_and_owners_are_answered():
+def test_malformed_apply_bodies_and_managed_fields_raise_no_unhandled_exception():
     async def scenario():
         async with local_api() as api:
             handler = api.as_user(ADMIN)

@@ -12,7 +12,7 @@ from tests.control.apiserver.fields.steps import MANAGERS, STEPS, sequence, upda
 
 
 @cluster
-async def test_an_update_takes_ownership_of_what_it_changes_only(api):
+async def test_update_takes_ownership_only_of_changed_fields(api):
     made = await api.create("configmaps", configmap({"a": "1", "b": "1"}))
     assert owners(made) == {"maker": {"f:data": {".": {}, "f:a": {}, "f:b": {}}}}
     made["data"] = {"a": "2", "b": "1"}
@@ -27,14 +27,14 @@ async def test_manager_defaults_to_the_user_agent(api):
 
 
 @cluster
-async def test_a_write_that_changes_nothing_changes_no_time(api):
+async def test_no_op_patch_leaves_managed_fields_and_their_timestamps_unchanged(api):
     made = await api.create("configmaps", configmap({"a": "1"}))
     again = await api.merge("configmaps", "a", {"data": {"a": "1"}}, "other")
     assert again == made
 
 
 @cluster
-async def test_status_and_scale_have_entries_of_their_own(api):
+async def test_status_and_scale_subresources_get_separate_managed_fields_entries(api):
     await api.create("deployments", deployment())
     await api.merge("deployments", "web", {"status": {"replicas": 1}}, "controller", subresource="status")
     await api.merge("deployments", "web", {"spec": {"replicas": 7}}, "kubectl", subresource="scale")
@@ -83,7 +83,7 @@ async def test_server_created_objects_are_owned_by_kube_apiserver(api):
 
 @given(STEPS)
 @settings(max_examples=60, deadline=None)
-def test_entries_are_in_order_and_read_back_as_they_are(steps):
+def test_managed_fields_entries_are_sorted_and_survive_a_json_round_trip(steps):
     _, entries = sequence(steps)
     assert managed_fields.sort_entries(entries) == entries
     assert managed_fields.parse_entries(json.loads(json.dumps(entries))) == (entries or None)

@@ -4,7 +4,7 @@ from tests.control.apiserver.fields.applying import cluster, deployment, owners,
 
 
 @cluster
-async def test_applying_the_object_does_not_own_its_status_nor_the_reverse(api):
+async def test_apply_to_the_main_resource_ignores_status_and_apply_to_status_ignores_spec(api):
     made = await api.apply("deployments", deployment() | {"status": {"replicas": 9}})
     assert "f:status" not in owners(made)["ME"]
     assert made.get("status", {}).get("replicas", 0) == 0
@@ -25,7 +25,7 @@ async def test_scale_owns_replicas_only_if_they_had_an_owner(api):
 
 
 @cluster
-async def test_a_scale_can_be_applied(api):
+async def test_apply_to_the_scale_subresource_conflicts_on_replicas_unless_forced(api):
     await api.create("deployments", deployment())
     scale = {"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": {"name": "web"}, "spec": {"replicas": 4}}
     error = await refused(api.apply("deployments", scale, "hpa", subresource="scale"))
@@ -36,7 +36,7 @@ async def test_a_scale_can_be_applied(api):
 
 
 @cluster
-async def test_versions_are_translated_when_entries_are_compared(api):
+async def test_apply_conflicts_are_detected_across_api_versions(api):
     target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
     kind, metadata = "HorizontalPodAutoscaler", {"name": "h"}
     first = {"apiVersion": "autoscaling/v1", "kind": kind, "metadata": metadata}

@@ -5,7 +5,7 @@ from tests.control.apiserver.fields.applying import cluster, configmap, deployme
 
 
 @cluster
-async def test_list_element_is_removed_with_its_owner(api):
+async def test_apply_removes_a_container_omitted_by_its_field_manager(api):
     document = deployment()
     document["spec"]["template"]["spec"]["containers"].append({"name": "side", "image": "x"})
     await api.apply("deployments", document)
@@ -14,7 +14,7 @@ async def test_list_element_is_removed_with_its_owner(api):
 
 
 @cluster
-async def test_optional_object_is_removed_with_its_last_field(api):
+async def test_apply_resets_security_context_and_strategy_omitted_by_their_field_manager(api):
     document = deployment()
     document["spec"]["template"]["spec"]["securityContext"] = {"runAsUser": 5}
     document["spec"]["strategy"] = {"type": "Recreate"}
@@ -25,7 +25,7 @@ async def test_optional_object_is_removed_with_its_last_field(api):
 
 
 @cluster
-async def test_sets_merge_value_by_value(api):
+async def test_apply_merges_finalizers_of_different_managers_as_a_set(api):
     await api.apply("configmaps", configmap(finalizers=["a/a"]), "first")
     both = await api.apply("configmaps", configmap(finalizers=["b/b"]), "second")
     assert both["metadata"]["finalizers"] == ["a/a", "b/b"]
@@ -41,7 +41,7 @@ async def test_first_writer_of_a_required_struct_owns_only_its_fields(api):
     assert owners(made) == {"maker": {"f:spec": {"f:devices": {"f:requests": {}}}}}
 
 
-def test_a_null_is_compared_with_a_list_or_map_as_an_empty_one():
+def test_managed_fields_comparison_treats_null_as_an_empty_list_or_map():
     conditions = ListTopology(
         ObjectTopology(lambda: {"type": AtomicTopology("string"), "status": AtomicTopology("string")}), ("type",)
     )

@@ -11,7 +11,7 @@ from tests.control.apiserver.reads.clients import LIST_NAMES, Client, take
 
 
 @scenario
-async def test_a_watch_from_before_the_caches_history_is_served_from_the_stores():
+async def test_watch_older_than_the_watch_cache_history_is_served_from_the_store():
     config = CoreConfig(watch_cache=WatchCacheConfig(history_changes=2))
     async with local_api(config=config) as api:
         client = Client(api)
@@ -37,7 +37,7 @@ async def test_a_watch_from_before_the_caches_history_is_served_from_the_stores(
 
 
 @scenario
-async def test_watch_from_a_compacted_revision_must_relist():
+async def test_watch_from_a_compacted_resource_version_returns_410():
     async with local_store() as store:
         async with local_core(store=store) as before:
             client = Client(before.api)
@@ -52,7 +52,7 @@ async def test_watch_from_a_compacted_revision_must_relist():
 
 
 @scenario
-async def test_future_revision_is_awaited_and_then_rejected(monkeypatch):
+async def test_list_and_watch_at_a_future_resource_version_time_out(monkeypatch):
     monkeypatch.setattr("minik8s.control.apiserver.reads.reader._TOO_LARGE_TIMEOUT_S", 0.05)
     async with local_api() as api:
         client = Client(api)
@@ -63,7 +63,7 @@ async def test_future_revision_is_awaited_and_then_rejected(monkeypatch):
 
 
 @scenario
-async def test_a_token_of_compacted_history_is_expired():
+async def test_continue_token_of_a_compacted_revision_returns_410():
     async with local_store() as store, local_core(store=store) as core:
         client = Client(core.api)
         for name in LIST_NAMES:
@@ -77,7 +77,7 @@ async def test_a_token_of_compacted_history_is_expired():
 
 
 @scenario
-async def test_an_exact_revision_is_read_from_history():
+async def test_list_with_resource_version_match_exact_returns_the_old_state():
     async with local_api() as api:
         client = Client(api)
         old = (await client.create("a"))["metadata"]["resourceVersion"]

@@ -19,7 +19,7 @@ def cached_pod(name, node, namespace="default"):
     return CachedObject(namespace, name, {}, {"spec.nodeName": node}, b"", 1)
 
 
-def test_the_pods_of_a_node_and_a_pod_by_name_are_found_without_the_others():
+def test_watch_cache_selects_pods_by_node_name_and_name():
     pods = KindCache(PODS, 10)
     for revision, (name, node) in enumerate([("b", ""), ("b", "n1"), ("a", "n1"), ("c", "n2"), ("d", "n1")], 1):
         pods.apply_change(f"default/{name}", cached_pod(name, node), revision)
@@ -31,7 +31,7 @@ def test_the_pods_of_a_node_and_a_pod_by_name_are_found_without_the_others():
     assert [pods.count(namespace) for namespace in ("", "default", "other", "none")] == [4, 3, 1, 0]
 
 
-def test_a_large_kind_keeps_more_changes():
+def test_watch_cache_history_grows_and_shrinks_with_the_number_of_objects():
     pods = KindCache(PODS, 10)
     for revision in range(1, 101):
         pods.apply_change(f"default/{revision}", cached_pod(str(revision), ""), revision)
@@ -59,7 +59,7 @@ async def test_a_watch_sees_every_change_once_and_in_order():
 
 
 @scenario
-async def test_a_deletion_carries_the_last_state_and_its_own_revision():
+async def test_deleted_event_has_the_last_object_state_and_the_resource_version_of_the_delete():
     async with local_api() as api:
         client = Client(api)
         created = await client.create("a", x="1")
@@ -121,7 +121,7 @@ async def test_watch_list_with_incomplete_options_is_rejected(query):
 
 
 @scenario
-async def test_progress_is_a_bookmark_at_the_newest_revision_of_any_kind():
+async def test_progress_request_sends_a_bookmark_with_the_newest_resource_version_of_any_kind():
     async with local_api() as api:
         client = Client(api)
         stream = await client.watch(resourceVersion=await client.revision())
@@ -141,7 +141,7 @@ async def test_a_watch_ends_after_its_timeout_with_a_bookmark():
 
 
 @scenario
-async def test_a_watch_may_be_asked_to_last_for_ever():
+async def test_watch_accepts_a_huge_timeout_seconds():
     async with local_api() as api:
         stream = await Client(api).watch(timeoutSeconds="999999999999999999")
         await stream.close()

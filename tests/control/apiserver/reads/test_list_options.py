@@ -78,5 +78,5 @@ def test_invalid_numbers_return_400(query):
 @pytest.mark.parametrize(
     ("text", "expected"), [("1", True), ("true", True), ("", True), ("0", False), ("False", False)]
 )
-def test_booleans_are_read_as_go_reads_them(text, expected):
+def test_boolean_query_parameters_are_parsed_as_in_upstream(text, expected):
     assert list_options.is_true(text) is expected

@@ -12,7 +12,7 @@ from tests.control.apiserver.reads.clients import Client, token
 
 
 @scenario
-async def test_a_token_never_leads_out_of_its_namespace():
+async def test_forged_continue_token_for_another_namespace_is_rejected():
     async with local_api() as api:
         client = Client(api)
         secret = Request("create", "", "v1", "configmaps", "kube-public", body=b'{"metadata":{"name":"other"}}')
@@ -27,7 +27,7 @@ async def test_a_token_never_leads_out_of_its_namespace():
 
 
 @scenario
-async def test_an_expired_token_is_exchanged_for_an_inconsistent_one():
+async def test_expired_continue_token_error_offers_a_token_for_an_inconsistent_list():
     async with local_store() as store, local_core(store=store) as core:
         client = Client(core.api)
         for name in "abcd":
@@ -52,7 +52,7 @@ async def items(client, **query):
 
 
 @scenario
-async def test_page_at_a_revision_shows_exactly_that_revision():
+async def test_list_with_limit_and_resource_version_is_exact_unless_not_older_than_is_set():
     async with local_api() as api:
         client = Client(api)
         await client.create("a")
@@ -65,7 +65,7 @@ async def test_page_at_a_revision_shows_exactly_that_revision():
 
 
 @scenario
-async def test_a_get_may_name_a_revision(monkeypatch):
+async def test_get_accepts_a_current_or_zero_resource_version_and_rejects_a_future_one(monkeypatch):
     monkeypatch.setattr("minik8s.control.apiserver.reads.reader._TOO_LARGE_TIMEOUT_S", 0.05)
     async with local_api() as api:
         client = Client(api)
@@ -79,7 +79,7 @@ async def test_a_get_may_name_a_revision(monkeypatch):
 
 
 @scenario
-async def test_an_exact_list_of_the_future_is_waited_for_and_refused(monkeypatch):
+async def test_exact_list_at_a_future_resource_version_times_out_with_504(monkeypatch):
     monkeypatch.setattr("minik8s.control.apiserver.reads.reader._TOO_LARGE_TIMEOUT_S", 0.05)
     async with local_api() as api:
         with pytest.raises(StatusError, match="Too large resource version: 999") as caught:
@@ -88,7 +88,7 @@ async def test_an_exact_list_of_the_future_is_waited_for_and_refused(monkeypatch
 
 
 @scenario
-async def test_a_get_sees_every_write_that_was_answered_before_it():
+async def test_get_sees_all_writes_acknowledged_by_another_apiserver():
     async with local_store() as store, local_core(store=store) as one, local_core(store=store, seed=2) as two:
         writer, reader = Client(one.api), Client(two.api)
 

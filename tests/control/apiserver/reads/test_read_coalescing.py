@@ -34,7 +34,7 @@ async def test_concurrent_callers_share_one_read():
 
 
 @scenario
-async def test_no_caller_gets_a_result_read_before_its_call():
+async def test_coalesced_read_never_returns_a_result_older_than_the_call():
     source = Source()
     joined = CoalescedRead(source.read)
 
@@ -49,7 +49,7 @@ async def test_no_caller_gets_a_result_read_before_its_call():
 
 
 @scenario
-async def test_failure_reaches_all_callers_and_the_next_read_is_new():
+async def test_failed_coalesced_read_fails_all_callers_and_is_not_cached():
     source = Source()
     joined = CoalescedRead(source.read)
     source.failure = OSError("gone")

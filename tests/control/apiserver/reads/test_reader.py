@@ -13,7 +13,7 @@ from tests.control.apiserver.reads.clients import LIST_NAMES, Client
 
 
 @scenario
-async def test_a_list_comes_in_pages_of_one_revision():
+async def test_all_pages_of_a_paginated_list_have_the_same_resource_version():
     async with local_api() as api:
         client = Client(api)
         for name in LIST_NAMES:
@@ -32,7 +32,7 @@ async def test_a_list_comes_in_pages_of_one_revision():
 
 
 @scenario
-async def test_pages_of_a_selection_hold_what_it_selects():
+async def test_paginated_list_with_a_label_selector_returns_only_matching_objects():
     async with local_api() as api:
         client = Client(api)
         for name in LIST_NAMES:

@@ -15,7 +15,7 @@ from tests.waiting import until
 
 
 @scenario
-async def test_a_restarted_apiserver_lets_watches_resume():
+async def test_watch_resumes_from_its_resource_version_after_an_apiserver_restart():
     async with local_store() as store:
         async with local_core(store=store) as before:
             client = Client(before.api)
@@ -42,7 +42,7 @@ async def test_two_api_servers_serve_the_same_state():
 
 
 @scenario
-async def test_a_broken_watch_of_the_store_goes_on_where_it_was():
+async def test_watch_cache_loses_no_events_when_its_store_watch_is_interrupted():
     async with local_store() as store:
         cuttable = CuttableStore(store)
         async with local_core(store=cuttable) as core, local_core(store=store, seed=3) as other:
@@ -92,7 +92,7 @@ async def test_list_is_consistent_without_progress_notifications():
 
 
 @scenario
-async def test_rounds_of_compaction_keep_the_cache_at_the_stores_revision():
+async def test_periodic_compaction_advances_the_watch_cache_revision():
     config = CoreConfig(compaction_interval_s=0.02)
     async with local_core(config=config) as core:
         core.cache.is_progress_sound = False
@@ -110,7 +110,7 @@ async def test_rounds_of_compaction_keep_the_cache_at_the_stores_revision():
 
 
 @scenario
-async def test_a_list_sees_every_write_that_was_answered_before_it():
+async def test_list_sees_all_previously_acknowledged_writes():
     async with local_api() as api:
         client = Client(api)
 

@@ -8,7 +8,7 @@ from tests.control.apiserver.harness import ADMIN, local_api, scenario
 
 
 @scenario
-async def test_a_watch_shows_objects_in_the_version_asked_for():
+async def test_watch_converts_custom_objects_to_the_requested_api_version():
     async with local_api() as api:
         handler = api.as_user(ADMIN)
         await define(handler, definition(version(), version("v2", storage=False)))

@@ -10,7 +10,7 @@ from tests.control.apiserver.reads.clients import Client, take
 
 
 @scenario
-async def test_object_that_starts_or_stops_matching_is_added_or_deleted():
+async def test_watch_sends_added_or_deleted_when_an_object_starts_or_stops_matching_its_selector():
     async with local_api() as api:
         client = Client(api)
         stream = await client.watch(resourceVersion=await client.revision(), labelSelector="x=1")

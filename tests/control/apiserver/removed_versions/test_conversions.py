@@ -162,7 +162,7 @@ def test_object_survives_a_conversion_round_trip(resource):
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_converted_spec_keeps_its_meaning(api_version, kind, older, today):
+def test_spec_of_a_removed_api_version_converts_to_the_equivalent_current_spec(api_version, kind, older, today):
     document = {"metadata": {"name": "x"}, "spec": older}
     before = copy.deepcopy(document)
     assert find(api_version, kind).conversion.to_stored(document)["spec"] == today
@@ -190,7 +190,7 @@ def test_old_webhook_versions_have_their_own_defaults():
     }
 
 
-def test_an_empty_selector_of_today_matches_every_pod_in_older_versions_too():
+def test_empty_v1_pdb_selector_still_matches_all_pods_in_v1beta1():
     budgets = find("policy/v1beta1", "PodDisruptionBudget").conversion
     today = {"metadata": {"name": "x"}, "spec": {"selector": {}}}
     older = budgets.from_stored(today)
@@ -198,7 +198,7 @@ def test_an_empty_selector_of_today_matches_every_pod_in_older_versions_too():
     assert budgets.to_stored(older) == today
 
 
-def test_the_behavior_of_an_autoscaler_is_kept_in_an_annotation():
+def test_hpa_behavior_survives_a_round_trip_through_v2beta1():
     autoscalers = find("autoscaling/v2beta1", "HorizontalPodAutoscaler").conversion
     behavior = {"scaleDown": {"selectPolicy": "Disabled"}}
     shown = autoscalers.from_stored({"metadata": {"name": "x"}, "spec": {"behavior": behavior}})
@@ -207,7 +207,7 @@ def test_the_behavior_of_an_autoscaler_is_kept_in_an_annotation():
 
 
 @pytest.mark.parametrize("resource", CONVERTED, ids=lambda each: f"{each.api_version}-{each.kind}")
-def test_go_clients_may_send_protobuf(resource):
+def test_objects_of_removed_api_versions_are_decoded_from_protobuf(resource):
     if resource.kind == "ControllerRevision":  # Has a document within the document, which the encoder does not make.
         return
     stored = resource.conversion.stored

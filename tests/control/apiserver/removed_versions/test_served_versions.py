@@ -77,7 +77,7 @@ async def exercise(handler, resource, name):
 
 
 @pytest.mark.parametrize("minor", [15, 21, 26])
-def test_every_kind_can_be_written_in_the_versions_of_a_release(minor):
+def test_removed_api_versions_are_writable_when_emulating_an_older_release(minor):
     @scenario
     async def run():
         async with local_api(config=CoreConfig(kubernetes_release=minor)) as api:
@@ -89,7 +89,7 @@ def test_every_kind_can_be_written_in_the_versions_of_a_release(minor):
 
 
 @scenario
-async def test_a_watch_sees_objects_in_its_own_version():
+async def test_watch_of_a_removed_api_version_gets_objects_converted_to_that_version():
     async with local_api(config=CoreConfig(kubernetes_release=20)) as api:
         handler = api.as_user(ADMIN)
         watch = await handler.watch(Request("watch", "extensions", "v1beta1", "ingresses", "default"))
@@ -102,7 +102,7 @@ async def test_a_watch_sees_objects_in_its_own_version():
 
 
 @scenario
-async def test_an_apply_removes_what_the_last_one_set_in_another_version():
+async def test_apply_removes_fields_previously_applied_through_another_api_version():
     async with local_api(config=CoreConfig(kubernetes_release=20)) as api:
 
         async def apply(api_version, manager, spec):
@@ -121,7 +121,7 @@ async def test_an_apply_removes_what_the_last_one_set_in_another_version():
 
 
 @scenario
-async def test_without_a_release_removed_versions_do_not_exist():
+async def test_removed_api_versions_return_404_by_default():
     async with local_api() as api:
         with pytest.raises(StatusError) as refused:
             await call(api.as_user(ADMIN), "list", "policy/v1beta1", "poddisruptionbudgets")
@@ -139,7 +139,7 @@ async def test_pod_security_policies_are_stored():
 
 
 @scenario
-async def test_authorization_uses_the_group_of_the_request():
+async def test_rbac_authorizes_by_the_api_group_in_the_request_path():
     async with local_api(config=CoreConfig(kubernetes_release=20)) as api:
         admin, user = api.as_user(ADMIN), api.as_user(User("ann"))
         rbac = "rbac.authorization.k8s.io"
@@ -161,7 +161,7 @@ async def test_authorization_uses_the_group_of_the_request():
 
 
 @scenario
-async def test_old_access_reviews_use_their_old_field_for_groups():
+async def test_v1beta1_subject_access_review_reads_groups_from_spec_group():
     async with local_api(config=CoreConfig(kubernetes_release=20)) as api:
         wish = {"verb": "get", "resource": "pods"}
         review = {"spec": {"user": "ann", "group": ["system:masters"], "resourceAttributes": wish}}
@@ -172,7 +172,7 @@ async def test_old_access_reviews_use_their_old_field_for_groups():
         assert answer["status"]["allowed"]
 
 
-def test_a_webhook_for_the_version_of_today_sees_older_requests_converted(tmp_path):
+def test_webhook_for_v1_gets_v1beta1_requests_converted_to_v1(tmp_path):
     @scenario
     async def run():
         config = CoreConfig(kubernetes_release=20)
@@ -190,7 +190,7 @@ def test_a_webhook_for_the_version_of_today_sees_older_requests_converted(tmp_pa
     run()
 
 
-def test_a_webhook_sees_the_version_of_its_first_rule_that_matches(tmp_path):
+def test_webhook_gets_the_api_version_of_its_first_matching_rule(tmp_path):
     @scenario
     async def run():
         config = CoreConfig(kubernetes_release=20)
@@ -205,7 +205,7 @@ def test_a_webhook_sees_the_version_of_its_first_rule_that_matches(tmp_path):
     run()
 
 
-def test_a_webhook_for_exactly_an_older_version_sees_the_deletion_of_a_collection(tmp_path):
+def test_exact_match_webhook_for_a_removed_version_is_called_on_delete_collection(tmp_path):
     @scenario
     async def run():
         config = CoreConfig(kubernetes_release=20)
@@ -224,7 +224,7 @@ def test_a_webhook_for_exactly_an_older_version_sees_the_deletion_of_a_collectio
 
 
 @scenario
-async def test_a_kind_without_a_schema_keeps_all_fields():
+async def test_v1beta1_crd_preserves_unknown_fields_and_validates_known_ones():
     async with local_api(config=CoreConfig(kubernetes_release=20)) as api:
         handler = api.as_user(ADMIN)
         names = {"plural": "gadgets", "kind": "Gadget"}
@@ -252,7 +252,7 @@ async def test_a_kind_without_a_schema_keeps_all_fields():
 
 
 @scenario
-async def test_version_and_discovery_are_those_of_the_release():
+async def test_version_endpoint_and_discovery_match_the_emulated_release():
     async with local_core(config=CoreConfig(kubernetes_release=20)) as core:
         documents = DiscoveryDocuments(core.served, release=20)
 

@@ -14,7 +14,7 @@ def parse(body=None, **query):
     return delete_options.parse(Request("delete", "", "v1", "pods", "default", "a", query=query, body=encoded))
 
 
-def test_options_come_from_the_body_or_the_query():
+def test_delete_options_are_read_from_the_body_or_the_query():
     assert parse({"kind": "DeleteOptions", "gracePeriodSeconds": 3}).gracePeriodSeconds == 3
     assert parse(gracePeriodSeconds="4", propagationPolicy="Orphan").propagationPolicy == "Orphan"
     assert parse(orphanDependents="true").orphanDependents is True

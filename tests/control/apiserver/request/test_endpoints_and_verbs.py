@@ -67,12 +67,12 @@ def answer(method: str, path: str) -> int:
 
 
 @pytest.mark.parametrize(("method", "path", "code"), ANSWERS, ids=lambda value: str(value))
-def test_verb_is_served_only_at_its_endpoints(method, path, code):
+def test_http_methods_are_allowed_only_on_the_matching_resource_paths(method, path, code):
     assert answer(method, path) == code
 
 
 @pytest.mark.parametrize("resource", [each for each in FOUND.values() if each.namespaced], ids=lambda each: each.kind)
-def test_nothing_is_written_in_all_namespaces_at_once(resource):
+def test_writes_to_namespaced_resources_without_a_namespace_return_404_or_405(resource):
     start = f"/apis/{resource.group}" if resource.group else "/api"
     for method in ("POST", "PUT", "PATCH", "DELETE"):
         assert answer(method, f"{start}/{resource.version}/{resource.plural}") in (404, 405)

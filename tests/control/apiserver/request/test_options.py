@@ -15,7 +15,7 @@ from minik8s.control.apiserver.request.options import validate_write_options
         ("delete", {"fieldManager": "x" * 200}, ""),
     ],
 )
-def test_valid_options_are_accepted(verb, query, content_type):
+def test_valid_dry_run_field_manager_and_field_validation_options_are_accepted(verb, query, content_type):
     validate_write_options(Request(verb, "", "v1", "pods", query=query, content_type=content_type))
 
 
@@ -30,7 +30,7 @@ def test_valid_options_are_accepted(verb, query, content_type):
         ("patch", {"force": "true"}, MERGE_PATCH, "force: Forbidden: may not be specified for non-apply patch"),
     ],
 )
-def test_invalid_options_are_rejected(verb, query, content_type, text):
+def test_invalid_dry_run_field_manager_or_field_validation_options_return_422(verb, query, content_type, text):
     with pytest.raises(StatusError) as refused:
         validate_write_options(Request(verb, "", "v1", "pods", query=query, content_type=content_type))
     assert refused.value.code == 422

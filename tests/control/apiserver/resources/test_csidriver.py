@@ -19,7 +19,7 @@ def test_invalid_fields_are_rejected(document, expected):
     assert places(validation_errors("CSIDriver", document)) == expected
 
 
-def test_generation_counts_changes_of_a_csidriver():
+def test_csidriver_spec_change_increments_the_generation():
     old = created("CSIDriver", META | {"spec": {}})
     new = updated("CSIDriver", META | {"spec": {"podInfoOnMount": True}}, old)
     assert new["metadata"]["generation"] == 1

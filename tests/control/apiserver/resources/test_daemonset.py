@@ -80,7 +80,7 @@ def test_status_validation_errors_match_upstream():
     ]
 
 
-def test_the_numbers_of_rolling_updates_are_complete_for_any_strategy():
+def test_max_surge_is_defaulted_even_with_the_on_delete_strategy():
     strategy = {"type": "OnDelete", "rollingUpdate": {"maxUnavailable": 2}}
     made = created("DaemonSet", seed("DaemonSet", updateStrategy=strategy))
     assert made["spec"]["updateStrategy"]["rollingUpdate"] == {"maxUnavailable": 2, "maxSurge": 0}

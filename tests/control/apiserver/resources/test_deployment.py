@@ -40,7 +40,7 @@ def test_status_update_does_not_change_the_spec():
     assert KINDS["Deployment"].validate_status(made, made) == []
 
 
-def test_a_workload_that_could_have_no_pods_is_refused():
+def test_unsupported_deployment_strategy_type_is_rejected():
     assert validation_errors("Deployment", seed("Deployment", strategy={"type": "Often"})) == [
         'spec.strategy: Unsupported value: {"type":"Often"}: supported values: "Recreate", "RollingUpdate"'
     ]
@@ -138,7 +138,7 @@ def test_deployment_validation_errors_match_upstream(document, expected):
     assert all(error.startswith(start) for error, start in zip(found, expected, strict=True)), found
 
 
-def test_the_selector_never_changes():
+def test_deployment_and_replicaset_selectors_are_immutable():
     other = deployment({"app": "web", "v": "2"}, selector={"matchLabels": {"v": "2"}})
     assert update_faults("Deployment", other, deployment()) == [
         'spec.selector: Invalid value: {"matchLabels":{"v":"2"}}: field is immutable'

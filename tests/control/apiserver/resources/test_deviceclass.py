@@ -16,5 +16,5 @@ from tests.control.apiserver.resources.kinds import META, briefly, validation_er
         ),
     ],
 )
-def test_a_class_of_devices_is_validated(spec, expected):
+def test_device_class_config_and_extended_resource_name_are_validated(spec, expected):
     assert briefly(validation_errors("DeviceClass", META | {"spec": spec}), "spec.") == expected

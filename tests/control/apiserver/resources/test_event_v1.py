@@ -17,7 +17,7 @@ def _events(verb, group, document=None, name=""):
 
 
 @scenario
-async def test_an_event_is_the_same_in_its_own_group():
+async def test_event_created_in_events_k8s_io_is_readable_as_a_core_v1_event():
     async with local_api() as api:
         handler = api.as_user(ADMIN)
         event = {
@@ -41,7 +41,7 @@ async def test_an_event_is_the_same_in_its_own_group():
 
 
 @scenario
-async def test_events_of_the_new_api_group_are_validated_strictly():
+async def test_events_k8s_io_events_are_validated_more_strictly_than_core_events():
     async with local_api() as api:
         handler = api.as_user(ADMIN)
         older = {"metadata": {"name": "e"}, "deprecatedCount": 1, "regarding": {"namespace": "default"}}

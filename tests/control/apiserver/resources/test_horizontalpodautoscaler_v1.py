@@ -9,7 +9,7 @@ from tests.control.apiserver.resources.kinds import AUTOSCALER
 CPU = {"type": "Resource", "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 80}}}
 
 
-def test_cpu_utilization_is_a_field_and_other_metrics_are_an_annotation():
+def test_hpa_v1_has_cpu_utilization_as_a_field_and_other_metrics_in_an_annotation():
     other = {"type": "Pods", "pods": {"metric": {"name": "m"}, "target": {"type": "Value", "averageValue": "1"}}}
     document = copy.deepcopy(AUTOSCALER)
     document["spec"] |= {"metrics": [CPU, other], "behavior": {"scaleDown": {"selectPolicy": "Max"}}}

@@ -76,12 +76,12 @@ def test_load_balancer_status_is_validated():
     ("hosts", "cell"),
     [(["a", ""], "a"), (["", ""], "*"), (["a", "", "b", "c", "d"], "a,b,c + 2 more..."), (["a", "b", "c"], "a,b,c")],
 )
-def test_a_table_shows_the_hosts_that_are_named(hosts, cell):
+def test_ingress_hosts_column_lists_up_to_three_hosts_or_a_wildcard(hosts, cell):
     document = META | {"spec": {"rules": [{"host": host} for host in hosts]}}
     assert KINDS["Ingress"].table_row(document, 0.0)[2] == cell
 
 
-def test_questionable_fields_cause_warnings():
+def test_deprecated_ingress_class_annotation_causes_a_warning():
     assert warnings(
         "Ingress", {"metadata": {"name": "i", "annotations": {"kubernetes.io/ingress.class": "nginx"}}}
     ) == ["annotation \"kubernetes.io/ingress.class\" is deprecated, please use 'spec.ingressClassName' instead"]

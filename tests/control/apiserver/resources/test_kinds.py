@@ -24,7 +24,7 @@ from tests.control.apiserver.seeds import SEEDS
         ("Node", "n1.local", True),
     ],
 )
-def test_names_follow_the_rule_of_their_kind(kind, name, is_good):
+def test_object_names_are_validated_by_the_name_format_of_their_kind(kind, name, is_good):
     assert (KINDS[kind].validate_name(name) is None) is is_good
 
 
@@ -43,7 +43,7 @@ def test_delete_responses_and_unconditional_updates_match_upstream():
 
 
 @pytest.mark.parametrize("resource", ALL, ids=lambda item: item.plural)
-def test_every_kind_announces_the_fields_and_cells_it_has(resource):
+def test_every_kind_returns_its_declared_selectable_fields_and_table_columns(resource):
     bare = {"metadata": {"name": "x"}}
     assert set(resource.fields(bare)) == set(resource.field_names)
     unannounced = resource.kind == "IPAddress"  # As upstream: its age.
@@ -59,7 +59,7 @@ def test_no_two_kinds_share_a_name_or_a_storage_prefix():
     assert len(set(names)) == len(names)
 
 
-def test_the_kinds_of_the_api_are_those_that_are_served():
+def test_every_declared_api_kind_is_served_as_a_resource_or_subresource():
     asked_of_others = {SCALES.of, TOKENREQUESTS.of}  # at subresources
     assert {resource.of for resource in ALL} | asked_of_others == set(kinds.ALL.values())
     assert len(kinds.ALL) == len(ALL) + len(asked_of_others)
@@ -72,7 +72,7 @@ NAMES = {
 
 
 @pytest.mark.parametrize("kind", sorted(SEEDS))
-def test_the_seed_of_every_kind_is_valid(kind):
+def test_sample_object_of_every_kind_passes_validation(kind):
     assert validation_errors(kind, {**copy.deepcopy(SEEDS[kind]), "metadata": {"name": NAMES.get(kind, "x")}}) == []
 
 

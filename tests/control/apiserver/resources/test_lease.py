@@ -21,5 +21,5 @@ def test_validation_errors_match_upstream():
         ({"holderIdentity": "a", "preferredHolder": "b"}, {"holderIdentity": "a"}),
     ],
 )
-def test_fields_of_features_that_are_off_are_dropped(given, kept):
+def test_feature_gated_lease_strategy_and_preferred_holder_are_dropped(given, kept):
     assert created("Lease", META | {"spec": given})["spec"] == kept

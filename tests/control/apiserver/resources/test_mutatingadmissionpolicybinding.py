@@ -3,7 +3,7 @@
 from tests.control.apiserver.resources.kinds import NAME, RULE, validation_errors
 
 
-def test_a_binding_names_its_policy_and_parameters():
+def test_mutating_policy_binding_rejects_the_delete_operation():
     assert validation_errors(
         "MutatingAdmissionPolicyBinding",
         {

@@ -22,7 +22,7 @@ def test_namespace_gets_its_name_label_and_finalizer():
     assert kept["spec"] == {"finalizers": ["kubernetes"]}
 
 
-def test_a_namespace_terminates_when_it_is_deleted_and_not_before():
+def test_terminating_phase_without_deletion_and_unqualified_finalizers_are_rejected():
     assert places(status_faults("Namespace", {"phase": "Terminating"}, META)) == ["status.Phase"]
     assert status_faults("Namespace", {"conditions": []}, META) == []
     assert places(validation_errors("Namespace", META | {"spec": {"finalizers": ["a"]}})) == ["spec.finalizers"]

@@ -44,7 +44,7 @@ def test_immutable_fields_cannot_change():
     ) == ['spec.podCIDRs: Forbidden: node updates may not change podCIDR except from "" to valid']
 
 
-def test_a_node_registers_with_its_status():
+def test_node_create_keeps_the_submitted_status():
     made = created("Node", {"metadata": NAME, "status": {"capacity": {"cpu": "4"}}})
     assert {"capacity": {"cpu": "4"}, "allocatable": {"cpu": "4"}}.items() <= made["status"].items()
 
@@ -87,14 +87,14 @@ def test_a_node_is_validated(document, expected):
     assert places(validation_errors("Node", document)) == expected
 
 
-def test_a_node_keeps_its_range_and_has_each_address_once():
+def test_pod_cidr_and_external_id_are_immutable_and_duplicate_addresses_are_rejected():
     old, new = (node(podCIDR=f"10.{number}.0.0/24", externalID=str(number)) for number in (1, 2))
     assert places(update_faults("Node", new, old)) == ["spec.podCIDRs", "spec.externalID"]
     address = {"type": "InternalIP", "address": "10.0.0.1"}
     assert places(status_faults("Node", {"addresses": [address, address]}, node())) == ["status.addresses[1]"]
 
 
-def test_the_kernel_of_a_node_is_shown_with_its_architecture():
+def test_kernel_version_column_includes_the_node_architecture():
     document = node({"nodeInfo": {"kernelVersion": "6.1", "architecture": "arm64"}})
     assert KINDS["Node"].table_row(document, 0.0)[8] == "6.1 (arm64)"
 

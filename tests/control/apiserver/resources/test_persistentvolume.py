@@ -78,14 +78,14 @@ def test_expansion_secret_may_be_added_later():
         ({"phase": "Released", "lastPhaseTransitionTime": "other"}, "other"),
     ],
 )
-def test_the_time_of_the_last_change_of_phase_follows_the_phase(status, expected):
+def test_last_phase_transition_time_is_updated_when_the_phase_changes(status, expected):
     old = created("PersistentVolume", volume()) | {"status": {"phase": "Bound", "lastPhaseTransitionTime": "then"}}
     new = old | {"status": status}
     KINDS["PersistentVolume"].stamp_status(new, old, "now")
     assert new["status"]["lastPhaseTransitionTime"] == expected
 
 
-def test_questionable_fields_cause_warnings():
+def test_deprecated_recycle_reclaim_policy_causes_a_warning():
     assert warnings(
         "PersistentVolume", {"metadata": {"name": "v"}, "spec": {"persistentVolumeReclaimPolicy": "Recycle"}}
     ) == [

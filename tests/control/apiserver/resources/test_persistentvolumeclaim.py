@@ -124,7 +124,7 @@ def test_the_status_of_a_claim_is_validated():
     ]
 
 
-def test_questionable_fields_cause_warnings():
+def test_fractional_byte_storage_request_causes_a_warning():
     assert warnings(
         "PersistentVolumeClaim", {"metadata": {"name": "c"}, "spec": {"resources": {"requests": {"storage": "1m"}}}}
     ) == ['spec.resources.requests[storage]: fractional byte value "1m" is invalid, must be an integer']

@@ -17,7 +17,7 @@ def test_fields_of_disabled_features_are_dropped():
     assert created("Pod", pod(volumes=[bundle]))["spec"]["volumes"][0]["projected"]["sources"] == [{}]
 
 
-def test_empty_fields_are_dropped_unless_they_have_a_meaning():
+def test_empty_pod_fields_are_dropped_except_hostname_override_and_empty_dir():
     volume = {"name": "v", "emptyDir": {"medium": ""}}
     document = pod(
         container(workingDir="", env=[]), nodeName="", nodeSelector={}, hostnameOverride="", volumes=[volume]
@@ -223,12 +223,12 @@ def test_extended_resources_must_be_integers_equal_to_their_limits(requests, lim
     assert [error.removeprefix("spec.containers[0].") for error in found] == expected
 
 
-def test_an_update_keeps_the_status():
+def test_pod_update_does_not_change_the_status():
     old = created("Pod", pod())
     assert updated("Pod", pod() | {"status": {"phase": "Failed"}}, old)["status"] == old["status"]
 
 
-def test_the_selectable_fields_are_those_announced():
+def test_pod_provides_values_for_all_declared_field_selector_fields():
     resource = KINDS["Pod"]
     fields = resource.fields(created("Pod", pod(nodeName="n1")))
     assert set(fields) == set(resource.field_names)

@@ -11,7 +11,7 @@ def test_validation_errors_match_upstream():
     ]
 
 
-def test_the_scale_of_a_replicationcontroller_counts_the_pods_it_selects():
+def test_replicationcontroller_scale_status_has_replicas_and_selector():
     assert read_scale(created("ReplicationController", seed("ReplicationController")))["status"] == {
         "replicas": 0,
         "selector": "app=web",

@@ -25,7 +25,7 @@ def test_role_names_only_need_to_be_valid_path_segments():
     assert KINDS["RoleBinding"].validate_name("..") == "may not be '..'"
 
 
-def test_roles_are_stored_unchanged():
+def test_role_create_keeps_the_rules_unchanged():
     assert created("Role", ROLE)["rules"] == ROLE["rules"]
 
 
@@ -38,7 +38,7 @@ def test_roles_are_stored_unchanged():
     ],
 )
 @scenario
-async def test_manager_that_removes_a_required_list_owns_it(plural, field, document):
+async def test_field_manager_that_nulls_a_required_list_owns_the_empty_list(plural, field, document):
     async with local_api() as api:
         client = Client(api)
         await client.create(plural, {"metadata": {"name": "a"}, **document}, fieldManager="one")

@@ -50,7 +50,7 @@ def secret(kind, **data):
     }
 
 
-def test_a_secret_keeps_its_type():
+def test_secret_type_is_immutable_and_ssh_auth_needs_a_private_key():
     old = created("Secret", secret("kubernetes.io/tls", **{"tls.crt": "", "tls.key": ""}))
     assert places(update_faults("Secret", META | {"data": old["data"]}, old)) == ["type"]
     assert places(validation_errors("Secret", secret("kubernetes.io/ssh-auth", **{"ssh-privatekey": ""}))) == [

@@ -25,11 +25,11 @@ TOPOLOGY = "service.kubernetes.io/topology"
         ),
     ],
 )
-def test_questionable_fields_cause_warnings(document, expected):
+def test_ignored_or_deprecated_service_fields_cause_warnings(document, expected):
     assert warnings("Service", document) == expected
 
 
-def test_a_service_claims_its_address_and_its_node_ports():
+def test_service_reserves_its_cluster_ip_and_node_ports():
     claims = KINDS["Service"].claims(created("Service", GIVEN))
     assert [claim.name for claim in claims] == ["serviceips/10.0.0.1", "servicenodeports/30001"]
     assert [f"{claim.taken.field}: {claim.taken.message}" for claim in claims] == [

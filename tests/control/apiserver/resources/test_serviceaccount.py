@@ -3,7 +3,7 @@
 from tests.control.apiserver.resources.kinds import KINDS, META
 
 
-def test_service_account_with_secrets_causes_one_warning():
+def test_enforce_mountable_secrets_annotation_causes_a_warning_only_when_added():
     account = {"metadata": {"name": "x", "annotations": {"kubernetes.io/enforce-mountable-secrets": "true"}}}
     assert len(KINDS["ServiceAccount"].warn(account, None)) == 1
     assert len(KINDS["ServiceAccount"].warn(account, META)) == 1

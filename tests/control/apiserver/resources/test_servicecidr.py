@@ -15,6 +15,6 @@ from tests.control.apiserver.resources.kinds import META, places, update_faults
         (["fd00::/64", "10.0.0.0/24"], ["spec.cidrs[0]"]),
     ],
 )
-def test_cidr_of_the_other_family_may_be_added(cidrs, expected):
+def test_cidrs_are_immutable_except_for_adding_the_second_ip_family(cidrs, expected):
     old, new = (META | {"spec": {"cidrs": ranges}} for ranges in (["10.0.0.0/24"], cidrs))
     assert places(update_faults("ServiceCIDR", new, old)) == expected

@@ -55,13 +55,13 @@ def render(form, document):
     )
 
 
-def test_an_object_is_a_table_of_one_row():
+def test_single_object_is_rendered_as_a_table_with_one_row():
     table = render("Table", OBJECT)
     assert (table["kind"], table["metadata"], len(table["rows"])) == ("Table", {"resourceVersion": "5"}, 1)
     assert table["rows"][0]["object"]["kind"] == "PartialObjectMetadata"
 
 
-def test_a_list_keeps_its_metadata_as_a_table():
+def test_list_rendered_as_a_table_keeps_resource_version_and_continue():
     metadata = {"resourceVersion": "9", "continue": "x"}
     table = render(
         "Table", {"kind": "ConfigMapList", "apiVersion": "v1", "metadata": metadata, "items": [OBJECT, OBJECT]}
@@ -69,7 +69,7 @@ def test_a_list_keeps_its_metadata_as_a_table():
     assert (table["metadata"], len(table["rows"])) == (metadata, 2)
 
 
-def test_a_status_is_never_a_table():
+def test_status_response_is_not_converted_to_a_table():
     status = {"kind": "Status", "apiVersion": "v1", "status": "Success", "metadata": {}}
     assert render("Table", status) == status
 
@@ -89,7 +89,7 @@ def test_a_watch_of_tables_names_the_columns_once():
     assert len(second["object"]["rows"]) == 1
 
 
-def test_a_bookmark_is_a_table_whose_row_has_its_annotations():
+def test_bookmark_in_a_table_watch_keeps_its_annotations():
     line = content_negotiation.event_renderer(
         content_negotiation.ResponseFormat("Table"), CONFIGMAPS, REQUEST, lambda: 0.0
     )
@@ -99,7 +99,7 @@ def test_a_bookmark_is_a_table_whose_row_has_its_annotations():
     assert len(row["cells"]) == len(CONFIGMAPS.columns)
 
 
-def test_a_failure_in_a_watch_stays_a_status():
+def test_error_event_in_a_table_watch_stays_a_status_object():
     line = content_negotiation.event_renderer(
         content_negotiation.ResponseFormat("Table"), CONFIGMAPS, REQUEST, lambda: 0.0
     )

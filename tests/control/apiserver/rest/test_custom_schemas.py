@@ -3,7 +3,7 @@
 from tests.control.apiserver.rest.published import OPEN, published
 
 
-def test_custom_schemas_get_the_implicit_standard_fields():
+def test_published_crd_schema_expands_int_or_string_and_embedded_resource_fields():
     spec = {
         "type": "object",
         "required": ["a", "b"],

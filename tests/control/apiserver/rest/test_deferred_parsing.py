@@ -68,7 +68,7 @@ async def busy(world):
 
 
 @scenario
-async def test_request_is_parsed_at_its_turn_and_keeps_its_seat():
+async def test_queued_request_is_parsed_only_when_dispatched_and_keeps_its_seat():
     world = World(seats=30)
     connection = Connection(world)
     assert connection.ask() == ASKED, "nobody else asks"
@@ -179,7 +179,7 @@ async def test_large_body_is_not_read_while_the_request_is_queued():
 
 
 @scenario
-async def test_a_seat_that_no_request_takes_is_free_again():
+async def test_seat_is_released_if_the_dispatched_connection_sends_no_complete_request():
     world = World(seats=30, timeout_s=0.04)
     connection = Connection(world)
     async with busy(world) as others:

@@ -31,13 +31,13 @@ GROUPS = [
 
 
 @pytest.mark.parametrize("version", ["v2", "v2beta1"])
-def test_aggregated_discovery_has_the_version_asked_for(version):
+def test_aggregated_discovery_is_served_as_v2_and_v2beta1(version):
     made = aggregated_discovery(ALL, "/apis", version)
     assert (made["kind"], made["apiVersion"]) == ("APIGroupDiscoveryList", f"apidiscovery.k8s.io/{version}")
     assert [group["metadata"]["name"] for group in made["items"]] == GROUPS
 
 
-def test_the_core_group_has_a_document_of_its_own():
+def test_aggregated_discovery_of_the_core_group_lists_all_v1_resources():
     (core,) = aggregated_discovery(ALL, "/api", "v2")["items"]
     (version,) = core["versions"]
     assert (version["version"], version["freshness"]) == ("v1", "Current")
@@ -65,7 +65,7 @@ def test_the_core_group_has_a_document_of_its_own():
 ALL_VERBS = ["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"]
 
 
-def test_a_resource_is_described_as_a_real_server_does():
+def test_aggregated_discovery_entry_for_deployments_matches_upstream():
     apps = aggregated_discovery(ALL, "/apis", "v2")["items"][GROUPS.index("apps")]["versions"][0]["resources"]
     assert apps[2] == {
         "resource": "deployments",

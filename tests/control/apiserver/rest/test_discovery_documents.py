@@ -8,7 +8,7 @@ pytestmark = pytest.mark.slow
 
 
 @scenario
-async def test_discovery_is_served_in_both_formats_and_revalidated(world):
+async def test_aggregated_and_legacy_discovery_and_openapi_are_served_with_http_caching(world):
     async with world.serving_api() as server, world.session(server, world.admin) as session:
         wanted = "application/json;g=apidiscovery.k8s.io;v={};as=APIGroupDiscoveryList"
         for version in ("v2", "v2beta1"):

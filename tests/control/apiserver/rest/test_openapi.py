@@ -9,21 +9,21 @@ from minik8s.control.apiserver.rest.openapi import OpenApiDocuments
 from tests.control.apiserver.rest.published import OPENAPI, PATHS, document
 
 
-def test_the_index_leads_to_documents_by_their_hash():
+def test_openapi_v3_index_urls_contain_the_document_hash():
     index = OPENAPI.index_document()
     assert tuple(index) == PATHS
     for path in PATHS:
         assert index[path]["serverRelativeURL"] == f"/openapi/v3/{path}?hash={OPENAPI.find_document(path)[1]}"
 
 
-def test_the_hash_is_that_of_the_content():
+def test_openapi_document_hash_depends_only_on_the_content():
     assert OpenApiDocuments(ALL).find_document("api/v1") == OPENAPI.find_document("api/v1")
     assert OpenApiDocuments(ALL[:1]).find_document("api/v1")[1] != OPENAPI.find_document("api/v1")[1]
     assert OPENAPI.find_document("apis/nothing/v1") is None
 
 
 @pytest.mark.parametrize("path", PATHS)
-def test_every_reference_leads_to_a_component(path):
+def test_every_openapi_ref_resolves_to_a_component_schema(path):
     body = OPENAPI.find_document(path)[0].decode()
     references = set(re.findall(r'"\$ref":"#/components/schemas/([^"]+)"', body))
     assert references <= set(document(path)["components"]["schemas"])
@@ -40,7 +40,7 @@ def test_patch_operations_declare_field_validation(resource):
 
 
 @pytest.mark.parametrize("path", PATHS)
-def test_a_path_without_parameters_has_no_empty_list_of_them(path):
+def test_openapi_paths_omit_empty_parameter_lists(path):
     assert all(item.get("parameters", True) for item in document(path)["paths"].values())
 
 

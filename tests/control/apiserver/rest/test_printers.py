@@ -22,7 +22,7 @@ def row(kind, **document):
     return build_table(KINDS[kind], [{"metadata": META, **document}], now_s=NOW_S)["rows"][0]["cells"]
 
 
-def test_rows_are_as_recorded():
+def test_table_rows_match_the_kube_apiserver_recording():
     recorded = dict(RECORDED["rows"])
     pod = row("Pod", spec={"nodeName": "node1", "containers": [{"name": "c"}]}, status={"phase": "Pending"})
     assert pod == recorded["pods"][0]
@@ -157,7 +157,7 @@ def test_the_roles_of_a_node_come_from_its_labels():
 @pytest.mark.parametrize(
     ("include", "kind"), [("None", None), ("Metadata", "PartialObjectMetadata"), ("Object", "ConfigMap")]
 )
-def test_rows_carry_what_was_asked_for(include, kind):
+def test_include_object_selects_the_object_embedded_in_table_rows(include, kind):
     document = {"kind": "ConfigMap", "apiVersion": "v1", "metadata": META}
     made = build_table(
         KINDS["ConfigMap"], [document], now_s=NOW_S, include_object=include, list_meta={"resourceVersion": "7"}
@@ -176,7 +176,7 @@ def test_a_watch_leaves_the_columns_out_after_the_first_event():
     assert (first["name"], first["type"], first["format"], first["priority"]) == ("Name", "string", "name", 0)
 
 
-def test_a_list_of_metadata_has_no_specs():
+def test_partial_object_metadata_list_omits_spec_and_internal_annotations():
     hidden = {"annotations": {"deprecated.daemonset.template.generation": "1"}}
     assert partial_metadata_list(KINDS["DaemonSet"], [{"metadata": META | hidden}], {})["items"][0]["metadata"] == META
     made = partial_metadata_list(KINDS["Pod"], [{"metadata": META, "spec": {}}], {"resourceVersion": "7"})

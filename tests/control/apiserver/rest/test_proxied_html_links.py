@@ -24,7 +24,7 @@ LINKS = HtmlLinkRewriter(PREFIX, "10.0.0.1:80", "localhost:8001")
         ("http://[", "http://["),
     ],
 )
-def test_a_link_to_the_same_program_leads_through_the_proxy(link, expected):
+def test_links_to_the_proxied_backend_are_rewritten_with_the_proxy_prefix(link, expected):
     assert LINKS.rewrite_link(link) == expected
 
 

@@ -22,7 +22,7 @@ from tests.control.apiserver.harness import scenario
         (":web:80", ("http", "web", "80")),
     ],
 )
-def test_a_name_may_hold_scheme_and_port(text, expected):
+def test_proxy_target_is_parsed_into_scheme_name_and_port(text, expected):
     target = parse_target(text, "pod")
     assert (target.scheme, target.name, target.port) == expected
 
@@ -37,7 +37,7 @@ def test_invalid_proxy_target_name_returns_400(text):
 @pytest.mark.parametrize(
     "address", ["", "localhost", "127.0.0.1", "::1", "169.254.169.254", "fe80::1", "224.0.0.1", "0.0.0.0"]
 )
-def test_status_addresses_cannot_direct_the_proxy_to_this_machine(address):
+def test_proxy_rejects_loopback_link_local_and_multicast_addresses(address):
     proxies = ProxyBackends(None, allows_loopback=False, rng=None)
     with pytest.raises(StatusError, match="address not allowed"):
         proxies._require_allowed_address(address)
@@ -68,7 +68,7 @@ async def test_many_long_responses_do_not_block_the_next_request():
 
 
 @scenario
-async def test_a_pod_may_answer_with_any_headers():
+async def test_proxy_accepts_very_large_response_headers_from_a_pod():
     async def answer(request: web.Request) -> web.Response:
         return web.Response(headers={"Content-Security-Policy": "a" * 100_000})
 

@@ -72,7 +72,7 @@ async def backend():
 
 @pytest.mark.slow
 @scenario
-async def test_pods_and_services_answer_through_the_server(world):
+async def test_pod_and_service_proxy_subresources_forward_authorized_requests(world):
     async with backend() as (port, asked), world.serving_api() as server:
         async with world.session(server, world.admin) as session:
             await made(session, "/api/v1/namespaces/default/serviceaccounts", {"metadata": {"name": "default"}})
@@ -143,7 +143,7 @@ async def test_pods_and_services_answer_through_the_server(world):
 
 @pytest.mark.slow
 @scenario
-async def test_kubelets_answer_through_the_server_at_their_own_port_alone(world):
+async def test_node_proxy_forwards_only_to_the_kubelet_port(world):
     async def logs(request: web.Request) -> web.Response:
         return web.Response(text=request.get_extra_info("peercert")["subject"][0][0][1])
 

@@ -10,7 +10,7 @@ pytestmark = pytest.mark.slow
 
 
 @scenario
-async def test_answers_come_in_yaml_and_never_in_protobuf(world):
+async def test_responses_can_be_yaml_and_accepting_only_protobuf_returns_406(world):
     async with world.serving_api() as server, world.session(server, world.admin) as session:
         answer = await session.get("/api/v1/namespaces/default", headers={"Accept": "application/yaml"})
         assert answer.headers["Content-Type"] == "application/yaml"
@@ -27,7 +27,7 @@ async def test_answers_come_in_yaml_and_never_in_protobuf(world):
 
 
 @scenario
-async def test_json_ends_its_line_and_is_a_table_where_there_are_columns(world):
+async def test_json_ends_with_a_newline_and_table_requests_for_kinds_without_columns_get_406(world):
     reviews = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
     review = {"spec": {"resourceAttributes": {"verb": "get", "resource": "pods"}}}
     table = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}

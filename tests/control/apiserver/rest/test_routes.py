@@ -46,7 +46,7 @@ def test_path_is_parsed_into_a_request(method, path, query, expected):
 
 
 @pytest.mark.parametrize("path", ["/", "/api", "/api/v1", "/apis", "/apis/apps", "/apis/apps/v1", "/version", "/x/y/z"])
-def test_other_paths_are_no_resources(path):
+def test_discovery_and_unknown_paths_are_not_parsed_as_resource_requests(path):
     assert routes.parse("GET", path, {}) is None
 
 
@@ -60,5 +60,5 @@ def test_an_unknown_method_is_not_allowed():
     ("path", "expected"),
     [("/api/v1/pods", "v1"), ("/apis/apps/v1/deployments", "apps/v1"), ("/apis/apps", None), ("/version", None)],
 )
-def test_a_path_names_its_group_and_version(path, expected):
+def test_api_group_and_version_are_parsed_from_the_url_path(path, expected):
     assert routes.group_version(path) == expected

@@ -169,7 +169,7 @@ def test_match_label_keys_are_merged_into_the_selectors():
     assert KINDS["Pod"].validate(document) == []
 
 
-def test_a_key_that_the_selector_has_already_is_refused():
+def test_key_in_both_match_label_keys_and_label_selector_is_rejected():
     selector = {"matchLabels": {"app": "web"}}
     spread = {"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule", "labelSelector": selector}
     constraints = [spread | {"matchLabelKeys": ["app"]}]

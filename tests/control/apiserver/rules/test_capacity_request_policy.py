@@ -52,7 +52,7 @@ RANGE = {"min": "1Gi", "max": "4Gi", "step": "1Gi"}
         ),
     ],
 )
-def test_a_request_policy_allows_its_default_and_fits_the_capacity(policy, expected):
+def test_device_capacity_request_policy_default_values_and_range_are_validated(policy, expected):
     device = {"allowMultipleAllocations": True, "capacity": {"m": {"value": "8Gi", "requestPolicy": policy}}}
     path = "spec.devices[0].capacity[m].requestPolicy"
     assert briefly(validation_errors("ResourceSlice", offer(device)), path) == expected

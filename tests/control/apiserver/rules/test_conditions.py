@@ -20,6 +20,6 @@ def test_conditions_are_validated():
     assert fields(GOOD | {"message": "x" * 32769}) == ["c[0].message"]
 
 
-def test_some_conditions_only_need_a_type():
+def test_duplicate_or_missing_condition_types_are_rejected():
     found = validate_condition_types([{"type": "a"}, {"type": "a"}, {}], "c")
     assert [cause.field for cause in found] == ["c[1].type", "c[2].type"]

@@ -17,7 +17,7 @@ from minik8s.control.apiserver.rules import dns
         ({"options": [{"value": "1"}]}, ["c.options[0]"]),
     ],
 )
-def test_a_resolver_s_configuration_is_validated(config, fields):
+def test_pod_dns_config_is_validated(config, fields):
     assert [cause.field for cause in dns.validate_dns({"dnsConfig": config}, "c")] == fields
 
 

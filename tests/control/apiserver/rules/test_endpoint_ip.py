@@ -20,7 +20,7 @@ from minik8s.control.apiserver.rules.endpoint_ip import endpoint_ip_errors, is_l
         ("::ffff:169.254.1.1", "link-local range"),
     ],
 )
-def test_special_addresses_are_refused(address, why):
+def test_unspecified_and_link_local_endpoint_ips_are_rejected(address, why):
     errors = special_ip_errors(address)
     assert bool(errors) == bool(why)
     assert all(why in error for error in errors)

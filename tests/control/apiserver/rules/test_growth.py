@@ -156,12 +156,12 @@ def test_spread_constraints_take_time_in_proportion_to_their_number():
     assert not _exceeds(10, cost_of)
 
 
-def test_errors_show_the_beginning_of_a_large_schema():
+def test_large_crd_schema_is_truncated_in_error_messages():
     shown = schema_for_message({"anyOf": [{"description": "a"}] * 5000})["AnyOf"]
     assert (len(shown), shown[0]["Description"], shown[-1]) == (5000, "a", None)
 
 
-def test_validation_reports_the_causes_that_it_creates():
+def test_validation_that_stops_early_reports_only_errors_of_the_full_validation():
     # `stop_when_full` relies on it: otherwise it could refuse a valid object.
     unreported = []
     for resource, paths in _cases():
@@ -185,7 +185,7 @@ def test_validation_reports_the_causes_that_it_creates():
     assert unreported == []
 
 
-def test_validation_ends_when_its_causes_fill_a_response():
+def test_validation_stops_once_its_errors_reach_the_response_size_limit():
     def cost_of(count):
         finalizers = [f"-{number}" for number in range(count)]
         validate = partial(validate_metadata, {"finalizers": finalizers})
@@ -208,7 +208,7 @@ def _items(count, first=0):
         (_items, lambda count: [{"$patch": "delete"} | item for item in _items(count)]),
     ],
 )
-def test_strategic_merges_take_time_in_proportion_to_lists(live, patch):
+def test_strategic_merge_patch_time_is_linear_in_list_length(live, patch):
     def cost_of(count):
         names = [[item["name"] for item in make(count)] for make in (live, patch)]
         pod, change = (
@@ -221,7 +221,7 @@ def test_strategic_merges_take_time_in_proportion_to_lists(live, patch):
     assert not _exceeds(10, cost_of)
 
 
-def test_conditions_of_devices_take_time_in_proportion_to_lists():
+def test_device_binding_conditions_validation_time_is_linear_in_list_length():
     def cost_of(count):
         conditions, failures = ([Text(f"{name}{number}") for number in range(count)] for name in "ab")
         return _lines(validate_binding_conditions, conditions, failures, "spec")

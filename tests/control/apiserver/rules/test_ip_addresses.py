@@ -92,7 +92,7 @@ def test_strict_validation_requires_canonical_form():
         (service(type="NodePort", externalTrafficPolicy="Local"), []),
     ],
 )
-def test_external_access_of_a_service_is_detected(document, expected):
+def test_external_traffic_policy_and_source_ranges_of_a_service_are_validated(document, expected):
     assert validation_errors("Service", document) == expected
 
 

@@ -5,7 +5,7 @@ import pytest
 from minik8s.control.apiserver.rules.jobindexes import count_indexes, first_common_index
 
 
-def test_indexes_are_counted():
+def test_succeeded_indexes_are_counted_including_ranges():
     assert [count_indexes(text, 10) for text in ("", "3", "0,3-5,9")] == [0, 1, 5]
 
 

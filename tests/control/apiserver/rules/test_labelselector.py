@@ -15,6 +15,6 @@ from minik8s.control.apiserver.rules.labelselector import validate_label_selecto
         ({"key": "a b", "operator": "In", "values": ["b", "-"]}, ["key", "values[1]"]),
     ],
 )
-def test_an_expression_is_validated(expression, fields):
+def test_label_selector_match_expressions_are_validated(expression, fields):
     found = validate_label_selector({"matchExpressions": [expression]}, "s")
     assert [cause.field for cause in found] == [f"s.matchExpressions[0].{name}" for name in fields]

@@ -23,7 +23,7 @@ def spec_with(secret):
 
 
 @pytest.mark.parametrize("use", spec_with(""))
-def test_a_pod_may_use_the_listed_secrets_alone(use):
+def test_pod_may_only_use_secrets_listed_in_its_service_account(use):
     assert unmountable_secret_error(spec_with("mine")[use], account()) == ""
     assert unmountable_secret_error(spec_with("other")[use], account("false")) == ""
     assert unmountable_secret_error(spec_with("other")[use], account()) == (
@@ -31,7 +31,7 @@ def test_a_pod_may_use_the_listed_secrets_alone(use):
     )
 
 
-def test_images_are_pulled_with_the_listed_secrets_alone():
+def test_pod_may_only_use_image_pull_secrets_listed_in_its_service_account():
     assert unmountable_secret_error({"imagePullSecrets": [{"name": "login"}]}, account()) == ""
     assert unmountable_secret_error({"imagePullSecrets": [{"name": "mine"}]}, account()) == (
         'imagePullSecrets[0].name="mine" is not allowed because service account limited does not reference that '
@@ -39,7 +39,7 @@ def test_images_are_pulled_with_the_listed_secrets_alone():
     )
 
 
-def test_ephemeral_containers_are_checked_without_the_others():
+def test_ephemeral_container_update_checks_only_the_secrets_of_ephemeral_containers():
     container = {"name": "c", "envFrom": [{"secretRef": {"name": "other"}}]}
     assert unmountable_secret_error({"containers": [container]}, account(), only_ephemeral=True) == ""
     why = unmountable_secret_error({"ephemeralContainers": [container]}, account(), only_ephemeral=True)

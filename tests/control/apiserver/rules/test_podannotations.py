@@ -78,7 +78,7 @@ IS_OLD = f'metadata.annotations[{APPARMOR}]: deprecated since v1.30; use the "ap
         ("unconfined", {"securityContext": {"appArmorProfile": {"type": "Unconfined"}}}, {"type": "Unconfined"}, []),
     ],
 )
-def test_profiles_of_apparmor_become_fields(value, fields, profile, warnings):
+def test_apparmor_annotations_are_copied_to_the_security_context(value, fields, profile, warnings):
     document = created("Pod", pod(container(**fields), metadata={"name": "p", "annotations": {APPARMOR: value}}))
     assert list(KINDS["Pod"].settle(document)) == warnings
     assert document["spec"]["containers"][0].get("securityContext", {}).get("appArmorProfile") == profile
@@ -95,7 +95,7 @@ def test_profile_annotation_and_field_must_agree():
     ]
 
 
-def test_special_pod_annotations_are_immutable():
+def test_mirror_pod_and_apparmor_annotations_are_immutable():
     def annotated(**annotations):
         return created("Pod", pod(metadata={"name": "p", "annotations": annotations}, nodeName="n"))
 

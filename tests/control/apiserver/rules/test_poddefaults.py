@@ -18,7 +18,7 @@ from tests.control.apiserver.resources.kinds import container, created, pod
         ("Nginx", "IfNotPresent"),  # no reference, so no tag
     ],
 )
-def test_an_image_without_a_fixed_tag_is_always_pulled(image, policy):
+def test_image_pull_policy_defaults_to_always_for_latest_or_untagged_images(image, policy):
     assert created("Pod", pod({"name": "c", "image": image}))["spec"]["containers"][0]["imagePullPolicy"] == policy
 
 

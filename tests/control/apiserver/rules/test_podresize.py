@@ -66,7 +66,7 @@ async def test_pod_level_resources_can_be_resized():
 
 
 @scenario
-async def test_a_resize_stays_within_limits_and_quotas():
+async def test_pod_resize_is_checked_against_limit_range_and_resource_quota():
     async with cluster() as made:
         await made.create("pods", pod("p", asks({"cpu": "1"}, {"cpu": "2"})))
         limits = {"metadata": {"name": "l"}, "spec": {"limits": [{"type": "Container", "max": {"cpu": "3"}}]}}

@@ -119,7 +119,7 @@ def test_pod_ip_and_pod_ips_are_kept_in_sync(status, expected):
     assert found == []
 
 
-def test_status_update_keeps_required_omitted_fields():
+def test_pod_status_update_keeps_omitted_qos_class_and_observed_generation():
     conditions = [{"type": "Ready", "status": "True", "observedGeneration": 2}]
     before = {"observedGeneration": 2, "conditions": conditions}
     new, found = written({"conditions": [{"type": "Ready", "status": "False"}]}, before)

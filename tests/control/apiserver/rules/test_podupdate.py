@@ -28,7 +28,7 @@ def test_most_pod_spec_fields_are_immutable(new, expected):
     assert [error.partition(",")[0] for error in found] == expected
 
 
-def test_a_toleration_stays_once_given_but_its_seconds_may_change():
+def test_existing_toleration_is_immutable_except_for_toleration_seconds():
     def with_seconds(seconds, key="a"):
         return pod(
             tolerations=[{"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds}]
@@ -63,7 +63,7 @@ TERMS = "spec.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecuti
         ({"priority": 5}, {}, ["spec"]),
     ],
 )
-def test_where_a_gated_pod_may_run_can_be_narrowed(new, old, expected):
+def test_node_selector_and_affinity_of_a_scheduling_gated_pod_can_only_be_narrowed(new, old, expected):
     gates = [{"name": "example.com/a"}]
     found = update_faults("Pod", pod(**new), pod(schedulingGates=gates, **old))
     assert [error.partition(":")[0] for error in found] == expected

@@ -81,7 +81,7 @@ REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
         ),
     ],
 )
-def test_new_pods_get_warnings(document, expected):
+def test_pod_create_warns_about_problems_such_as_dotted_names_and_duplicate_env_vars(document, expected):
     assert warnings("Pod", document) == expected
 
 

@@ -20,7 +20,7 @@ from minik8s.control.apiserver.rules.podwarnings import PortOverlapIndex
         ({}, {"protocol": "UDP"}, None),
     ],
 )
-def test_overlap_of_two_ports_is_classified(first, second, expected):
+def test_two_container_ports_are_classified_as_duplicate_overlapping_or_ambiguous(first, second, expected):
     index = PortOverlapIndex()
     port = {"containerPort": 80, "protocol": "TCP"}
     assert list(index.add(0, port | first)) == []

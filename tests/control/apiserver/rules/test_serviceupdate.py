@@ -3,14 +3,14 @@
 from tests.control.apiserver.resources.kinds import BALANCED, GIVEN, KINDS, created, service, update_faults, updated
 
 
-def test_an_update_that_names_no_address_keeps_it():
+def test_service_update_keeps_an_omitted_cluster_ip_and_node_port():
     old = created("Service", GIVEN)
     spec = updated("Service", service(type="NodePort"), old)["spec"]
     assert (spec["clusterIP"], spec["clusterIPs"]) == ("10.0.0.1", ["10.0.0.1"])
     assert spec["ports"][0]["nodePort"] == 30001
 
 
-def test_a_port_keeps_its_node_port_by_its_name():
+def test_service_update_keeps_node_ports_by_port_name():
     old = created("Service", GIVEN)
     moved = updated("Service", service({"port": 8080}, type="NodePort"), old)["spec"]["ports"]
     assert [port["nodePort"] for port in moved] == [30001]
@@ -51,7 +51,7 @@ def test_type_change_drops_the_fields_of_the_old_type():
     assert old["spec"].keys() - updated("Service", GIVEN | new, old)["spec"].keys() == gone
 
 
-def test_the_class_of_a_load_balancer_never_changes():
+def test_load_balancer_class_is_immutable():
     new, old = (service(type="LoadBalancer", loadBalancerClass=f"a.com/{name}") for name in "ba")
     assert update_faults("Service", new, old) == [
         'spec.loadBalancerClass: Invalid value: "a.com/b": may not change once set'
@@ -65,7 +65,7 @@ def test_cluster_ip_is_immutable():
     )
 
 
-def test_the_port_of_health_checks_is_kept_while_it_is_needed():
+def test_health_check_node_port_is_kept_until_external_traffic_policy_becomes_cluster():
     old = created("Service", BALANCED)
     spec = {key: value for key, value in old["spec"].items() if key != "healthCheckNodePort"}
     assert updated("Service", old | {"spec": spec}, old)["spec"]["healthCheckNodePort"] == 30002

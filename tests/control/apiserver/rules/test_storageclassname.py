@@ -9,7 +9,7 @@ CLASS = "volume.beta.kubernetes.io/storage-class"
 
 
 @pytest.mark.parametrize("kind", ["PersistentVolume", "PersistentVolumeClaim"])
-def test_a_table_shows_the_class_that_an_annotation_names(kind):
+def test_storage_class_column_shows_the_class_from_the_legacy_annotation(kind):
     document = created(kind, seed(kind))
     document["metadata"] = {"name": "x", "annotations": {CLASS: "old"}}
     names = [column.name for column in KINDS[kind].columns]

@@ -139,7 +139,7 @@ def test_invalid_volume_sources_are_reported(source, expected):
     assert briefly(found, "spec.volumes[0].") == expected
 
 
-def test_the_template_of_a_claim_has_metadata():
+def test_ephemeral_volume_claim_template_defaults_to_empty_metadata():
     template = {"spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1"}}}}
     made = created("Pod", pod(volumes=[{"name": "v", "ephemeral": {"volumeClaimTemplate": template}}]))
     assert made["spec"]["volumes"][0]["ephemeral"]["volumeClaimTemplate"]["metadata"] == {}

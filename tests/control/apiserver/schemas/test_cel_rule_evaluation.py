@@ -13,7 +13,7 @@ def broken(schema, value, old=None, steps=REQUEST_COST_MAX):
     return [f"{cause.field}: {cause.message}" for cause in found]
 
 
-def test_durations_may_use_unit_words():
+def test_cel_rules_read_duration_fields_with_unit_words_such_as_1_day():
     schema = {"type": "string", "format": "duration", "x-kubernetes-validations": [{"rule": "self < duration('25h')"}]}
     assert broken(schema, "1 day") == []
     assert broken(schema, "1 day 2 hours") != []
@@ -81,7 +81,7 @@ def test_rule_evaluation_of_one_object_has_a_cost_limit():
     assert "validation failed due to running out of cost budget, no further validation rules will be run" in reported
 
 
-def test_fields_are_named_by_identifiers_and_keys_of_maps_as_they_are():
+def test_cel_rules_escape_property_names_but_not_map_keys():
     labels = {"type": "object", "additionalProperties": TEXT}
     schema = {"type": "object", "properties": {"namespace": TEXT, "a-b": TEXT, "none": TEXT, "labels": labels}}
     value = {"namespace": "n", "a-b": "x", "none": None, "labels": {"c.d": "x", "e__dot__f": "x"}}
@@ -101,7 +101,7 @@ def test_errors_show_map_keys_in_brackets():
     assert broken(schema, {"foo": {"a": "x"}}) == ["spec[foo].a: Invalid value: \"x\": failed rule: self != 'x'"]
 
 
-def test_the_order_of_sets_and_of_lists_with_keys_does_not_matter():
+def test_cel_equality_ignores_the_order_of_set_and_map_lists():
     pair = {"type": "object", "properties": {"k": TEXT, "v": TEXT}}
     places = {
         "set": listed(TEXT, **{"x-kubernetes-list-type": "set"}),
@@ -119,13 +119,13 @@ def test_the_order_of_sets_and_of_lists_with_keys_does_not_matter():
     assert broken(ruled({"type": "object", "properties": places}, *rules), value) == []
 
 
-def test_fields_that_a_schema_does_not_name_are_compared_if_they_are_kept():
+def test_cel_equality_includes_preserved_unknown_fields():
     item = {"type": "object", "properties": {"a": TEXT}, OPEN: True}
     schema = ruled(listed(item), "self[0] == self[1] && self[0] != self[2]")
     assert broken(schema, [{"a": "x", "b": 1}, {"a": "x", "b": 1}, {"a": "x", "b": 2}]) == []
 
 
-def test_a_duplicate_object_is_not_shown():
+def test_cel_rule_with_reason_field_value_duplicate_omits_the_object_from_the_error():
     schema = {"type": "object", "x-kubernetes-validations": [{"rule": "false", "reason": "FieldValueDuplicate"}]}
     assert broken(schema, {"a": "b"}) == ["spec: Duplicate value"]
 

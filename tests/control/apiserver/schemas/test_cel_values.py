@@ -5,7 +5,7 @@ from minik8s.control.apiserver.schemas.cel_values import to_cel_value
 from tests.control.apiserver.schemas.samples import INTEGER, NUMBER, TEXT, tree
 
 
-def test_values_have_the_types_of_their_schema():
+def test_custom_object_fields_are_converted_to_cel_types_by_their_schema():
     properties = {"at": TEXT | {"format": "date-time"}, "n": NUMBER, "i": INTEGER, "in": TEXT}
     node = tree({"type": "object", "properties": properties})
     given = {"at": "1970-01-01T00:00:01Z", "n": 1, "i": 2.0, "in": "x", "unknown": 1}

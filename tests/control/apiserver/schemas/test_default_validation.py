@@ -15,7 +15,7 @@ from tests.control.apiserver.schemas.samples import INTEGER, errors_of, of
         (of({"type": "object", "default": {"b": 1}}), 'default: Invalid value: {"b":1}: must not have unknown fields'),
     ],
 )
-def test_a_default_must_be_valid(schema, expected):
+def test_crd_default_that_violates_its_schema_is_rejected(schema, expected):
     found = errors_of(schema)
     assert bool(found) == bool(expected), found
     if expected:

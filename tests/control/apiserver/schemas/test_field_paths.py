@@ -39,6 +39,6 @@ def test_invalid_field_path_reports_the_reason(path, why):
     assert str(caught.value) == why
 
 
-def test_selectable_fields_are_named_without_brackets():
+def test_selectable_field_path_rejects_array_notation():
     with pytest.raises(InvalidFieldPath, match="array notation is not allowed"):
         resolve_field_path(SCHEMA, ".spec['a.b']", allows_brackets=False)

@@ -29,7 +29,7 @@ from tests.control.apiserver.schemas.samples import TEXT, errors_of, of
         (of(TEXT, nullable=True), "schema.nullable: Forbidden: nullable cannot be true at the root"),
     ],
 )
-def test_a_keyword_must_be_supported(schema, expected):
+def test_unsupported_crd_schema_keywords_and_types_are_rejected(schema, expected):
     found = errors_of(schema)
     assert bool(found) == bool(expected), found
     if expected:

@@ -12,7 +12,7 @@ from tests.control.apiserver.schemas.samples import TEXT, errors_of, of
         (of(TEXT | {"pattern": "a(?=b)"}), "error parsing regexp: invalid or unsupported Perl syntax: `(?=`"),
     ],
 )
-def test_a_pattern_must_be_one_of_re2(schema, expected):
+def test_crd_pattern_must_be_a_valid_re2_regular_expression(schema, expected):
     found = errors_of(schema)
     assert bool(found) == bool(expected), found
     if expected:

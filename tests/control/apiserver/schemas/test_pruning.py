@@ -50,7 +50,7 @@ def pruned(spec, schema):
         ),
     ],
 )
-def test_unknown_fields_are_left_out(schema, given_spec, kept, expected):
+def test_unknown_fields_are_pruned_and_reported_unless_preserved(schema, given_spec, kept, expected):
     assert pruned(given_spec, schema) == (kept, expected)
 
 

@@ -8,7 +8,7 @@ from tests.control.apiserver.extensions.samples import SCHEMA
 from tests.control.apiserver.schemas.samples import of
 
 
-def test_a_schema_as_generators_write_it_is_structural():
+def test_controller_gen_style_schema_with_a_pod_template_is_structural():
     """A pod template inside, as controller-gen does: every type and keyword of the core group's own schema."""
     components = openapi.render_group_version([each for each in ALL if each.api_version == "v1"])["components"][
         "schemas"

@@ -3,7 +3,7 @@
 from tests.control.apiserver.schemas.samples import OPEN, TEXT, listed, tree
 
 
-def test_schema_node_gives_access_to_its_children():
+def test_structural_schema_tree_reports_nested_defaults_and_set_lists():
     keyed = listed(
         {"type": "object", "properties": {"a": TEXT | {"default": "x"}}}, **{"x-kubernetes-list-type": "set"}
     )
@@ -15,7 +15,7 @@ def test_schema_node_gives_access_to_its_children():
     assert len(list(root.walk_nodes())) == 5
 
 
-def test_additional_properties_may_have_a_schema():
+def test_additional_properties_schema_applies_to_every_map_key():
     spec = tree({"type": "object", "additionalProperties": TEXT}).child("spec")
     assert spec.child("anything").type == "string"
     assert spec.is_map

@@ -46,7 +46,7 @@ from tests.control.apiserver.schemas.samples import TEXT, errors_of, of
         ),
     ],
 )
-def test_a_schema_must_be_structural(schema, expected):
+def test_non_structural_crd_schema_is_rejected(schema, expected):
     found = errors_of(schema)
     assert bool(found) == bool(expected), found
     if expected:

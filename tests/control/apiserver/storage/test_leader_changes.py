@@ -58,7 +58,7 @@ def store_of(members):
         pytest.param("", "", False, 8.0, "a", id="slow write"),
     ],
 )
-def test_a_write_is_given_up_when_another_leader_or_member_can_decide_it(
+def test_pending_store_write_is_abandoned_on_leader_change_or_frozen_member(
     frozen, elects, is_given_up, ends_s, next_member
 ):
     members = {name: Member() for name in "abc"}
@@ -80,7 +80,7 @@ def test_a_write_is_given_up_when_another_leader_or_member_can_decide_it(
     run(main())
 
 
-def test_after_an_election_the_connections_to_other_members_close_so_that_their_watches_move():
+def test_leader_election_closes_the_connections_to_unused_store_members():
     members = {name: Member() for name in "ab"}
 
     async def main():

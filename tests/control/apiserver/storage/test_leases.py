@@ -26,7 +26,7 @@ class Granting:
 
 
 @scenario
-async def test_events_of_one_minute_share_a_lease_and_nothing_else_has_one():
+async def test_events_share_store_leases_and_other_kinds_get_no_lease():
     store = Granting()
     leases = EventLeases(store, clock=SystemClock(), event_ttl_s=600)
     assert [await leases.lease_for(EVENTS) for _ in range(1500)] == [1] * 1000 + [2] * 500
@@ -36,7 +36,7 @@ async def test_events_of_one_minute_share_a_lease_and_nothing_else_has_one():
 
 
 @scenario
-async def test_without_a_store_an_event_is_503():
+async def test_failed_store_lease_grant_for_an_event_returns_503():
     store = Granting()
     store.failure = StoreError("UNAVAILABLE", "no leader")
     with pytest.raises(StatusError) as caught:

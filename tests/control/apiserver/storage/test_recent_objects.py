@@ -8,7 +8,7 @@ def at(revision, key=b"a"):
     return StoredObject(key, b"{}", revision, 1, 1)
 
 
-def test_newer_of_cached_and_own_written_object_is_used():
+def test_lookup_returns_the_newer_of_the_cached_and_the_last_written_object():
     cached = {}
     recent = RecentObjectCache(cached.get)
     assert recent.find(b"a") is None
@@ -24,7 +24,7 @@ def test_newer_of_cached_and_own_written_object_is_used():
     assert recent.find(b"a") == at(8)
 
 
-def test_only_the_last_writes_are_kept():
+def test_recent_writes_cache_drops_the_oldest_entries():
     recent = RecentObjectCache()
     for number in range(300):
         recent.record_write(at(number + 1, b"%d" % number))

@@ -42,7 +42,7 @@ async def test_an_object_is_created_read_updated_and_deleted():
 
 
 @scenario
-async def test_write_based_on_an_outdated_revision_is_superseded():
+async def test_write_based_on_an_outdated_revision_fails_and_returns_the_current_object():
     async with local_store() as store:
         objects = made(store)
         first = await objects.create(KEY, document(x="1"))
@@ -62,7 +62,7 @@ async def test_write_based_on_an_outdated_revision_is_superseded():
 
 
 @scenario
-async def test_superseded_write_returns_the_current_object():
+async def test_failed_guard_on_a_second_object_refreshes_the_cached_copy_of_that_object():
     async with local_store() as store:
         slow, fast = made(store), made(store)
         other = object_key(CONFIGMAPS, "default", "b")
@@ -74,7 +74,7 @@ async def test_superseded_write_returns_the_current_object():
 
 
 @scenario
-async def test_allocation_claim_belongs_to_one_object_and_is_deleted_with_it():
+async def test_unique_value_such_as_an_ip_is_held_by_one_object_until_released():
     async with local_store() as store:
         objects = made(store)
         other = object_key(CONFIGMAPS, "default", "b")
@@ -92,14 +92,14 @@ async def test_allocation_claim_belongs_to_one_object_and_is_deleted_with_it():
 
 
 @scenario
-async def test_a_create_whose_answer_was_lost_is_found_by_reading_it_back():
+async def test_create_with_a_lost_store_response_is_confirmed_by_reading_it_back():
     async with local_store() as store:
         created = await made(FaultyStore(store, {1: LOST_AFTER})).create(KEY, document(x="1"))
         assert created.revision == (await made(store).get(KEY)).revision
 
 
 @scenario
-async def test_a_create_that_did_not_arrive_is_sent_again_and_its_first_attempt_cannot_succeed_later():
+async def test_lost_create_is_retried_and_the_first_attempt_cannot_succeed_later():
     async with local_store() as store:
         faulty = FaultyStore(store, {1: LOST_BEFORE})
         objects = made(faulty)
@@ -109,7 +109,7 @@ async def test_a_create_that_did_not_arrive_is_sent_again_and_its_first_attempt_
 
 @pytest.mark.parametrize("others", [0, 126, 300])
 @scenario
-async def test_a_create_whose_object_is_already_deleted_is_found_in_the_history(others):
+async def test_create_with_a_lost_response_succeeds_even_if_the_object_is_already_deleted(others):
     async with local_store() as store:
         plain, created = made(store), []
         for number in range(others):
@@ -124,7 +124,7 @@ async def test_a_create_whose_object_is_already_deleted_is_found_in_the_history(
 
 
 @scenario
-async def test_a_deletion_whose_response_was_lost_does_not_hit_the_next_object_of_that_name():
+async def test_delete_with_a_lost_response_does_not_delete_a_recreated_object():
     async with local_store() as store:
         plain = made(store)
         first = await plain.create(KEY, document())
@@ -142,7 +142,7 @@ async def test_a_write_is_a_timeout_while_the_store_has_no_leader():
 
 
 @scenario
-async def test_a_write_is_a_timeout_if_its_history_is_compacted():
+async def test_write_with_a_lost_response_times_out_if_its_revision_is_compacted():
     async with local_store() as store:
         plain = made(store)
 
@@ -156,7 +156,7 @@ async def test_a_write_is_a_timeout_if_its_history_is_compacted():
 
 @pytest.mark.parametrize("fault", [LOST_BEFORE, LOST_AFTER])
 @scenario
-async def test_an_update_or_deletion_whose_answer_was_lost_happens_once(fault):
+async def test_update_or_delete_with_a_lost_request_or_response_is_applied_once(fault):
     async with local_store() as store:
         created = await made(store).create(KEY, document(x="1"))
         updated = await made(FaultyStore(store, {1: fault})).update(created, document(x="2"))
@@ -167,7 +167,7 @@ async def test_an_update_or_deletion_whose_answer_was_lost_happens_once(fault):
 
 
 @scenario
-async def test_update_that_lost_a_race_is_superseded_even_if_its_response_was_lost():
+async def test_lost_update_based_on_an_outdated_revision_fails_with_the_current_object():
     async with local_store() as store:
         plain = made(store)
         created = await plain.create(KEY, document(x="1"))
@@ -178,7 +178,7 @@ async def test_update_that_lost_a_race_is_superseded_even_if_its_response_was_lo
 
 
 @scenario
-async def test_an_update_that_was_overwritten_before_its_response_was_lost_has_succeeded():
+async def test_update_with_a_lost_response_succeeds_even_if_already_overwritten():
     async with local_store() as store:
         plain = made(store)
         created = await plain.create(KEY, document(x="1"))
@@ -191,7 +191,7 @@ async def test_an_update_that_was_overwritten_before_its_response_was_lost_has_s
 
 
 @scenario
-async def test_pages_are_of_one_revision():
+async def test_all_pages_of_a_store_list_are_read_at_the_same_revision():
     async with local_store() as store:
         objects = made(store)
         for name in "abcde":
@@ -205,7 +205,7 @@ async def test_pages_are_of_one_revision():
 
 
 @scenario
-async def test_another_object_is_replaced_in_the_same_transaction_or_nothing_is():
+async def test_write_of_two_objects_in_one_transaction_is_atomic():
     beside_key = object_key(CONFIGMAPS, "default", "b")
     async with local_store() as store:
         objects = made(store)
@@ -224,7 +224,7 @@ async def test_another_object_is_replaced_in_the_same_transaction_or_nothing_is(
 
 @pytest.mark.parametrize("fault", [LOST_BEFORE, LOST_AFTER])
 @scenario
-async def test_second_object_in_a_write_of_unknown_outcome_is_replaced_once(fault):
+async def test_two_object_transaction_with_a_lost_request_or_response_is_applied_once(fault):
     beside_key = object_key(CONFIGMAPS, "default", "b")
     async with local_store() as store:
         calm = made(store)

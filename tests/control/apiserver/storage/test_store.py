@@ -85,7 +85,7 @@ async def test_reads_and_writes_skip_a_dead_endpoint(etcd):
 
 @pytest.mark.slow
 @scenario
-async def test_writes_whose_responses_were_lost_are_decided_on_a_stock_etcd(etcd):
+async def test_outcome_of_writes_with_lost_responses_is_resolved_on_a_real_etcd(etcd):
     async with store_at(etcd.address) as store:
         await until(store.status, failures=StoreError)
         plain, key = Registry(store, rng=random.Random(1)), b"/registry/configmaps/default/a"
@@ -103,7 +103,7 @@ async def test_writes_whose_responses_were_lost_are_decided_on_a_stock_etcd(etcd
 
 
 @scenario
-async def test_endpoints_become_those_of_the_members_that_the_store_has():
+async def test_store_endpoints_are_synced_with_the_member_list():
     stale = f"127.0.0.1:{free_port()}"
     async with serving() as (_, address), store_at(address, stale, follows_members=True, follow_every_s=0.01) as store:
         await store.status()
@@ -112,7 +112,7 @@ async def test_endpoints_become_those_of_the_members_that_the_store_has():
                 await store.status()
 
 
-def test_the_member_of_ones_own_machine_is_the_first_endpoint_once_it_is_no_learner():
+def test_local_store_member_is_the_first_endpoint_unless_it_is_a_learner():
     named = ["own:2379", "first:2379"]
     members = [rpc.Member(clientURLs=[f"https://{name}:2379"]) for name in ("first", "third", "own")]
     members[2].isLearner = True
@@ -124,7 +124,7 @@ def test_the_member_of_ones_own_machine_is_the_first_endpoint_once_it_is_no_lear
 
 
 @scenario
-async def test_an_endpoint_is_preferred_again_only_when_it_has_applied_its_log():
+async def test_restarted_store_member_is_healthy_only_after_applying_its_raft_log():
     class Restarted:
         """A member that has a leader, and still applies its log."""
 
@@ -146,7 +146,7 @@ async def test_an_endpoint_is_preferred_again_only_when_it_has_applied_its_log()
 
 
 @scenario
-async def test_the_log_names_only_endpoints_that_answer(caplog):
+async def test_endpoint_failover_log_skips_dead_endpoints(caplog):
     caplog.set_level("INFO", logger="minik8s.control.apiserver.storage")
     dead = f"127.0.0.1:{free_port()}"
     async with serving() as (_, second), contextlib.AsyncExitStack() as stack:
@@ -160,7 +160,7 @@ async def test_the_log_names_only_endpoints_that_answer(caplog):
 
 @pytest.mark.slow
 @scenario
-async def test_an_etcd_that_dies_fails_reads_in_time_and_serves_again_when_it_is_back(etcd):
+async def test_store_requests_fail_while_etcd_is_down_and_succeed_after_its_restart(etcd):
     async with store_at(etcd.address) as patient:
         await patient.status()
     async with store_at(etcd.address, request_timeout_s=1.0) as store:
@@ -179,7 +179,7 @@ async def test_an_etcd_that_dies_fails_reads_in_time_and_serves_again_when_it_is
 
 @pytest.mark.slow
 @scenario
-async def test_the_api_goes_on_after_its_etcd_was_away(etcd):
+async def test_writes_and_watches_continue_after_an_etcd_restart(etcd):
     async with store_at(etcd.address) as store, local_core(store=store) as core:
         handler = core.api.as_user(ADMIN)
         stream = await handler.watch(Request("watch", "", "v1", "configmaps", query={"resourceVersion": _now(core)}))
@@ -203,7 +203,7 @@ def _now(core) -> str:
 
 @pytest.mark.slow
 @scenario
-async def test_an_api_that_starts_before_its_store_is_ready_soon_after_it(etcd):
+async def test_apiserver_started_before_etcd_serves_soon_after_etcd_is_up(etcd):
     loop = asyncio.get_running_loop()
     etcd.kill()
     asyncio.get_running_loop().call_later(0.5, etcd.start)
@@ -222,7 +222,7 @@ async def test_an_api_that_starts_before_its_store_is_ready_soon_after_it(etcd):
         (["https://a:1/", "https://b:2"], (("a:1", "b:2"), True)),
     ],
 )
-def test_endpoints_are_etcds_urls(urls, expected):
+def test_etcd_server_urls_are_parsed_into_endpoints_and_a_tls_flag(urls, expected):
     assert parse_endpoints(urls) == expected
 
 

@@ -17,11 +17,11 @@ from tests.control.apiserver.storage.documents import document
         (NODES, "", b"/registry/minions/a"),
     ],
 )
-def test_keys_are_upstreams(resource, namespace, key):
+def test_etcd_keys_match_the_upstream_registry_layout(resource, namespace, key):
     assert object_key(resource, namespace, "a") == key
 
 
-def test_the_revision_is_spliced_into_its_slot_and_nowhere_else():
+def test_store_revision_is_inserted_only_into_metadata_resource_version():
     tricky = document(**{"resourceVersion": "no", '"resourceVersion":"': '"resourceVersion":"x"'})
     tricky["metadata"]["annotations"] = {"resourceVersion": "neither"}
     body = json.loads(insert_resource_version(encode(tricky, "0" * 16), 12345))

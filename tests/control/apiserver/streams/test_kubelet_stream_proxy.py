@@ -33,7 +33,7 @@ def status_of(message):
 
 
 @scenario
-async def test_channels_become_streams_and_back(world):
+async def test_exec_relays_websocket_channels_to_kubelet_spdy_streams_and_back(world):
     async with stage(world) as n1:
         async with n1.run("echo", wants="stdin stdout stderr", protocols=[V5, V4]) as socket:
             assert socket.protocol == V5
@@ -52,7 +52,7 @@ async def test_channels_become_streams_and_back(world):
 
 
 @scenario
-async def test_output_exit_code_and_terminal_arrive(world):
+async def test_exec_and_attach_relay_output_exit_code_and_terminal_size(world):
     async with stage(world) as n1:
         async with n1.run("say", "a", "b", wants="stdout stderr", protocols=[V4]) as socket:
             *output, result = await messages(socket)
@@ -72,13 +72,13 @@ async def test_output_exit_code_and_terminal_arrive(world):
 
 
 @scenario
-async def test_a_command_may_be_a_long_script(world):
+async def test_exec_accepts_a_100_kb_command_argument(world):
     async with stage(world) as n1, n1.run("say", "a" * 100_000) as socket:
         assert sum(map(len, await messages(socket))) > 100_000
 
 
 @scenario
-async def test_old_clients_read_text_and_plain_failures(world):
+async def test_legacy_exec_subprotocols_get_base64_data_or_plain_text_errors(world):
     async with stage(world) as n1:
         async with n1.run("echo", wants="stdin stdout", protocols=["v4.base64.channel.k8s.io"]) as socket:
             assert await socket.receive_str() == "1"
@@ -200,7 +200,7 @@ async def test_streams_appear_in_audit_log_and_metrics(world, tmp_path):
 
 
 @scenario
-async def test_a_policy_sees_the_command_and_may_refuse_it(world):
+async def test_validating_admission_policy_can_deny_exec_by_command(world):
     async with stage(world) as n1:
         rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CONNECT"], "resources": ["pods/exec"]}
         spec = {

@@ -14,7 +14,7 @@ PATH = f"{PODS}/p/portforward"
 
 
 @scenario
-async def test_each_port_is_two_channels(world):
+async def test_websocket_port_forward_has_a_data_and_an_error_channel_per_port(world):
     async with stage(world) as n1:
         async with n1.session.ws_connect(PATH, protocols=[V4], params={"ports": "8080,1"}) as socket:
             heads = [await socket.receive_bytes() for _ in range(4)]
@@ -49,7 +49,7 @@ class Tunnel:
 
 
 @scenario
-async def test_spdy_passes_within_messages(world):
+async def test_port_forward_tunnels_spdy_over_websocket(world):
     async with stage(world) as n1:
         socket = await n1.session.ws_connect(PATH, protocols=["SPDY/3.1+portforward.k8s.io", V4])
         assert socket.protocol == "SPDY/3.1+portforward.k8s.io"

@@ -59,7 +59,7 @@ def test_channel_messages_survive_a_round_trip(protocol, channel, data):
 
 
 @given(st.sampled_from(OF_TERMINALS), st.binary(min_size=1))
-def test_any_message_is_read_or_refused(protocol, message):
+def test_arbitrary_channel_message_is_decoded_or_raises_value_error(protocol, message):
     try:
         channel, _ = protocol.unpack(message)
         assert -ord("0") <= channel <= subprotocols.CLOSE_CHANNEL

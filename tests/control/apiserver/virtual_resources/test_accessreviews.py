@@ -50,7 +50,7 @@ async def test_reviewing_other_users_needs_permission():
 
 
 @scenario
-async def test_a_local_review_is_about_its_namespace():
+async def test_local_subject_access_review_is_limited_to_the_request_namespace():
     async with local_core() as core:
         await bind(core, "admin", user("bob"), namespace="default")
         attributes = {"verb": "get", "resource": "pods", "namespace": "default"}
@@ -78,7 +78,7 @@ async def test_a_local_review_is_about_its_namespace():
     ],
 )
 @scenario
-async def test_incomplete_review_is_invalid(plural, spec, why):
+async def test_access_review_with_missing_or_conflicting_attributes_is_invalid(plural, spec, why):
     async with local_core() as core:
         with pytest.raises(StatusError, match=why) as caught:
             await ask(core, ADMIN, plural, spec=spec)
@@ -108,7 +108,7 @@ async def test_rules_review_of_a_node_is_incomplete():
 
 
 @scenario
-async def test_missing_role_is_reported_beside_the_rules():
+async def test_rules_review_reports_a_missing_role_as_evaluation_error():
     async with local_core() as core:
         await bind(core, "gone", user("bob"))
         status = (await ask(core, BOB, "selfsubjectrulesreviews", spec={"namespace": "default"}))["status"]
@@ -126,7 +126,7 @@ async def test_missing_role_is_reported_beside_the_rules():
     ],
 )
 @scenario
-async def test_reviews_take_selectors_into_account(selector, expected):
+async def test_access_review_takes_the_field_selector_into_account(selector, expected):
     async with local_core() as core:
         attributes = {"verb": "list", "resource": "pods"} | ({"fieldSelector": selector} if selector else {})
         answer = await ask(core, NODE, "selfsubjectaccessreviews", spec={"resourceAttributes": attributes})

@@ -43,7 +43,7 @@ async def test_unknown_token_is_not_authenticated():
 
 
 @scenario
-async def test_a_review_needs_a_token():
+async def test_token_review_with_an_empty_token_returns_400():
     async with local_api() as api:
         with pytest.raises(StatusError) as caught:
             await api.as_user(ADMIN).call(asking("tokenreviews", {"spec": {"token": ""}}))
@@ -51,7 +51,7 @@ async def test_a_review_needs_a_token():
 
 
 @pytest.mark.parametrize("verb", ["get", "list", "watch", "update", "patch", "delete", "deletecollection"])
-def test_reviews_can_only_be_created(verb):
+def test_token_reviews_return_405_for_every_verb_but_create(verb):
     @scenario
     async def check():
         async with local_api() as api:

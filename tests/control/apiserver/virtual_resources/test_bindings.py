@@ -12,7 +12,7 @@ def to_node(**metadata):
 
 
 @scenario
-async def test_a_binding_binds_the_pod_it_names():
+async def test_binding_sets_the_pod_node_name_and_a_second_binding_returns_409():
     async with cluster() as made:
         await made.create("pods", pod("p"))
         answer = await made.call("create", "bindings", "", to_node(name="p"))
@@ -24,7 +24,7 @@ async def test_a_binding_binds_the_pod_it_names():
 
 
 @scenario
-async def test_a_binding_of_no_pod_is_refused():
+async def test_binding_without_a_pod_name_returns_400_and_for_a_missing_pod_404():
     async with cluster() as made:
         for body, code in ((to_node(), 400), ({"metadata": 1}, 400), (to_node(name="q"), 404)):
             with pytest.raises(StatusError) as caught:

@@ -32,7 +32,7 @@ def test_component_with_a_renewed_lease_is_healthy(found, error):
 
 
 @scenario
-async def test_components_are_listed_and_got_with_a_warning():
+async def test_component_statuses_are_served_with_a_deprecation_warning():
     async with cluster() as made:
         answer = await made.call("list", "componentstatuses", namespace="")
         assert answer.warnings == ("v1 ComponentStatus is deprecated in v1.19+",)

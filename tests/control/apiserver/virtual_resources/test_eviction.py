@@ -70,7 +70,7 @@ async def test_pod_without_a_budget_is_evicted():
 
 
 @scenario
-async def test_pod_whose_status_changes_meanwhile_is_evicted(monkeypatch):
+async def test_eviction_succeeds_despite_a_concurrent_pod_update(monkeypatch):
     """Its budget has been spent by then, so a refusal would cost an allowance."""
     async with cluster() as made:
         await run_pod(made, "a")
@@ -207,7 +207,7 @@ async def test_eviction_for_another_pod_uid_changes_nothing():
 
 
 @scenario
-async def test_two_apiservers_never_spend_one_allowance():
+async def test_concurrent_evictions_at_two_apiservers_do_not_exceed_disruptions_allowed():
     config = CoreConfig(admission=AdmissionConfig(disabled=["ServiceAccount"]))
     async with (
         local_store() as store,

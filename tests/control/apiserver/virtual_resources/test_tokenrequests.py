@@ -36,7 +36,7 @@ def test_invalid_token_requests_are_rejected(spec, code, words):
 
 
 @scenario
-async def test_no_token_for_an_account_that_is_not_there_nor_without_a_key():
+async def test_token_request_fails_without_the_service_account_or_a_signing_key():
     async with local_core(config=config()) as core:
         with pytest.raises(StatusError) as caught:
             await ask(core.api, "nobody")
@@ -48,7 +48,7 @@ async def test_no_token_for_an_account_that_is_not_there_nor_without_a_key():
 
 
 @scenario
-async def test_a_token_may_live_as_long_as_the_server_allows():
+async def test_token_expiration_is_capped_at_the_configured_maximum():
     async with local_core(config=config(expiration_s_max=1200)) as core:
         await make(core.api, "serviceaccounts", "robot")
         assert (await ask(core.api, expirationSeconds=7200))["spec"]["expirationSeconds"] == 1200

@@ -21,7 +21,7 @@ from tests.kubectl.connection.test_proxy_connection import proxy
 
 
 @world
-async def test_a_certificate_must_be_of_the_bundles_authority_and_name_the_host(api, client, server):
+async def test_webhook_with_a_certificate_of_an_unknown_ca_is_not_called(api, client, server):
     server.handlers["/x"] = saying()
     await install(api, "validating", {"clientConfig": {"url": server.config("/x")["url"]}, "rules": [CONFIG_MAPS]})
     error = await refused(client.create("configmaps", CONFIG_MAP))
@@ -30,7 +30,7 @@ async def test_a_certificate_must_be_of_the_bundles_authority_and_name_the_host(
 
 
 @scenario
-async def test_server_with_a_wrong_name_is_not_called(tmp_path):
+async def test_webhook_with_a_certificate_for_another_host_is_not_called(tmp_path):
     async with local_api() as api, webhook_server(tmp_path, hosts=("other.example.com",)) as server:
         server.handlers["/x"] = saying()
         await install(api, "validating", {"clientConfig": server.config("/x"), "rules": [CONFIG_MAPS]})
@@ -79,7 +79,7 @@ async def test_busy_webhook_is_retried_after_retry_after(tmp_path):
 
 
 @scenario
-async def test_a_proxy_leads_to_a_webhook_outside(tmp_path):
+async def test_external_webhook_is_called_through_the_https_proxy(tmp_path):
     async with webhook_server(tmp_path, hosts=("hook.example",)) as server:
         server.handlers["/x"] = saying()
         asked = []
@@ -95,12 +95,12 @@ async def test_a_proxy_leads_to_a_webhook_outside(tmp_path):
     ("given", "asked"),
     [("//validate", "/validate"), ("/a//b/", "/a/b"), ("", "/"), ("/a%2Fb", "/a%2Fb")],
 )
-def test_paths_are_joined_as_by_clients_of_go(given, asked):
+def test_webhook_url_path_is_normalized_as_in_client_go(given, asked):
     assert str(webhook_url({"url": f"https://localhost:1{given}"})) == f"https://localhost:1{asked}"
 
 
 @scenario
-async def test_a_service_is_reached_at_its_ready_endpoints_under_its_name(tmp_path):
+async def test_service_webhook_is_called_at_a_ready_endpoint_with_the_service_dns_name(tmp_path):
     async with local_api() as api, webhook_server(tmp_path, hosts=("hook.default.svc",)) as server:
         client = Client(api)
         server.handlers["/v"] = saying(allowed=False)

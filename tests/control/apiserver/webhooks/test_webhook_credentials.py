@@ -5,7 +5,7 @@ import pytest
 from minik8s.control.apiserver.webhooks.webhook_credentials import NOBODY, Credential, credential_for
 
 
-def test_a_token_in_a_file_is_read_anew(tmp_path):
+def test_webhook_token_file_is_reread_and_falls_back_to_the_static_token(tmp_path):
     file = tmp_path / "token"
     file.write_text("new\n")
     credential = Credential("Bearer old", token_file=str(file))

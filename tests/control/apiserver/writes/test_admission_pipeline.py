@@ -11,7 +11,7 @@ from tests.control.apiserver.seeds import SEEDS
 
 
 @pytest.mark.parametrize("kind", sorted(admission_pipeline.SPEC_ALONE))
-def test_validation_of_these_kinds_depends_only_on_the_spec(kind):
+def test_validation_of_spec_only_kinds_ignores_status_and_metadata(kind):
     resource = KINDS[kind]
     seed = copy.deepcopy(SEEDS[kind])
     seed["metadata"] = {"name": "x"} | seed.get("metadata", {})
@@ -29,7 +29,7 @@ def test_validation_of_these_kinds_depends_only_on_the_spec(kind):
             assert resource.validate(other) == expected
 
 
-def test_changed_spec_is_validated():
+def test_pod_validation_is_skipped_only_if_the_spec_is_unchanged():
     pods, document = KINDS["Pod"], {"spec": {"nodeName": "a"}, "status": {}}
     assert admission_pipeline.can_skip_validation(pods, document, document | {"status": {"phase": "Running"}})
     assert not admission_pipeline.can_skip_validation(pods, document, {"spec": {}})

@@ -61,7 +61,7 @@ def test_pod_gets_a_grace_period_only_if_it_may_be_running(given, asked, grace):
         assert verdict.document["metadata"]["deletionGracePeriodSeconds"] == grace
 
 
-def test_the_time_of_a_pods_deletion_is_the_end_of_its_grace():
+def test_pod_deletion_timestamp_is_the_end_of_the_grace_period():
     verdict = deletion.decide_deletion(PODS, pod(), DeleteOptions(), NOW_S)
     assert verdict.document["metadata"]["deletionTimestamp"] == "2027-01-15T08:00:30Z"
 
@@ -75,7 +75,7 @@ def test_grace_period_can_only_be_shortened():
     assert deletion.decide_deletion(PODS, shorter, DeleteOptions(gracePeriodSeconds=0), NOW_S + 2).is_gone
 
 
-def test_a_pod_with_a_finalizer_waits_for_it_even_without_grace():
+def test_finalizer_keeps_a_pod_deleted_with_grace_period_zero():
     verdict = deletion.decide_deletion(PODS, pod(finalizers=["x/y"]), DeleteOptions(gracePeriodSeconds=0), NOW_S)
     assert not verdict.is_gone
     assert verdict.document["metadata"]["deletionGracePeriodSeconds"] == 0
@@ -93,12 +93,12 @@ def test_a_pod_with_a_finalizer_waits_for_it_even_without_grace():
         (DeleteOptions(propagationPolicy="Foreground"), ["foregroundDeletion"], ["foregroundDeletion"]),
     ],
 )
-def test_the_propagation_policy_is_a_finalizer(options, finalizers, result):
+def test_foreground_and_orphan_propagation_policies_add_their_finalizers(options, finalizers, result):
     verdict = deletion.decide_deletion(DEPLOYMENTS, document(finalizers=finalizers), options, NOW_S)
     assert verdict.document["metadata"]["finalizers"] == result
 
 
-def test_background_forgets_an_earlier_policy():
+def test_background_delete_removes_an_earlier_foreground_deletion_finalizer():
     held = document(finalizers=["foregroundDeletion"], deletionTimestamp="2027-01-15T08:00:00Z")
     assert deletion.decide_deletion(DEPLOYMENTS, held, DeleteOptions(propagationPolicy="Background"), NOW_S).is_gone
 
@@ -133,7 +133,7 @@ def test_deletion_decision_does_not_modify_the_object():
     assert given == before
 
 
-def test_preconditions_hold_or_are_a_conflict():
+def test_delete_with_a_mismatched_uid_or_resource_version_precondition_is_a_conflict():
     deletion.check_preconditions(PODS, document(), DeleteOptions(preconditions=Preconditions("u1", "7")))
     with pytest.raises(StatusError, match=r"the UID in the precondition \(x\) does not match the UID in record \(u1\)"):
         deletion.check_preconditions(PODS, document(), DeleteOptions(preconditions=Preconditions("x")))
@@ -153,7 +153,7 @@ def test_preconditions_hold_or_are_a_conflict():
     ],
     ids=str,
 )
-def test_legacy_kinds_orphan_their_dependents_by_default(kind, given, finalizers):
+def test_job_and_replication_controller_deletion_orphans_dependents_by_default(kind, given, finalizers):
     resource = next(each for each in resources.ALL if each.kind == kind)
     document = {"kind": kind, "metadata": {"name": "a", "uid": "u"}, "spec": {}}
     verdict = deletion.decide_deletion(resource, document, DeleteOptions(**given), 0.0)

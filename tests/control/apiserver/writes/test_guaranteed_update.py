@@ -14,7 +14,7 @@ from tests.control.apiserver.writes.client import DEPLOYMENT, Client, refused
 
 
 @scenario
-async def test_a_put_with_an_old_revision_is_a_conflict_and_without_one_is_not():
+async def test_put_with_a_stale_resource_version_returns_409_and_without_one_succeeds():
     async with local_api() as api:
         client = Client(api)
         old = await client.create("configmaps", {"metadata": {"name": "a"}, "data": {"x": "1"}})
@@ -27,7 +27,7 @@ async def test_a_put_with_an_old_revision_is_a_conflict_and_without_one_is_not()
 
 
 @scenario
-async def test_a_put_of_a_lease_names_the_revision_it_replaces():
+async def test_lease_update_requires_a_resource_version():
     async with local_api() as api:
         client = Client(api)
         lease = {"metadata": {"name": "a"}, "spec": {"holderIdentity": "me"}}
@@ -41,7 +41,7 @@ async def test_a_put_of_a_lease_names_the_revision_it_replaces():
 
 
 @scenario
-async def test_patches_at_the_same_time_all_happen():
+async def test_concurrent_patches_are_all_applied():
     async with local_api() as api:
         client = Client(api)
         await client.create("configmaps", {"metadata": {"name": "a"}})
@@ -50,7 +50,7 @@ async def test_patches_at_the_same_time_all_happen():
 
 
 @scenario
-async def test_a_patch_that_names_a_revision_is_not_repeated():
+async def test_patch_with_a_stale_resource_version_is_a_conflict():
     async with local_api() as api:
         client = Client(api)
         old = await client.create("configmaps", {"metadata": {"name": "a"}})
@@ -60,7 +60,7 @@ async def test_a_patch_that_names_a_revision_is_not_repeated():
 
 
 @scenario
-async def test_a_patch_reads_nothing_from_the_store():
+async def test_patch_of_a_cached_object_needs_no_store_read():
     async with local_store() as local:
         store = CountingStore(local)
         async with local_core(store=store) as core:
@@ -86,14 +86,14 @@ async def outdated():
 
 
 @scenario
-async def test_update_of_the_latest_version_is_no_conflict():
+async def test_update_with_the_latest_resource_version_succeeds_despite_a_stale_cache():
     async with outdated() as (client, newest):
         newest["data"] = {"x": "3"}
         assert (await client.call("update", "configmaps", "a", newest))["data"] == {"x": "3"}
 
 
 @scenario
-async def test_rejection_based_on_an_outdated_object_is_checked_again():
+async def test_patch_that_fails_on_a_stale_cached_object_is_retried_on_the_current_one():
     async with outdated() as (client, _):
         test = {"op": "test", "path": "/data/x", "value": "2"}
         add = {"op": "add", "path": "/data/y", "value": "1"}
@@ -102,7 +102,7 @@ async def test_rejection_based_on_an_outdated_object_is_checked_again():
 
 
 @scenario
-async def test_a_patch_that_would_have_changed_nothing_before_changes_what_is_there_now():
+async def test_patch_that_is_a_no_op_on_a_stale_cached_object_is_applied_to_the_current_one():
     async with outdated() as (client, newest):
         patched = await client.patch("configmaps", "a", {"data": {"x": "1"}})
         assert patched["data"] == {"x": "1"}
@@ -110,7 +110,7 @@ async def test_a_patch_that_would_have_changed_nothing_before_changes_what_is_th
 
 
 @scenario
-async def test_deletion_uses_the_latest_revision():
+async def test_delete_precondition_is_checked_against_the_store_despite_a_stale_cache():
     async with outdated() as (client, newest):
         revision = newest["metadata"]["resourceVersion"]
         status = await client.call("delete", "configmaps", "a", {"preconditions": {"resourceVersion": revision}})
@@ -118,7 +118,7 @@ async def test_deletion_uses_the_latest_revision():
 
 
 @scenario
-async def test_a_write_that_has_happened_before_its_response_was_lost_is_not_made_again():
+async def test_patch_with_a_lost_store_response_is_not_applied_twice():
     async with local_store() as store:
         errors: dict[int, str] = {}
         async with local_core(store=store) as other:
@@ -195,7 +195,7 @@ async def _write(client, way, number):
 
 @pytest.mark.parametrize("way", ["merge", "strategic", "json", "apply", "put", "status", "scale"])
 @scenario
-async def test_many_writers_without_a_revision_never_conflict(way):
+async def test_concurrent_writes_without_a_resource_version_never_conflict(way):
     async with local_store() as store:
         counting = FaultyStore(store, {})
         async with local_core(store=counting) as core:
@@ -208,7 +208,7 @@ async def test_many_writers_without_a_revision_never_conflict(way):
 
 
 @scenario
-async def test_writers_at_two_api_servers_never_conflict_either():
+async def test_concurrent_patches_through_two_apiservers_never_conflict():
     async with local_store() as store, local_core(store=store) as one, local_core(store=store) as other:
         clients = [Client(one.api), Client(other.api)]
         await clients[0].create("configmaps", {"metadata": {"name": "a"}})
@@ -219,7 +219,7 @@ async def test_writers_at_two_api_servers_never_conflict_either():
 
 
 @scenario
-async def test_puts_at_the_same_time_make_an_object_and_replace_it():
+async def test_concurrent_puts_of_missing_endpoints_all_succeed():
     async with local_api() as api:
         client = Client(api)
         endpoints = {"metadata": {"name": "a"}}
@@ -228,7 +228,7 @@ async def test_puts_at_the_same_time_make_an_object_and_replace_it():
 
 
 @scenario
-async def test_slow_webhook_blocks_no_other_writer_and_sees_their_changes(monkeypatch):
+async def test_patch_in_slow_admission_does_not_block_other_writes_and_is_retried_after_them(monkeypatch):
     monkeypatch.setattr(write_queue, "_FIRST_S", 0.01)
     async with local_core() as core:
         client = Client(core.api)

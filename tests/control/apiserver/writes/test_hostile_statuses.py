@@ -23,7 +23,7 @@ async def code_of(handler, verb, resource, name, sub="", content_type=JSON, **bo
 
 
 @scenario
-async def test_statuses_are_written_or_refused():
+async def test_malformed_status_writes_of_built_in_kinds_never_return_500():
     async with local_api() as api:
         handler = api.as_user(ADMIN)
         for kind, resource in KINDS.items():

@@ -7,7 +7,7 @@ from tests.control.apiserver.writes.client import Client, refused
 
 
 @scenario
-async def test_services_never_share_an_address_and_give_it_back():
+async def test_cluster_ips_are_unique_and_released_when_the_service_is_deleted():
     async with local_api() as api:
         client = Client(api)
         spec = {"ports": [{"port": 80}]}

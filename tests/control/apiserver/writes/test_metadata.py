@@ -22,7 +22,7 @@ async def test_create_sets_uid_and_creation_timestamp():
 
 
 @scenario
-async def test_a_name_is_generated():
+async def test_generate_name_gets_a_unique_random_suffix():
     async with local_api() as api:
         client = Client(api)
         names = {
@@ -59,7 +59,7 @@ async def test_read_only_metadata_is_kept():
 
 
 @scenario
-async def test_an_owner_that_is_named_twice_counts_once():
+async def test_duplicate_owner_references_are_merged_with_a_warning():
     async with local_api() as api:
         client = Client(api)
         owner = {"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": "u"}
@@ -76,7 +76,7 @@ async def test_generate_name_must_be_a_valid_prefix():
 
 
 @pytest.mark.parametrize(("kind", "generation"), [("PriorityClass", 1), ("StorageClass", 2)])
-def test_a_priorityclass_has_one_generation(kind, generation):
+def test_priority_class_update_does_not_increment_the_generation(kind, generation):
     old = {"kind": kind, "metadata": {"generation": 1}, "description": "a"}
     new = {"kind": kind, "metadata": {"generation": 1}, "description": "b"}
     bump_generation(new, old)

@@ -8,7 +8,7 @@ from tests.control.apiserver.writes.client import DEPLOYMENT, POD, Client, refus
 
 
 @scenario
-async def test_a_write_that_changes_nothing_is_not_made():
+async def test_no_op_update_or_patch_keeps_the_resource_version():
     async with local_api() as api:
         client = Client(api)
         made = await client.create("deployments", DEPLOYMENT)
@@ -38,7 +38,7 @@ async def test_put_must_match_the_name_in_its_url():
     ],
 )
 @scenario
-async def test_three_kinds_of_patch_change_a_deployment(content_type, body, images):
+async def test_strategic_merge_json_merge_and_json_patches_change_a_deployment(content_type, body, images):
     async with local_api() as api:
         client = Client(api)
         await client.create("deployments", DEPLOYMENT)

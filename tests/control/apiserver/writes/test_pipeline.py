@@ -53,7 +53,9 @@ from tests.control.apiserver.writes.client import DEPLOYMENT, POD, Client, refus
     ],
 )
 @scenario
-async def test_a_bad_create_is_refused(resource, body, options, code, text):
+async def test_invalid_create_request_is_rejected_with_the_expected_code_and_message(
+    resource, body, options, code, text
+):
     async with local_api() as api:
         error = await refused(Client(api).create(resource, body, **options))
         assert error.code == code
@@ -61,7 +63,7 @@ async def test_a_bad_create_is_refused(resource, body, options, code, text):
 
 
 @scenario
-async def test_the_annotations_of_a_request_contain_the_revisions_that_it_made():
+async def test_request_annotation_lists_the_store_revisions_written_by_the_request():
     async with local_api() as api:
         client = Client(api)
 
@@ -92,7 +94,7 @@ async def test_unknown_fields_are_dropped_with_a_warning():
 
 
 @scenario
-async def test_a_dry_run_does_everything_but_the_write():
+async def test_dry_run_create_patch_and_delete_persist_nothing():
     async with local_api() as api:
         client = Client(api)
         made = await client.create("configmaps", {"metadata": {"name": "a"}}, dryRun="All")
@@ -115,7 +117,7 @@ async def test_second_create_of_a_name_returns_already_exists():
 
 
 @scenario
-async def test_a_resource_version_of_zero_means_none():
+async def test_resource_version_0_in_a_write_is_treated_as_unset():
     async with local_api() as api:
         client = Client(api)
         for version in ("0", "v1"):  # The second is not a number, which creation does not mind.
@@ -127,7 +129,7 @@ async def test_a_resource_version_of_zero_means_none():
 
 
 @scenario
-async def test_a_replacement_of_an_object_with_another_uid_is_a_conflict():
+async def test_update_with_a_different_uid_returns_409():
     async with local_api() as api:
         client = Client(api)
         uid = (await client.create("configmaps", {"metadata": {"name": "a"}}))["metadata"]["uid"]
@@ -138,7 +140,7 @@ async def test_a_replacement_of_an_object_with_another_uid_is_a_conflict():
 
 
 @scenario
-async def test_a_service_that_is_created_again_finds_its_node_port_taken():
+async def test_duplicate_service_create_reports_the_allocated_node_port_before_already_exists():
     async with local_api() as api:
         client = Client(api)
         service = {"metadata": {"name": "a"}, "spec": {"type": "NodePort", "ports": [{"port": 80, "nodePort": 30787}]}}
@@ -180,7 +182,7 @@ async def test_patch_of_a_missing_object_returns_not_found():
 
 
 @scenario
-async def test_a_pod_is_deleted_in_two_steps():
+async def test_scheduled_pod_is_deleted_gracefully_and_removed_by_a_delete_with_grace_period_0():
     async with local_api() as api:
         client = Client(api)
         await client.create("pods", POD)
@@ -192,7 +194,7 @@ async def test_a_pod_is_deleted_in_two_steps():
 
 
 @scenario
-async def test_a_deletion_answers_with_what_it_deleted():
+async def test_delete_returns_a_status_or_the_deleted_object_depending_on_the_kind():
     async with local_api() as api:
         client = Client(api)
         made = await client.create("deployments", DEPLOYMENT)
@@ -265,7 +267,7 @@ async def test_a_collection_is_deleted_in_the_order_of_names_up_to_the_first_err
 
 
 @scenario
-async def test_events_expire():
+async def test_events_are_stored_with_a_ttl_lease():
     async with local_store() as store, local_core(store=store) as core:
         event = {
             "metadata": {"name": "e"},
@@ -288,7 +290,7 @@ async def test_authorization_is_checked_before_anything_else():
 
 
 @scenario
-async def test_put_creates_missing_objects_of_some_kinds_only():
+async def test_put_creates_a_missing_lease_but_not_a_missing_configmap():
     async with local_api() as api:
         client = Client(api)
         lease = {"metadata": {"name": "a"}, "spec": {"holderIdentity": "me"}}
@@ -324,7 +326,7 @@ async def test_a_body_is_encoded_once_on_its_way_to_the_store():
 
 
 @scenario
-async def test_taints_of_devices_get_the_time_at_which_they_were_added():
+async def test_new_device_taints_in_a_resource_slice_get_time_added():
     old, new = ({"key": key, "effect": "NoExecute"} for key in ("old", "new"))
     devices = [{"name": "d", "taints": [old | {"timeAdded": "2020-01-01T00:00:00Z"}]}]
     pool = {"name": "p", "resourceSliceCount": 1}

@@ -8,7 +8,7 @@ from tests.control.apiserver.writes.client import DEPLOYMENT, POD, Client, refus
 
 
 @scenario
-async def test_status_is_written_through_its_subresource_alone():
+async def test_status_can_only_be_written_through_the_status_subresource():
     async with local_api() as api:
         client = Client(api)
         await client.create("deployments", DEPLOYMENT | {"status": {"replicas": 9}})
@@ -59,7 +59,7 @@ async def test_status_update_changes_metadata_except_protected_fields(resource, 
 
 
 @scenario
-async def test_a_deployment_is_scaled():
+async def test_scale_subresource_reads_and_updates_deployment_replicas():
     async with local_api() as api:
         client = Client(api)
         made = await client.create("deployments", DEPLOYMENT)
@@ -80,7 +80,7 @@ async def test_a_deployment_is_scaled():
         assert "must be greater than or equal to 0" in (await refused(negative)).message
 
 
-def test_an_approval_may_annotate_the_request():
+def test_csr_approval_may_change_annotations_and_conditions():
     kind = "CertificateSigningRequest"
     old = {"kind": kind, "metadata": {"name": "x"}, "spec": {"signerName": "a/b"}, "status": {"certificate": "YQ=="}}
     given = {"metadata": {"name": "x", "annotations": {"by": "me"}}, "status": {"conditions": [{"type": "Approved"}]}}

@@ -138,7 +138,7 @@ async def test_the_second_of_two_equal_writes_of_a_custom_object_is_not_stored()
 
 
 @scenario
-async def test_appliers_that_take_turns_with_a_dropped_field_write_nothing():
+async def test_repeated_applies_of_secret_string_data_by_two_managers_are_no_ops():
     clock = HandClock(1.8e9)
     async with local_api(clock=clock) as api:
         secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}}
@@ -153,7 +153,7 @@ async def test_appliers_that_take_turns_with_a_dropped_field_write_nothing():
 
 @pytest.mark.parametrize("way", [APPLY_PATCH, MERGE_PATCH, JSON])
 @scenario
-async def test_the_status_of_a_node_keeps_the_fields_that_always_exist(way):
+async def test_null_node_info_in_a_status_write_leaves_the_node_status_unchanged(way):
     clock = HandClock(1.8e9)
     async with local_api(clock=clock) as api:
         document = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n"}, "status": {"nodeInfo": None}}
@@ -165,7 +165,7 @@ async def test_the_status_of_a_node_keeps_the_fields_that_always_exist(way):
 
 
 @scenario
-async def test_an_applied_empty_list_keeps_the_elements_of_others_and_a_null_resets_a_value():
+async def test_applied_empty_list_keeps_items_of_other_managers_and_null_clears_a_field():
     async with local_api() as api:
         client = Client(api)
 

@@ -16,7 +16,7 @@ async def _write(queue, key, name, log, until=None):
 
 
 @scenario
-async def test_first_come_first_served_for_each_object():
+async def test_writes_to_one_object_run_in_fifo_order_without_blocking_other_objects():
     queue, log = WriteQueues(), []
     ready = asyncio.Event()
     slow = asyncio.ensure_future(_write(queue, b"a", "slow", log, ready))
@@ -43,7 +43,7 @@ async def test_cancelled_writer_leaves_the_queue():
 
 
 @scenario
-async def test_a_slow_writer_does_not_hold_up_others_and_gets_a_longer_turn(monkeypatch):
+async def test_slow_writer_loses_its_turn_and_gets_a_longer_time_limit_on_retry(monkeypatch):
     monkeypatch.setattr(write_queue, "_FIRST_S", 0.001)
     queue = WriteQueues()
     async with queue.writer_for_key(b"a") as slow:

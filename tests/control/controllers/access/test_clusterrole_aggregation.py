@@ -24,7 +24,7 @@ def role(name, *rules, labels=None, selectors=None):
     return ClusterRole(metadata=ObjectMeta(name=name, labels=labels), rules=list(rules), aggregationRule=aggregation)
 
 
-def test_rules_come_by_selector_and_by_name_each_once():
+def test_rules_of_selected_cluster_roles_are_aggregated_in_order_without_duplicates():
     selectors = [
         LabelSelector(matchLabels={"a": "1"}),
         LabelSelector(matchExpressions=[LabelSelectorRequirement(key="b", operator="Exists")]),
@@ -39,7 +39,7 @@ def test_rules_come_by_selector_and_by_name_each_once():
     assert aggregated_rules(whole, [whole, *parts]) == [rule("get"), rule("list"), rule("watch")]
 
 
-def test_up_to_date_role_is_not_written():
+def test_aggregated_cluster_role_is_updated_only_when_its_rules_are_outdated():
     part = role("part", rule("get"), labels={"a": "1"})
     selectors = [LabelSelector(matchLabels={"a": "1"})]
     assert outdated_roles([part, role("whole", rule("get"), selectors=selectors)]) == []

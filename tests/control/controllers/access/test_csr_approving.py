@@ -89,7 +89,7 @@ async def cluster(directory, lifetime_s: float = 3600) -> AsyncIterator:
 
 
 @scenario
-async def test_bootstrappers_get_node_certificates_and_nodes_only_their_own(tmp_path):
+async def test_kubelet_client_csr_is_approved_for_bootstrappers_and_for_the_same_node_only(tmp_path):
     async with cluster(tmp_path) as api:
         newcomer, own = (Client(api.as_user(user), field_manager="test") for user in (NEWCOMER, NODE))
         made = x509.load_pem_x509_certificate(await request_certificate(newcomer, kubelet_certificate_spec("n")))
@@ -111,7 +111,7 @@ async def test_bootstrappers_get_node_certificates_and_nodes_only_their_own(tmp_
 
 
 @scenario
-async def test_a_kubelet_renews_its_certificate_before_it_ends(tmp_path):
+async def test_kubelet_rotates_its_certificate_before_it_expires(tmp_path):
     # Back-dated by minutes, one that lasts for seconds is due at once.
     async with cluster(tmp_path, lifetime_s=10) as api:
         file = tmp_path / "server.pem"

@@ -46,7 +46,7 @@ def test_csr_is_kept_an_hour_after_a_decision_and_a_day_without(request_, end_s)
 
 
 @scenario
-async def test_an_old_request_is_deleted():
+async def test_pending_csr_is_deleted_after_a_day():
     async with local_api() as api:
         client = Client(api.as_user(ADMIN), field_manager="test")
         spec = {

@@ -41,7 +41,7 @@ NODE = {"user": "system:node:a", "group": "system:nodes"}
         (ANY, asked(x509.RFC822Name("a@b")), ["code signing"], ""),
     ],
 )
-def test_each_signer_has_its_rules(signer, request_, usages, why):
+def test_each_signer_validates_the_csr_against_its_own_constraints(signer, request_, usages, why):
     assert refusal_reason(signer, request_, usages).partition(",")[0] == why
 
 

@@ -19,7 +19,7 @@ from tests.waiting import until
 
 
 @scenario
-async def test_a_deployment_follows_its_load_up_and_down():
+async def test_hpa_scales_a_deployment_up_and_down_with_cpu_usage():
     async with world(metrics={"a": "150m"}) as (handler, metrics):
         await add_deployment(handler)
         await add_pods(handler, "a")
@@ -37,7 +37,7 @@ async def test_a_deployment_follows_its_load_up_and_down():
 
 
 @scenario
-async def test_a_target_that_changes_while_its_metrics_are_read_is_scaled_all_the_same():
+async def test_hpa_scales_a_target_that_is_updated_while_metrics_are_read():
     async with world(metrics={"a": "150m"}) as (handler, metrics):
         read = metrics.read
 
@@ -60,7 +60,7 @@ async def test_a_target_that_changes_while_its_metrics_are_read_is_scaled_all_th
 
 
 @scenario
-async def test_a_quiet_autoscaler_writes_nothing():
+async def test_hpa_at_its_target_utilization_is_not_rewritten():
     async with world(metrics={"a": "80m"}) as (handler, metrics):
         await add_deployment(handler)
         await add_pods(handler, "a")
@@ -79,7 +79,7 @@ async def test_a_quiet_autoscaler_writes_nothing():
 
 
 @scenario
-async def test_obstacles_to_scaling_are_reported():
+async def test_hpa_conditions_report_missing_target_missing_metrics_and_disabled_scaling():
     async with world() as (handler, _):
         await call(handler, "create", AUTOSCALERS, **WHERE, document=autoscaler())
         assert 'deployments.apps "web" not found' in (await reason(handler, "AbleToScale", "FailedGetScale"))["message"]
@@ -104,7 +104,7 @@ async def test_obstacles_to_scaling_are_reported():
 
 
 @scenario
-async def test_scale_to_zero_during_a_measurement_is_respected():
+async def test_hpa_stops_scaling_if_the_target_is_scaled_to_zero_while_metrics_are_read():
     async with world(metrics={"a": "150m"}) as (handler, metrics):
         await add_deployment(handler)
         await add_pods(handler, "a")

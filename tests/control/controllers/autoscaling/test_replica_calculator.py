@@ -54,7 +54,7 @@ BUSY = measured(a=100, b=100, c=100)
         ([*THREE[:2], worker("c", phase="Failed")], measured(a=100, b=100), 4),
     ],
 )
-def test_replicas_are_calculated_for_half_utilization(pods, metrics, replicas):
+def test_desired_replicas_are_calculated_for_a_50_percent_cpu_target(pods, metrics, replicas):
     rules = {"target": 50, "current": 3, "rules": ReplicaCalculatorSettings(), "now_s": NOW_S}
     assert replicas_for_utilization(pods, metrics, resource="cpu", container="", **rules).replicas == replicas
     # Half of 100m is 50m, so this must come to the same.
@@ -62,7 +62,7 @@ def test_replicas_are_calculated_for_half_utilization(pods, metrics, replicas):
         assert replicas_for_average(pods, metrics, resource="cpu", **rules).replicas == replicas
 
 
-def test_current_usage_is_reported():
+def test_current_average_value_and_utilization_are_returned():
     found = replicas_for_utilization(
         THREE,
         measured(a=20, b=30, c=41),
@@ -111,7 +111,7 @@ def test_metric_can_target_a_single_container():
     ("usage", "current", "value", "share"),
     [(1000, 3, 3, 10), (2000, 3, 6, 20), (105, 1, 1, 1), (0, 3, 0, 0), (3000, 0, 3, 30), (290, 3, 1, 3)],
 )
-def test_replicas_are_calculated_from_a_single_total_value(usage, current, value, share):
+def test_desired_replicas_are_calculated_for_value_and_average_value_targets(usage, current, value, share):
     """As a value of 1000 that they bring about together, or 100 for each."""
     assert (
         replicas_for_value(THREE, usage, target=1000, current=current, rules=ReplicaCalculatorSettings()).replicas

@@ -17,7 +17,7 @@ from tests.waiting import until
 
 
 @scenario
-async def test_a_custom_kind_with_a_scale_is_a_target_too():
+async def test_hpa_scales_a_custom_resource_with_a_scale_subresource():
     scale = {
         "specReplicasPath": ".spec.count",
         "statusReplicasPath": ".status.replicas",
@@ -42,7 +42,7 @@ async def test_a_custom_kind_with_a_scale_is_a_target_too():
 
 
 @scenario
-async def test_a_target_can_be_named_by_the_group_that_it_had_in_an_older_release():
+async def test_scale_target_ref_in_the_extensions_group_works_only_in_older_releases():
     for release, is_served in ((15, True), (releases.NEWEST, False)):
         async with world(release=release, metrics={"a": "300m"}) as (handler, _):
             await add_deployment(handler)

@@ -104,7 +104,7 @@ def test_replicas_never_leave_their_bounds(wishes, bounds, start, rules):
 
 @settings(deadline=None, max_examples=50)
 @given(load=st.integers(0, 5000), start=st.integers(1, 40), rules=behaviors)
-def test_under_a_constant_load_replicas_come_to_rest(load, start, rules):
+def test_replica_count_converges_under_constant_load(load, start, rules):
     """At what the load needs, or as near as a tenth of tolerance leaves them."""
     current, history, sizes = start, ScalingHistory(), []
     for step in range(200):

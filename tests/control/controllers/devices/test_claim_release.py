@@ -26,7 +26,7 @@ async def finish(made, pod):
 
 
 @scenario
-async def test_the_last_pod_that_finishes_frees_the_devices():
+async def test_resource_claim_is_deallocated_when_its_last_pod_finishes():
     async with cluster() as made:
         pods = [await made.pod(name, SHARED, nodeName="n1") for name in ("a", "b")]
         await made.allocated("shared", *pods)
@@ -59,7 +59,7 @@ async def test_a_deleted_claim_stays_while_a_pod_uses_it():
 
 
 @scenario
-async def test_a_claim_that_was_created_for_a_pod_goes_when_it_has_finished():
+async def test_resource_claim_generated_from_a_template_is_deleted_when_its_pod_finishes():
     async with cluster(PodResourceClaimController) as made:
         await made.template("one-gpu")
         pod = await made.pod("p", {"name": "gpu", "resourceClaimTemplateName": "one-gpu"}, nodeName="n1")

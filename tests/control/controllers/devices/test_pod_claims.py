@@ -33,7 +33,7 @@ async def named_claim(made, pod):
 
 
 @scenario
-async def test_a_pod_gets_a_claim_from_its_template():
+async def test_resource_claim_is_created_for_a_pod_from_its_resource_claim_template():
     async with cluster() as made:
         await made.template("one-gpu", labels={"a": "b"}, annotations={"c": "d"})
         pod = await made.pod("p", FROM_TEMPLATE)
@@ -49,7 +49,7 @@ async def test_a_pod_gets_a_claim_from_its_template():
 
 
 @scenario
-async def test_a_deleted_claim_is_created_again():
+async def test_deleted_resource_claim_of_a_pod_is_recreated_from_the_template():
     async with cluster() as made:
         await made.template("one-gpu")
         await made.pod("p", FROM_TEMPLATE)
@@ -64,7 +64,7 @@ async def test_a_deleted_claim_is_created_again():
 
 
 @scenario
-async def test_a_pod_waits_for_its_template():
+async def test_missing_resource_claim_template_is_reported_and_used_once_it_exists():
     async with cluster() as made:
         await made.pod("p", FROM_TEMPLATE)
 
@@ -92,5 +92,5 @@ async def test_an_allocated_claim_is_reserved_for_a_pod_that_has_a_node():
     ("pod", "claim", "expected"),
     [("web", "gpu", "web-gpu-"), ("p" * 60, "c" * 30, "p" * 37 + "-" + "c" * 18)],
 )
-def test_a_long_name_keeps_parts_of_pod_and_claim(pod, claim, expected):
+def test_generated_claim_name_truncates_long_pod_and_claim_names_proportionally(pod, claim, expected):
     assert claim_name_prefix(pod, claim) == expected

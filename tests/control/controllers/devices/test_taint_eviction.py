@@ -34,7 +34,7 @@ def tolerating(**fields):
         ([tolerating(tolerationSeconds=20), tolerating(tolerationSeconds=30)], 120),
     ],
 )
-def test_tolerations_delay_an_eviction(tolerations, expected):
+def test_device_tolerations_delay_or_prevent_pod_eviction(tolerations, expected):
     [result] = ALLOCATION["devices"]["results"]
     allocation = {"devices": {"results": [result | {"tolerations": tolerations}]}}
     document = {"metadata": {"name": "c"}, "spec": {}, "status": {"allocation": allocation}}
@@ -49,7 +49,7 @@ class Objects(Store):
         return self.items.get(key)
 
 
-def test_a_toleration_starts_again_when_a_device_gets_a_taint_again():
+def test_toleration_seconds_restart_when_a_device_taint_is_removed_and_added_again():
     now = SimpleNamespace(s=0.0)
     caches = {kind: Objects() for kind in (COMPACT_PODS, RESOURCECLAIMS, RESOURCESLICES)}
     clock = SimpleNamespace(now_s=lambda: now.s)
@@ -72,7 +72,7 @@ def test_a_toleration_starts_again_when_a_device_gets_a_taint_again():
 
 
 @scenario
-async def test_a_failed_device_ends_its_pods():
+async def test_pods_using_a_tainted_device_are_evicted():
     async with local_api() as api, controllers(api, DeviceTaintEviction):
         made = Claims(Client(api.as_user(ADMIN), field_manager="test"))
         using = {"name": "gpu", "resourceClaimName": "one"}

@@ -61,7 +61,7 @@ def reference(owner, **other):
 
 
 @scenario
-async def test_an_owner_is_looked_for_by_kind_and_name_in_the_dependents_namespace():
+async def test_owner_reference_is_resolved_by_kind_and_name_in_the_namespace_of_the_dependent():
     """As upstream: whoever owns from elsewhere loses the object, and is told so."""
     async with local_api() as api, controllers(api, GarbageCollector):
         client = Client(api.as_user(ADMIN), field_manager="test")
@@ -93,7 +93,7 @@ async def test_an_owner_is_looked_for_by_kind_and_name_in_the_dependents_namespa
 
 
 @scenario
-async def test_two_that_own_each_other_can_be_deleted_in_the_foreground():
+async def test_foreground_deletion_completes_for_an_ownership_cycle():
     async with local_api() as api, controllers(api, GarbageCollector):
         client = Client(api.as_user(ADMIN), field_manager="test")
         first = await client.create(CONFIGMAPS, {"metadata": {"name": "a"}}, namespace="default")
@@ -110,7 +110,7 @@ async def test_two_that_own_each_other_can_be_deleted_in_the_foreground():
 
 
 @scenario
-async def test_an_owner_named_by_an_older_group_can_be_deleted_in_the_foreground():
+async def test_foreground_deletion_handles_owner_references_with_a_removed_api_group():
     async with local_api() as api, controllers(api, GarbageCollector):
         client = Client(api.as_user(ADMIN), field_manager="test")
         spec = {"defaultBackend": {"service": {"name": "s", "port": {"number": 80}}}}

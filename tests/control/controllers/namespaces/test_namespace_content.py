@@ -51,7 +51,7 @@ def test_conditions_list_the_remaining_content(found, may_take_time, troubles):
     assert {one["type"]: one["message"] for one in conditions if one["status"] == "True"} == troubles
 
 
-def test_a_condition_keeps_its_time_until_its_status_changes():
+def test_namespace_condition_keeps_last_transition_time_until_its_status_changes():
     remains = RemainingNamespaceContent()
     remains.record_remaining(CONFIGMAPS, "d", [held("a", "x.io/y")])
     said = {"phase": "Terminating", "conditions": remains.changed_conditions(Namespace(), NOW)}
@@ -61,7 +61,7 @@ def test_a_condition_keeps_its_time_until_its_status_changes():
     assert ["lastTransitionTime" in one for one in remains.changed_conditions(namespace, "later")] == [False, False]
 
 
-def test_terminated_pods_add_no_grace_period_estimate():
+def test_namespace_deletion_estimate_ignores_the_grace_period_of_terminated_pods():
     quick, ended = pod(), pod(phase="Failed")
     quick.spec.terminationGracePeriodSeconds, ended.spec.terminationGracePeriodSeconds = 5, 60
     assert longest_grace_period_s([quick, ended]) == 5

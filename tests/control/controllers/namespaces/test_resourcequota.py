@@ -47,7 +47,7 @@ async def test_controller_counts_existing_objects_and_releases_deleted_ones():
 
 
 @scenario
-async def test_a_resize_frees_quota_when_the_node_has_done_it():
+async def test_pod_downsize_frees_quota_only_after_the_kubelet_reports_it():
     def cpu(amount):
         return {"resources": {"requests": {"cpu": amount}}}
 
@@ -122,7 +122,7 @@ def _pod(**changes):
     ],
     ids=["bound", "running", "finished", "resized"],
 )
-def test_a_namespace_is_counted_again_only_when_a_pod_can_use_less(change, is_counted_again):
+def test_quota_is_recalculated_only_when_a_pod_finishes_is_resized_or_is_deleted(change, is_counted_again):
     context = SimpleNamespace(informer=lambda kind: Informer(None, kind, clock=None, rng=None), clock=None)
     (watch,) = [each for each in ResourceQuotaController(context).watches() if each.kind is COMPACT_PODS]
     assert watch.is_relevant("MODIFIED", _pod(), _pod(**change)) is is_counted_again
@@ -139,7 +139,7 @@ def test_a_namespace_is_counted_again_only_when_a_pod_can_use_less(change, is_co
     ],
     ids=["bound", "modified", "resized"],
 )
-def test_a_namespace_is_counted_again_when_a_claim_leaves_a_class_or_size(status, is_counted_again):
+def test_quota_is_recalculated_when_pvc_attributes_class_or_allocated_storage_changes(status, is_counted_again):
     def claim(status):
         return msgspec.convert({"metadata": {"name": "c", "namespace": "n"}, "status": status}, PersistentVolumeClaim)
 
@@ -149,7 +149,7 @@ def test_a_namespace_is_counted_again_when_a_claim_leaves_a_class_or_size(status
     assert watch.is_relevant("MODIFIED", claim(before), claim(before | status)) is is_counted_again
 
 
-def test_equal_pods_are_counted_together_and_others_are_not():
+def test_quota_usage_sums_only_non_terminal_pods_that_match_the_scopes():
     def pod(name, cpu="100m", phase="Running", **spec):
         container = {"name": name, "image": "i", "resources": {"requests": {"cpu": cpu}}}
         document = {"metadata": {"name": name}, "spec": {"containers": [container], **spec}, "status": {"phase": phase}}
@@ -164,7 +164,7 @@ def test_equal_pods_are_counted_together_and_others_are_not():
 
 
 @scenario
-async def test_a_device_counts_once_whether_a_pod_or_a_claim_requests_it():
+async def test_device_counts_once_in_quota_whether_requested_by_a_pod_or_a_resource_claim():
     names = ("requests.a.b/gpu", "requests.deviceclass.resource.kubernetes.io/gpu")
     names += ("gpu.deviceclass.resource.k8s.io/devices",)
     async with cluster() as made, controllers(made.core.api, ResourceQuotaController):

@@ -119,7 +119,7 @@ def test_hints_are_stable_until_endpoints_change():
 
 
 @scenario
-async def test_a_service_that_asks_for_it_has_its_endpoints_shared_among_zones():
+async def test_topology_aware_service_gets_zone_hints_in_its_endpoint_slices():
     async with local_api() as api:
         client = Client(api.as_user(ADMIN), field_manager="test")
         where = {"subresource": "status", "patch_type": STRATEGIC_MERGE_PATCH}

@@ -33,14 +33,14 @@ def test_ready_and_not_ready_addresses_are_separated():
     ("ready", "others", "expected"),
     [(0, 0, (0, 0, False)), (3, 2, (3, 2, False)), (900, 300, (900, 100, True)), (1200, 3, (1000, 0, True))],
 )
-def test_there_are_a_thousand_addresses_at_most_and_ready_ones_come_first(ready, others, expected):
+def test_endpoints_are_truncated_to_1000_addresses_preferring_ready_ones(ready, others, expected):
     pods = [pod(f"p{n}", ip=f"10.0.{n // 200}.{n % 200}", ready=n < ready) for n in range(ready + others)]
     subsets = subsets_of(service(), pods)
     is_cut = truncate_addresses(subsets)
     assert (len(ips(subsets)), len(ips(subsets, "notReadyAddresses")), is_cut) == expected
 
 
-def test_ports_with_the_same_addresses_are_one_subset():
+def test_ports_with_different_addresses_get_separate_subsets():
     both, one = pod("a", ip="10.0.0.1"), pod("b", ip="10.0.0.2")
     both.spec.containers[0].ports = [ContainerPort(containerPort=9090, name="metrics", protocol="TCP")]
     ports = [{"name": "web", "port": 80, "targetPort": 8080}, {"name": "more", "port": 90, "targetPort": "metrics"}]
@@ -51,7 +51,7 @@ def test_ports_with_the_same_addresses_are_one_subset():
     }
 
 
-def test_a_pod_has_its_hostname_in_the_service_that_is_its_subdomain():
+def test_endpoint_address_has_the_pod_hostname_if_the_subdomain_matches_the_service():
     member, stranger = pod("a"), pod("b", ip="10.0.0.2")
     member.spec.hostname, member.spec.subdomain = "web-0", "web"
     stranger.spec.hostname, stranger.spec.subdomain = "db-0", "db"
@@ -99,7 +99,7 @@ async def test_endpoints_are_created_converge_and_are_deleted_with_their_service
         await until(gone)
 
 
-def test_a_large_service_follows_its_pods_closely_without_a_write_for_each():
+def test_endpoints_updates_of_a_large_service_are_batched():
     async def main():
         clock = LoopClock()
         async with (

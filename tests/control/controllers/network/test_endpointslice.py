@@ -95,7 +95,7 @@ def test_a_service_without_pods_has_one_empty_slice():
     assert (again.create, again.patch, again.delete) == ([], [], [])
 
 
-def test_a_slice_holds_a_hundred_and_the_rest_goes_to_another():
+def test_endpoints_are_split_into_slices_of_at_most_100():
     made = plan_slices(service(), many(250), []).create
     assert [len(document["endpoints"]) for document in made] == [100, 100, 50]
     labels = made[0]["metadata"]["labels"]
@@ -146,7 +146,7 @@ def test_change_of_one_pod_patches_one_slice():
     assert len(plan_slices(service(), pods, slices).patch) == 2
 
 
-def test_freed_places_are_filled_before_slices_are_added():
+def test_free_capacity_in_existing_slices_is_used_before_creating_new_slices():
     slices = settled(many(200))
     pods = many(199, start=1) + many(1, start=900)
     decided = plan_slices(service(), pods, slices)
@@ -207,7 +207,7 @@ def test_endpoints_have_addresses_of_the_primary_family():
 
 
 @scenario
-async def test_the_slice_of_a_service_that_loses_its_selector_stays():
+async def test_endpoint_slice_is_kept_when_its_service_loses_the_selector():
     """As upstream: traffic goes on to pods that may be gone. Addresses by hand come in a slice beside it."""
     which = (EndpointSliceController, EndpointsController, EndpointSliceMirroringController)
     async with local_api() as api, controllers(api, *which) as manager:

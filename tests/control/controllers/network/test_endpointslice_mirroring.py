@@ -13,7 +13,7 @@ from tests.waiting import until
 
 
 @scenario
-async def test_endpoints_written_by_hand_have_slices():
+async def test_endpoints_of_a_service_without_selector_are_mirrored_to_endpoint_slices():
     async with local_api() as api, controllers(api, EndpointSliceMirroringController):
         client = Client(api.as_user(ADMIN), field_manager="test")
         metadata = {"name": "outside", "namespace": "default"}
@@ -47,7 +47,7 @@ async def test_endpoints_written_by_hand_have_slices():
 
 
 @scenario
-async def test_the_endpoints_of_the_api_servers_follow_their_slices():
+async def test_endpoints_of_the_kubernetes_service_are_built_from_its_endpoint_slices():
     both = (ApiServerEndpointsController, EndpointSliceMirroringController)
     async with local_api() as api, controllers(api, *both):
         client = Client(api.as_user(ADMIN), field_manager="test")

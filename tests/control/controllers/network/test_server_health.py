@@ -22,7 +22,7 @@ def slice_of(service, ip, **labels):
 
 
 @scenario
-async def test_a_silent_server_is_not_ready_until_it_answers_again():
+async def test_unresponsive_dns_server_endpoint_is_not_ready_until_it_responds_again():
     silent, asked = {"192.0.2.1"}, set()
 
     async def probe(ip, port):

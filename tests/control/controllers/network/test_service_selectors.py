@@ -23,7 +23,7 @@ def service(name, selector, namespace="n"):
     )
 
 
-def test_services_are_found_by_their_whole_selector():
+def test_pod_matches_only_services_of_its_namespace_whose_whole_selector_matches():
     services = Informer(None, SERVICES, clock=None, rng=None)
     index_selectors(services)
     others = [service(f"s{number}", {"app": f"a{number}"}) for number in range(50)]
@@ -44,5 +44,5 @@ def test_services_are_found_by_their_whole_selector():
     ],
     ids=["time", "scheduled", "ready", "address", "finished"],
 )
-def test_most_pod_status_changes_do_not_trigger_an_update(change, expected):
+def test_only_pod_readiness_ip_and_phase_changes_trigger_an_endpoints_update(change, expected):
     assert can_change_endpoints("MODIFIED", pod(), pod(**change)) is expected

@@ -30,12 +30,12 @@ def cidr(*ranges):
         ([cidr("10.0.0.0/28")], ["10.0.0.99"], True),
     ],
 )
-def test_a_range_is_needed_while_it_alone_holds_an_address(others, addresses, expected):
+def test_service_cidr_is_in_use_while_no_other_cidr_covers_one_of_its_allocated_ips(others, addresses, expected):
     assert is_cidr_needed(cidr("10.0.0.0/24"), others, addresses) is expected
 
 
 @scenario
-async def test_a_range_serves_until_its_last_address_is_given_back():
+async def test_deleted_service_cidr_keeps_its_finalizer_until_its_last_ip_is_released():
     clock = HandClock(time.time())
     async with cluster() as made, controllers(made.core.api, ServiceCidrController, clock=clock):
         await made.create("servicecidrs", {"metadata": {"name": "more"}, "spec": {"cidrs": ["10.99.0.0/24"]}})

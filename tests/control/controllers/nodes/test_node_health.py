@@ -28,7 +28,7 @@ def test_taints_follow_the_ready_condition(ready, evict, expected):
     assert all(one["timeAdded"] == at(0) for one in found)
 
 
-def test_taints_that_are_right_are_left_and_those_of_others_are_kept():
+def test_stale_not_ready_taint_is_removed_and_user_taints_are_kept():
     mine = {"key": NOT_READY, "effect": "NoSchedule"}
     theirs = {"key": "team", "value": "a", "effect": "NoSchedule"}
     assert node_health.desired_taints(node(taints=[theirs]), evict=True, now_s=NOW_S) is None
@@ -40,7 +40,7 @@ def test_a_cordoned_node_is_tainted():
     assert found == [{"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule", "timeAdded": at(0)}]
 
 
-def test_a_silent_node_is_unknown_once():
+def test_conditions_of_a_node_without_heartbeats_are_set_to_unknown_once():
     conditions = node_health.unknown_conditions(node(ready="True"), NOW_S)
     assert {one["type"]: one["reason"] for one in conditions} == {
         "Ready": "NodeStatusUnknown",
@@ -53,7 +53,7 @@ def test_a_silent_node_is_unknown_once():
     assert node_health.unknown_conditions(silent, NOW_S) == []
 
 
-def test_a_node_without_a_network_is_tainted():
+def test_network_unavailable_condition_adds_a_no_schedule_taint():
     alone = node()
     alone.status.conditions.append(NodeCondition(type="NetworkUnavailable", status="True"))
     [found] = node_health.desired_taints(alone, evict=True, now_s=NOW_S)

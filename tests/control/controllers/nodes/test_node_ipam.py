@@ -11,13 +11,13 @@ from tests.control.controllers.running import controllers
 from tests.waiting import until
 
 
-def test_every_node_gets_a_range_of_its_own():
+def test_every_node_gets_a_distinct_pod_cidr():
     nodes = [node("a", podCIDR="10.0.1.0/24"), node("c"), node("b")]
     assert allocate_pod_cidrs("10.0.0.0/16", 24, nodes) == {"b": "10.0.0.0/24", "c": "10.0.2.0/24"}
     assert allocate_pod_cidrs("10.0.0.0/24", 24, [node("a", podCIDR="10.0.0.0/24"), node("b")]) == {}
 
 
-def test_ranges_of_other_sizes_are_left_out():
+def test_allocation_skips_ranges_overlapping_existing_pod_cidrs_of_other_sizes():
     nodes = [node("a", podCIDR="10.0.0.128/25"), node("b", podCIDR="10.0.2.0/23"), node("v6", podCIDR="fd00::/64")]
     nodes += [node("elsewhere", podCIDR="192.168.0.0/16"), *(node(f"new-{i}") for i in range(4))]
     cidrs = ["10.0.1.0/24", "10.0.4.0/24", "10.0.5.0/24", "10.0.6.0/24"]

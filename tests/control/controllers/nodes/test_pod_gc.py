@@ -31,7 +31,7 @@ def test_out_of_service_needs_an_unready_node_and_the_taint(ready, taints, is_of
 
 
 @scenario
-async def test_pods_that_no_kubelet_will_finish_are_force_deleted():
+async def test_terminating_pods_that_are_unscheduled_or_on_out_of_service_nodes_are_force_deleted():
     """On a machine that is off; and, with a finalizer, on none at all."""
     async with local_api() as api, controllers(api, PodGarbageCollector):
         client = Client(api.as_user(ADMIN), field_manager="test")

@@ -8,7 +8,7 @@ def names(found):
     return [one.metadata.name for one in found]
 
 
-def test_candidates_are_sorted_into_owned_adopted_and_released():
+def test_pods_are_kept_adopted_or_released_by_selector_and_controller_ref():
     owner = replicaset("web")
     found = controller_refs.claim_objects(
         owner,

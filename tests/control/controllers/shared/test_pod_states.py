@@ -42,13 +42,13 @@ def restarted(name, times, sidecars=0):
         "younger",
     ],
 )
-def test_victims_are_ranked_as_upstream_ranks_them(first, second):
+def test_pods_are_ranked_for_scale_down_as_in_upstream(first, second):
     pods = [first, second]
     assert pods_to_delete(pods, 1, related=pods, now_s=NOW_S) == [first]
     assert pods_to_delete(pods[::-1], 1, related=pods, now_s=NOW_S) == [first]
 
 
-def test_the_fuller_node_gives_up_a_pod_first():
+def test_scale_down_prefers_pods_on_the_node_with_more_active_replicas():
     pods = [pod("a", node="n1"), pod("b", node="n2"), pod("c", node="n2")]
     assert pods_to_delete(pods, 1, related=pods, now_s=NOW_S)[0].spec.nodeName == "n2"
     ended = [pod(f"e{number}", node="n1", phase="Failed") for number in range(5)]

@@ -12,7 +12,7 @@ def large_cluster() -> None:
 
 
 @pytest.mark.parametrize(("objects", "pause_s"), [(FEW, 0), (FEW + 1, 0.5), (10_000, 10)])
-def test_the_pause_grows_with_the_objects_and_concerns_one_key(objects, pause_s):
+def test_reconcile_delay_of_a_key_grows_with_its_object_count_and_spares_other_keys(objects, pause_s):
     pacing = ReconcilePacing(HandClock(), pause_per_object_s=0.001, pause_min_s=0.5)
     pacing.start_pause("large", objects)
     assert (pacing.pause_left_s("large"), pacing.pause_left_s("other")) == (pytest.approx(pause_s), 0)

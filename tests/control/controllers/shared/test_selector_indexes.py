@@ -34,7 +34,7 @@ def expression(operator, *values):
     ],
     ids=["labels", "nothing", "in", "not in", "exists", "empty"],
 )
-def test_selectors_and_pods_find_each_other(selector, names):
+def test_label_and_owner_indexes_match_pods_to_replicaset_selectors_both_ways(selector, names):
     pods, owners = (Informer(None, kind, clock=None, rng=None) for kind in (PODS, REPLICASETS))
     labels, index = LabelIndex(pods), OwnerIndex(owners, pods)
     document = {"metadata": {"name": "set", "namespace": "d", "uid": "set"}, "spec": {"selector": selector}}

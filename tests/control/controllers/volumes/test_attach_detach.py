@@ -83,7 +83,9 @@ def attachment(*, attached=True, going=False):
         ),
     ],
 )
-def test_attach_and_detach_proceed_step_by_step(found, wanted, attachments, more, step):
+def test_next_attach_or_detach_action_is_planned_from_pods_and_volume_attachments(
+    found, wanted, attachments, more, step
+):
     assert plan_attachments("n1", found, wanted, attachments, **({"taken": {}} | more)) == step
 
 
@@ -105,7 +107,7 @@ async def consume(client, node):
     await client.create(PODS, {"metadata": {"name": node}, "spec": spec}, namespace="default")
 
 
-def test_a_volume_is_attached_while_a_pod_wants_it_or_a_kubelet_has_it():
+def test_volume_stays_attached_while_a_pod_needs_it_or_the_kubelet_reports_it_in_use():
     async def main():
         clock = HandClock()
         async with local_api() as api, controllers(api, AttachDetachController, clock=clock):
@@ -166,7 +168,7 @@ def test_a_volume_is_attached_while_a_pod_wants_it_or_a_kubelet_has_it():
     asyncio.run(main())
 
 
-def test_an_event_names_the_driver_whose_attacher_does_not_answer():
+def test_attach_timeout_emits_a_failed_attach_volume_event_naming_the_csi_driver():
     async def main():
         clock = HandClock()
         async with local_api() as api, controllers(api, AttachDetachController, clock=clock):

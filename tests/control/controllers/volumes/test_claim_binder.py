@@ -72,13 +72,13 @@ def test_unbound_claim_reports_the_reason(asked, volumes, which, reason, message
     assert not step.change
 
 
-def test_a_provisioner_is_asked_once_the_node_is_known():
+def test_wait_for_first_consumer_pvc_is_provisioned_once_a_node_is_selected():
     late = storageclass(mode="WaitForFirstConsumer")
     asked = plan(claim(notes={volume_matching.SELECTED_NODE: "n1"}), [], late).change["metadata"]["annotations"]
     assert asked[volume_matching.STORAGE_PROVISIONER] == "a.b/c"
 
 
-def test_a_claim_waits_for_the_volume_it_names():
+def test_pvc_stays_unbound_while_its_named_pv_is_missing_or_bound_to_another_pvc():
     step = plan(claim(volumeName="v"), [], None)
     assert not (step.change or step.status or step.event)
     step = plan(claim(volumeName="v"), [volume(claimRef=held("other"))], None)
@@ -86,18 +86,18 @@ def test_a_claim_waits_for_the_volume_it_names():
     assert step.event == ("Warning", "FailedBinding", 'volume "v" already bound to a different claim.')
 
 
-def test_a_claim_and_a_volume_that_name_each_other_need_not_match():
+def test_pre_bound_pvc_and_pv_are_bound_despite_different_storage_classes():
     reserved = volume(claimRef=held(uid=""), storageClassName="")
     step = plan(claim(volumeName="v"), [reserved], None)
     assert (step.volume, step.event) == (reserved, None)
 
 
 @pytest.mark.parametrize(("named", "change"), [(None, {"spec": {"storageClassName": "new"}}), ("", {})])
-def test_a_claim_that_names_no_class_gets_the_default_when_there_is_one(named, change):
+def test_pvc_with_unset_storage_class_name_gets_the_default_storage_class(named, change):
     assert claim_binder.plan_claim(claim(storageClassName=named), {}, None, default="new").change == change
 
 
-def test_the_newest_default_class_counts():
+def test_newest_of_several_default_storage_classes_is_chosen():
     classes = []
     for name, year in (("old", 2024), ("b", 2025), ("a", 2025), ("other", 2026)):
         one = storageclass(name)

@@ -64,7 +64,7 @@ COPY = {"dataSource": {"kind": "PersistentVolumeClaim", "name": "d"}}
 @pytest.mark.parametrize(
     "spec", [{"volumeMode": "Block"}, {"selector": {}}, COPY, {"volumeAttributesClassName": "gold"}]
 )
-def test_claim_that_a_directory_cannot_satisfy_is_rejected(spec):
+def test_pvc_with_block_mode_selector_data_source_or_attributes_class_is_rejected(spec):
     assert refusal_reason(claim(**spec))
 
 
@@ -110,7 +110,9 @@ def test_directory_is_deleted_if_its_claim_is_deleted_before_the_volume_exists(t
 
 
 @pytest.mark.parametrize(("allowed", "chosen"), [("n2", ["n2"]), ("n3", [])])
-def test_a_volume_is_on_a_node_that_the_storageclass_allows(tmp_path: Path, allowed: str, chosen: list[str]) -> None:
+def test_local_volume_is_provisioned_only_on_a_node_in_allowed_topologies(
+    tmp_path: Path, allowed: str, chosen: list[str]
+) -> None:
     async def main() -> None:
         terms = [{"matchLabelExpressions": [{"key": "kubernetes.io/hostname", "values": [allowed]}]}]
         objects = {
@@ -128,7 +130,7 @@ def test_a_volume_is_on_a_node_that_the_storageclass_allows(tmp_path: Path, allo
 
 
 @scenario
-async def test_a_directory_lives_as_long_as_its_claim(tmp_path):
+async def test_local_volume_directory_is_created_for_a_pvc_and_deleted_with_it(tmp_path):
     root = tmp_path / "volumes"
     which = (ClaimBinder, VolumeBinder, LocalVolumeProvisioner, VolumeProtectionController)
     config = Config(leader_elect=False, local_volumes=LocalVolumeDirectories(root))

@@ -52,7 +52,7 @@ def test_recycler_pod_empties_the_volume_on_its_node():
         ),
     ],
 )
-def test_a_volume_is_free_once_it_is_empty(phase, worker, step):
+def test_released_pv_becomes_available_when_the_recycler_pod_succeeds(phase, worker, step):
     assert plan_recycling(volume(phase=phase, **RECYCLED), worker) == step
 
 

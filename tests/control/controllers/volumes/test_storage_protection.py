@@ -31,7 +31,7 @@ from tests.waiting import until
         ([], True, False, None),
     ],
 )
-def test_the_finalizer_stays_while_a_claim_is_used(finalizers, is_going, is_used, wanted):
+def test_pvc_protection_finalizer_stays_while_the_pvc_is_in_use(finalizers, is_going, is_used, wanted):
     meta = {"name": "c", "finalizers": finalizers} | ({"deletionTimestamp": at(0)} if is_going else {})
     claim = msgspec.convert({"metadata": meta}, PersistentVolumeClaim)
     assert updated_finalizers(claim, CLAIM_FINALIZER, is_used=is_used) == wanted

@@ -15,7 +15,7 @@ from minik8s.control.controllers.workloads import completion_indexes
         ("", 9, set()),
     ],
 )
-def test_indexes_are_read(text, limit, expected):
+def test_completed_indexes_are_parsed_ignoring_invalid_and_out_of_range_entries(text, limit, expected):
     assert completion_indexes.parse(text, limit) == expected
 
 

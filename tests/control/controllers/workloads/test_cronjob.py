@@ -68,7 +68,7 @@ LONG_AGO = {"created_s": -2 * HOUR_S}
         "never",
     ],
 )
-def test_a_job_is_created_for_the_last_time_that_passed(fields, jobs, is_created, expected):
+def test_job_is_created_for_the_most_recent_missed_schedule_time(fields, jobs, is_created, expected):
     decided = decide(jobs, **fields)
     assert (decided.create is not None, reasons(decided)) == (is_created, expected)
 
@@ -82,7 +82,7 @@ def test_job_is_named_after_its_scheduled_time_and_annotated_in_the_time_zone():
     assert decided.again_s == pytest.approx(HOUR_S - SINCE_HOUR_S, abs=1)
 
 
-def test_replace_deletes_what_still_runs():
+def test_concurrency_policy_replace_deletes_the_running_job_and_creates_a_new_one():
     running = a_job("old")
     decided = decide([running], concurrencyPolicy="Replace", **LONG_AGO)
     assert (decided.replace, decided.status["active"]) == ([running], None)
@@ -97,7 +97,7 @@ def test_manually_created_job_neither_blocks_the_schedule_nor_is_deleted(policy)
     assert decided.create
 
 
-def test_a_changed_schedule_has_no_earlier_times():
+def test_schedule_times_before_a_schedule_change_are_not_treated_as_missed():
     last = {"lastScheduleTime": at(-3 * HOUR_S)}
     decided = plan_cronjob(cronjob(status=last, **LONG_AGO), [], now_s=NOW_S, changed_s=NOW_S - 1)
     assert decided.create is None
@@ -142,7 +142,7 @@ async def test_cronjob_creates_a_job_and_lists_it_as_active():
 
 
 @scenario
-async def test_a_changed_schedule_waits_for_its_next_time():
+async def test_controller_creates_no_catch_up_job_after_a_schedule_change():
     async with local_api() as api, controllers(api, CronJobController) as manager:
         client = manager._client
         job = {"template": {"spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i"}]}}}

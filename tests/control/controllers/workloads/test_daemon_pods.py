@@ -30,7 +30,7 @@ def test_taints_decide_where_pods_are_created_and_kept(where, fits, may_stay):
     assert daemon_pods.node_eligibility(daemonset(), where) == (fits, may_stay)
 
 
-def test_a_pod_is_pinned_to_its_node_and_keeps_what_the_template_prefers():
+def test_daemon_pod_is_pinned_to_its_node_and_keeps_preferred_node_affinity():
     spec = template("v1")
     preferred = [{"weight": 1, "preference": {"matchExpressions": [{"key": "a", "operator": "Exists"}]}}]
     spec["spec"]["affinity"] = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}

@@ -7,7 +7,7 @@ from tests.control.controllers.daemons import daemon, decide, names, nodes
 from tests.control.controllers.factories import at
 
 
-def test_each_node_has_one_pod_and_the_oldest_stays():
+def test_missing_daemon_pod_is_created_and_the_newer_duplicate_is_deleted():
     pods = [daemon("young", "n0", creationTimestamp=at(-5)), daemon("old", "n0"), daemon("going", "n1")]
     pods[2].metadata.deletionTimestamp = msgspec.convert(at(0), type(pods[2].metadata.creationTimestamp))
     decided = decide(nodes(3), pods)
@@ -44,6 +44,6 @@ OLD = {"revision": "old"}
         "surge waits",
     ],
 )
-def test_a_rollout_leaves_enough_nodes_served(spec, pods, create, delete):
+def test_daemonset_rolling_update_respects_max_unavailable(spec, pods, create, delete):
     decided = decide(nodes(3), pods, **spec)
     assert (decided.create, names(decided.delete)) == (create, delete)

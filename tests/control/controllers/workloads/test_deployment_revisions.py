@@ -28,7 +28,7 @@ def test_new_template_gets_the_next_revision_within_the_surge_limit():
     assert actions.create["spec"]["replicas"] == 1
 
 
-def test_going_back_to_an_old_template_raises_its_revision_and_remembers_the_one_it_had():
+def test_rollback_gives_the_old_replicaset_a_new_revision_and_records_revision_history():
     actions = decide(deployment(image="v1"), [numbered("a", 0, 1), numbered("b", 3, 2, image="v2")])
     assert actions.create is None and actions.scale == {"a": 1}
     assert actions.annotate["a"][deployment_revisions.REVISION] == "3"

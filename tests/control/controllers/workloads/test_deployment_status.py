@@ -12,7 +12,7 @@ from tests.control.controllers.deployments import condition, decide, numbered
 from tests.control.controllers.factories import NOW_S, at, deployment
 
 
-def test_a_rollout_without_progress_times_out():
+def test_stalled_rollout_reports_progress_deadline_exceeded():
     stuck = {
         "type": "Progressing",
         "status": "True",
@@ -34,7 +34,7 @@ def test_a_rollout_without_progress_times_out():
     assert 10 <= actions.status.again_s <= 12
 
 
-def test_finished_rollout_has_its_condition_and_explicit_counts():
+def test_completed_rollout_sets_progressing_and_available_conditions_and_replica_counts():
     actions = decide(deployment(), [numbered("new", 3, 1)])
     assert condition(actions, "Progressing")["message"] == 'ReplicaSet "new" has successfully progressed.'
     assert condition(actions, "Available")["status"] == "True"
@@ -70,7 +70,7 @@ def test_min_ready_seconds_is_propagated_without_a_rollout():
     assert decide(deployment(minReadySeconds=30), [settled]).steady == {}
 
 
-def test_a_replicaset_that_cannot_be_made_ends_progress():
+def test_replicaset_create_error_sets_progressing_to_false():
     reported = creation_failure_status(deployment(), "Failed to create", NOW_S)["conditions"][0]
     assert (reported["status"], reported["reason"], reported["message"]) == (
         "False",
@@ -80,13 +80,13 @@ def test_a_replicaset_that_cannot_be_made_ends_progress():
     assert creation_failure_status(deployment(progressDeadlineSeconds=None), "Failed to create", NOW_S) is None
 
 
-def test_a_deployment_that_keeps_no_pods_is_available_with_all_of_them():
+def test_recreate_deployment_is_available_only_when_all_replicas_are_available():
     asked = deployment(strategy={"type": "Recreate"})
     for available, status in ((0, "False"), (2, "False"), (3, "True")):
         assert condition(decide(asked, [numbered("new", 3, 1, available=available)]), "Available")["status"] == status
 
 
-def test_a_replicasets_failure_is_passed_on():
+def test_replica_failure_condition_is_copied_from_the_replicaset_to_the_deployment():
     new = numbered("new", 3, 1, available=0, existing=0)
     failure = {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "quota"}
     new.status.conditions = [msgspec.convert(failure, ReplicaSetCondition)]

@@ -46,7 +46,7 @@ def document(**spec):
 
 
 @scenario
-async def test_any_kind_with_a_scale_has_a_size():
+async def test_pdb_expected_pods_come_from_the_scale_subresource_of_a_custom_owner():
     scaled = {"scale": {"specReplicasPath": ".spec.count", "statusReplicasPath": ".status.replicas"}}
     async with local_api() as api, controllers(api, DisruptionController):
         handler = api.as_user(ADMIN)
@@ -79,7 +79,7 @@ async def test_kind_without_a_scale_allows_no_disruption():
 
 
 @scenario
-async def test_a_deployment_that_rolls_out_counts_once():
+async def test_pdb_expected_pods_count_a_deployment_once_during_a_rollout():
     template = {"metadata": {"labels": LABELS}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
     spec = {"selector": {"matchLabels": LABELS}, "template": template}
     async with local_api() as api, controllers(api, DisruptionController):

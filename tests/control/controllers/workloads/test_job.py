@@ -41,7 +41,7 @@ from tests.waiting import until
         "another's",
     ],
 )
-def test_as_many_pods_run_as_are_needed_and_allowed(spec, pods, create, delete):
+def test_active_pod_count_follows_parallelism_and_remaining_completions(spec, pods, create, delete):
     decided = decide(pods, **spec)
     assert (len(decided.create), len(decided.delete)) == (create, delete)
 
@@ -52,7 +52,7 @@ def test_job_with_billions_of_completions_starts_normally(mode):
     assert len(decided.create) == 500
 
 
-def test_newest_pods_are_deleted_first():
+def test_job_deletes_the_newest_pods_first_when_above_parallelism():
     pods = [job_pod("a", ended_s=-9), job_pod("b", ended_s=-10), job_pod("c", ended_s=-8)]
     assert [one.metadata.name for one in decide(pods, completions=9, parallelism=1).delete] == ["c", "a"]
 
@@ -70,7 +70,7 @@ async def end(client, one, phase="Succeeded"):
 
 
 @scenario
-async def test_a_job_completes_leaves_its_pods_deletable_and_expires():
+async def test_completed_job_removes_its_pod_finalizers_and_is_deleted_after_its_ttl():
     async with local_api() as api, controllers(api, JobController, TtlAfterFinishedController) as manager:
         client = manager._client
         await client.create(JOBS, document(completions=3, parallelism=2, ttlSecondsAfterFinished=1))

@@ -36,7 +36,7 @@ def test_failing_job_stops_its_pods_and_reports_the_reason(spec, pods, reason):
     assert names(decided.stop) == (names(one for one in pods if one.status.phase == "Running") if reason else [])
 
 
-def test_a_failing_job_is_failed_when_its_pods_have_stopped():
+def test_job_goes_from_failure_target_to_failed_once_its_pods_have_terminated():
     first = decide(running(1), status={"startTime": at(-30)}, activeDeadlineSeconds=30)
     stopping = job_pod("p0", deletionTimestamp=at(0))
     second = decide([stopping], status=first.status)
@@ -48,7 +48,7 @@ def test_a_failing_job_is_failed_when_its_pods_have_stopped():
     assert last.events == [("Warning", "DeadlineExceeded", "Job was active longer than specified deadline")]
 
 
-def test_successes_beyond_completions_are_reported():
+def test_more_successes_than_completions_emit_a_too_many_succeeded_pods_event():
     status = {"succeeded": 3, "conditions": [{"type": "SuccessCriteriaMet", "status": "True"}]}
     reasons = [reason for _, reason, _ in decide([], status=status, completions=2).events]
     assert reasons == ["TooManySucceededPods", "Completed"]

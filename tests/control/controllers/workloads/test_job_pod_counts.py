@@ -4,7 +4,7 @@ from tests.control.controllers.factories import at, job_pod
 from tests.control.controllers.jobs import conditions, decide, names
 
 
-def test_succeeded_pod_is_recorded_then_released_then_counted():
+def test_succeeded_pod_is_listed_as_uncounted_then_loses_its_finalizer_then_is_counted():
     ended = job_pod("a", "Succeeded")
     first = decide([ended])
     assert first.status["uncountedTerminatedPods"]["succeeded"] == ["a"]
@@ -28,7 +28,7 @@ def test_uncounted_successes_cause_no_replacement_pods():
     assert (len(decided.counted), decided.create) == (500, [])
 
 
-def test_a_pod_that_is_gone_before_it_was_counted_for_good_still_counts():
+def test_deleted_pod_in_uncounted_terminated_pods_is_still_counted():
     status = {"startTime": at(-9), "uncountedTerminatedPods": {"succeeded": ["gone"], "failed": ["lost"]}}
     decided = decide([], status=status, completions=2)
     assert (decided.status["succeeded"], decided.status["failed"], decided.create) == (1, 1, [""])

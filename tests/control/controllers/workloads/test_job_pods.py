@@ -6,7 +6,7 @@ from tests.control.controllers.factories import job_pod
 from tests.control.controllers.jobs import conditions, decide
 
 
-def test_a_failed_pod_is_followed_by_another_after_a_back_off_that_doubles():
+def test_failed_pod_is_replaced_after_an_exponential_backoff():
     assert decide([job_pod("a", "Failed", ended_s=-4)]).again_s == 6
     assert decide([job_pod("a", "Failed", ended_s=-4)]).create == []
     assert decide([job_pod("a", "Failed", ended_s=-10)]).create == [""]
@@ -26,7 +26,7 @@ def test_a_failed_pod_is_followed_by_another_after_a_back_off_that_doubles():
         ({"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}, "BackoffLimitExceeded"),
     ],
 )
-def test_a_failure_policy_judges_by_exit_code_and_condition(rule, outcome):
+def test_pod_failure_policy_matches_exit_codes_and_pod_conditions(rule, outcome):
     pods = [job_pod("a", "Failed", exit_code=3)]
     decided = decide(pods, backoffLimit=0, podFailurePolicy={"rules": [rule]})
     assert [reason for _, reason in conditions(decided)] == ([outcome] if outcome else [])

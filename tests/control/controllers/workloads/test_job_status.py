@@ -4,7 +4,7 @@ from tests.control.controllers.factories import at
 from tests.control.controllers.jobs import conditions, decide
 
 
-def test_suspend_and_resume_are_reported_and_reset_the_deadline():
+def test_suspend_and_resume_set_the_suspended_condition_and_reset_start_time():
     first = decide([], status={"startTime": at(-99)}, suspend=True)
     assert conditions(first) == [("Suspended", "JobSuspended")]
     assert first.status["startTime"] is None

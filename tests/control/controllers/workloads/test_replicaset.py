@@ -25,29 +25,29 @@ def decide(pods, replicas=3, **fields):
     ],
     ids=["none", "enough", "too few", "too many", "finished", "terminating", "another's", "no match"],
 )
-def test_pods_are_counted_as_upstream_counts_them(pods, create, delete):
+def test_pods_are_created_or_deleted_until_active_pods_equal_replicas(pods, create, delete):
     decided = decide(pods)
     assert (decided.create, len(decided.delete)) == (create, delete)
 
 
-def test_a_matching_orphan_is_adopted_before_anything_else():
+def test_matching_orphan_pod_is_adopted_before_pods_are_created():
     decided = decide([pod("orphan"), *mine(1)])
     assert [one.metadata.name for one in decided.adopt] == ["orphan"]
     assert (decided.create, tuple(decided.delete)) == (0, ())
 
 
-def test_a_pod_that_matches_no_longer_is_released_and_replaced():
+def test_pod_that_no_longer_matches_the_selector_is_released_and_replaced():
     decided = decide([*mine(2), pod("lost", owner="web", labels={"app": "debug"})])
     assert [one.metadata.name for one in decided.release] == ["lost"]
     assert decided.create == 1
 
 
-def test_a_replicaset_that_is_deleted_neither_creates_nor_adopts():
+def test_terminating_replicaset_neither_creates_nor_adopts_pods():
     decided = decide([pod("orphan"), *mine(1)], deletionTimestamp=at(0))
     assert (decided.create, list(decided.adopt), list(decided.delete)) == (0, [], [])
 
 
-def test_status_counts_and_availability_waits_for_min_ready_seconds():
+def test_status_counts_replicas_and_available_replicas_respect_min_ready_seconds():
     asked = replicaset(replicas=3)
     asked.spec.minReadySeconds = 30
     pods = [pod("a", owner="web", ready_s=-60), pod("b", owner="web", ready_s=-10), pod("c", owner="web", ready=False)]
@@ -67,7 +67,7 @@ def test_status_counts_and_availability_waits_for_min_ready_seconds():
     assert decided.again_s == 20
 
 
-def test_pod_with_an_unknown_deletion_outcome_is_deleted_first_if_needed():
+def test_scale_down_prefers_a_pod_whose_earlier_delete_had_an_unknown_outcome():
     pods = [pod("young", owner="web", ready_s=-5), pod("doubtful", owner="web"), pod("c", owner="web")]
     asked = replicaset(replicas=2)
     decided = plan_replicaset(asked, pods, related=pods, pending_deletions={"doubtful"}, now_s=NOW_S)
@@ -76,7 +76,7 @@ def test_pod_with_an_unknown_deletion_outcome_is_deleted_first_if_needed():
     assert not plan_replicaset(asked, pods, related=pods, pending_deletions={"doubtful"}, now_s=NOW_S).delete
 
 
-def test_a_pod_that_gets_a_node_or_an_address_changes_no_counts():
+def test_pod_update_of_node_name_or_pod_ip_does_not_affect_replica_counts():
     (before,) = mine(1)
     bound = replace(before, spec=replace(before.spec, nodeName="elsewhere"))
     addressed = replace(bound, status=replace(before.status, podIP="10.0.0.1"))

@@ -7,7 +7,7 @@ from minik8s.control.controllers.workloads.replicaset import plan_replicaset
 from tests.control.controllers.factories import NOW_S, mine, pod
 
 
-def test_a_replication_controller_selects_by_labels_alone():
+def test_replication_controller_selects_pods_with_a_plain_label_map():
     meta = {"name": "web", "namespace": "d", "uid": "web"}
     spec = {"replicas": 2, "selector": {"app": "web"}}
     old = msgspec.convert({"metadata": meta, "spec": spec}, ReplicationController)

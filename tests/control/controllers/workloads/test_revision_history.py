@@ -6,7 +6,7 @@ from minik8s.control.controllers.workloads.revision_history import template_rest
 from tests.control.controllers.factories import daemonset
 
 
-def test_a_snapshot_has_its_keys_in_the_order_that_upstream_compares():
+def test_controller_revision_data_is_serialized_with_sorted_keys():
     spec = {"restartPolicy": "Always", "containers": [{"name": "c", "image": "i"}]}
     owner = daemonset(template={"spec": spec, "metadata": {"labels": {"b": "1", "a": "2"}}})
     assert msgspec.json.encode(template_restore_patch(owner)) == (

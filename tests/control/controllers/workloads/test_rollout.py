@@ -67,7 +67,7 @@ def test_unhealthy_old_pods_are_deleted_although_the_new_ones_are_not_ready():
     assert rollout.scale_down_old(bounds(8, surge=2, unavailable=2), new, [old]) == {"old": 6}
 
 
-def test_a_change_of_size_in_the_middle_of_a_rollout_is_shared_in_proportion():
+def test_scaling_during_a_rollout_is_distributed_proportionally_over_replicasets():
     annotations = {"deployment.kubernetes.io/desired-replicas": "10", "deployment.kubernetes.io/max-replicas": "13"}
     new = replicaset("new", 5, available=0, annotations=annotations)
     old = replicaset("old", 8, annotations=annotations)
@@ -80,7 +80,7 @@ def test_a_change_of_size_in_the_middle_of_a_rollout_is_shared_in_proportion():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(30))
-def test_rollout_never_violates_its_bounds_and_always_completes(seed):
+def test_rollout_respects_max_surge_and_max_unavailable_and_always_completes(seed):
     """Pods start, become ready and go at random; each step is planned on statuses that may be old."""
     rng = random.Random(seed)
     replicas = rng.randint(1, 9)

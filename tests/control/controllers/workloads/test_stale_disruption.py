@@ -38,7 +38,7 @@ def test_disruption_target_condition_is_stale_after_two_minutes(one, left_s):
 
 
 @scenario
-async def test_stale_condition_is_reset():
+async def test_stale_disruption_target_condition_is_set_to_false():
     async with local_api() as api, controllers(api, StaleDisruptionController) as manager:
         client = manager._client
         spec = {"containers": [{"name": "c", "image": "i"}]}

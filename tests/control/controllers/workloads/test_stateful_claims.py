@@ -60,7 +60,7 @@ class Sets:
 
 
 @pytest.mark.parametrize("when", ["whenScaled", "whenDeleted"])
-def test_a_claim_with_another_controller_does_not_stop_the_set(when):
+def test_pvc_with_a_conflicting_controller_gets_an_event_and_does_not_block_scale_down(when):
     @scenario
     async def run():
         async with local_api() as api, controllers(api, StatefulSetController) as manager:
@@ -82,7 +82,7 @@ def test_a_claim_with_another_controller_does_not_stop_the_set(when):
 
 
 @scenario
-async def test_owners_that_others_have_given_to_a_claim_stay():
+async def test_foreign_owner_references_of_a_pvc_are_kept():
     async with local_api() as api, controllers(api, StatefulSetController) as manager:
         sets = Sets(manager._client)
         await sets.client.create(STATEFULSETS, document(1, **PARALLEL))
@@ -96,7 +96,7 @@ async def test_owners_that_others_have_given_to_a_claim_stay():
 
 
 @scenario
-async def test_a_claim_that_may_not_be_changed_does_not_stop_the_others():
+async def test_rejected_pvc_patch_does_not_block_the_scale_down_of_other_pods():
     async with local_api() as api:
         refusing = Recorder(api, refuses=lambda request: (request.verb, request.name) == ("patch", "data-db-1"))
         async with controllers(refusing, StatefulSetController):

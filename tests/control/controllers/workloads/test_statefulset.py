@@ -72,11 +72,11 @@ OLD = {"revision": "old"}
     ],
     ids=["the highest first", "then the next", "waits", "partition", "two at once", "on delete"],
 )
-def test_a_rollout_goes_from_the_highest_to_the_partition(spec, pods, delete):
+def test_rolling_update_goes_from_the_highest_ordinal_down_to_the_partition(spec, pods, delete):
     assert names(decide(pods, current="old", **spec).delete) == delete
 
 
-def test_below_the_partition_pods_are_made_as_they_were():
+def test_pods_below_the_partition_are_created_from_the_current_revision():
     decided = decide([one(2)], current="old", partition=2, **PARALLEL)
     assert decided.create == {0: "old", 1: "old"}
     assert decided.status["currentRevision"] == "old", "the rollout is not complete while pods are missing"
@@ -90,12 +90,12 @@ def test_status_reports_rollout_progress():
     assert decide([one(n) for n in range(3)], current="old").status["currentRevision"] == "new"
 
 
-def test_set_with_billions_of_replicas_starts_normally():
+def test_statefulset_with_max_int32_replicas_creates_a_bounded_batch_of_pods():
     assert list(decide(replicas=2**31 - 1).create) == [0]
     assert len(decide(replicas=2**31 - 1, **PARALLEL).create) == 500
 
 
-def test_pods_with_other_names_are_not_members():
+def test_only_pods_named_after_the_statefulset_and_an_ordinal_are_adopted():
     pods = [
         pod("web-x", labels={"app": "web"}),
         pod("web-01", labels={"app": "web"}),

@@ -14,13 +14,13 @@ HEAD = b"apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfigur
 
 
 @pytest.mark.parametrize("text", EXAMPLES.values(), ids=EXAMPLES)
-def test_the_examples_of_the_documentation_load(text):
+def test_scheduler_configurations_from_the_kubernetes_docs_load(text):
     config = parse_configuration(text.encode())
     for profile in config.profiles:
         assert enabled_plugins(profile, POINTS.get)["bind"] == {"DefaultBinder": 1}
 
 
-def test_the_examples_of_our_own_pages_load():
+def test_scheduler_configurations_from_the_minik8s_docs_load():
     pages = sorted((Path(__file__).resolve().parents[4] / "docs").glob("*.md"))
     blocks = re.findall(r"^```yaml\n(.*?)^```$", "".join(page.read_text() for page in pages), re.MULTILINE | re.DOTALL)
     found = [parse_configuration(block.encode()) for block in blocks if "kind: KubeSchedulerConfiguration" in block]
@@ -87,7 +87,7 @@ def test_the_examples_of_our_own_pages_load():
         ),
     ],
 )
-def test_a_wrong_file_is_refused_with_the_path_of_the_field(text, message):
+def test_invalid_scheduler_configuration_is_rejected_with_the_field_path(text, message):
     with pytest.raises(ValueError) as caught:
         parse_configuration(HEAD + text.encode())
     assert str(caught.value) == message
@@ -174,7 +174,7 @@ ARGS = "profiles[0].pluginConfig[0].args"
         ),
     ],
 )
-def test_wrong_arguments_are_refused_with_the_path_of_the_field(plugin, args, message):
+def test_invalid_plugin_args_are_rejected_with_the_field_path(plugin, args, message):
     with pytest.raises(ValueError) as caught:
         parse_configuration(HEAD + f"profiles: [{{pluginConfig: [{{name: {plugin}, args: {args}}}]}}]".encode())
     assert str(caught.value) == message
@@ -191,7 +191,7 @@ def test_wrong_arguments_are_refused_with_the_path_of_the_field(plugin, args, me
         ),
     ],
 )
-def test_other_documents_are_refused(text, message):
+def test_config_file_with_a_wrong_kind_or_api_version_is_rejected(text, message):
     with pytest.raises(ValueError, match=message):
         parse_configuration(text)
 

@@ -51,7 +51,7 @@ def test_score_weights_follow_the_profile(text, scores):
     assert plugins(text, {"Mine": {"score"}})["score"] == scores
 
 
-def test_plugins_are_asked_in_upstreams_order():
+def test_filter_plugins_run_in_upstream_order_with_custom_plugins_last():
     more = {"A": {"filter"}, "B": {"filter"}}
     found = list(
         plugins("{multiPoint: {enabled: [{name: A}]}, filter: {enabled: [{name: B}, {name: NodeName}]}}", more)[
@@ -92,7 +92,7 @@ def test_plugins_are_asked_in_upstreams_order():
         ),
     ],
 )
-def test_plugins_that_are_not_there_are_refused_with_the_path_of_the_field(text, message):
+def test_invalid_plugin_list_is_rejected_with_the_field_path(text, message):
     with pytest.raises(ValueError) as caught:
         plugins(text)
     assert str(caught.value) == message

@@ -168,7 +168,7 @@ def test_claims_get_devices_as_upstream_selects_them(slices, claims, expected):
         pytest.param(PARTS, wanted(), used("whole"), None, id="partitionable-devices-overallocated-capacity-pool"),
     ],
 )
-def test_devices_of_other_claims_are_not_available(slices, asked, allocated, expected):
+def test_devices_allocated_to_other_claims_are_not_available(slices, asked, allocated, expected):
     assert devices_of(slices, [claim(asked)], allocated=allocated) == (expected and [expected])
 
 
@@ -254,13 +254,13 @@ def test_an_allocation_has_the_configuration_of_classes_and_claims():
         ),
     ],
 )
-def test_a_claim_that_no_node_can_satisfy_is_an_error(slices, asked, message):
+def test_invalid_resource_claim_raises_an_allocation_error(slices, asked, message):
     with pytest.raises(AllocationError) as caught:
         devices_of(slices, [claim(asked)])
     assert str(caught.value) == message
 
 
-def test_invalid_pools_are_named_if_there_is_nothing_else():
+def test_invalid_pool_is_an_error_only_if_no_valid_pool_satisfies_the_claim():
     twice = offer(device("a"), device("a"))
     other = offer(device("b"), pool="z", name="s2")
     assert devices_of([twice, other], [claim(wanted())]) == ["b"]
@@ -268,7 +268,7 @@ def test_invalid_pools_are_named_if_there_is_nothing_else():
         devices_of([twice], [claim(wanted())])
 
 
-def test_a_long_search_ends(monkeypatch):
+def test_device_search_times_out_at_the_step_limit(monkeypatch):
     monkeypatch.setattr(allocator, "STEPS_MAX", 1000)
     slices = [offer(*(device(f"d{number}", attributes={"x": {"int": number // 9}}) for number in range(30)))]
     with pytest.raises(AllocationError, match="timed out trying to allocate devices"):
@@ -299,7 +299,7 @@ def test_the_search_ends_early_on_a_node_with_too_few_devices(monkeypatch, claim
     assert devices_of([offer(*devices)], claims) is not None
 
 
-def test_expensive_expressions_count_as_steps(monkeypatch):
+def test_expensive_cel_selectors_count_toward_the_step_limit_of_the_search(monkeypatch):
     monkeypatch.setattr(allocator, "STEPS_MAX", 1000)
     expensive = f"{[*range(100)]}.exists(a, {[*range(100)]}.exists(b, a + b < 0))"
     slices = [offer(*(device(f"d{number}") for number in range(30)))]
@@ -307,7 +307,7 @@ def test_expensive_expressions_count_as_steps(monkeypatch):
         devices_of(slices, [claim(wanted(1, expensive))])
 
 
-def test_a_failed_evaluation_is_not_repeated():
+def test_failed_cel_selector_is_not_evaluated_again_for_the_same_device():
     evaluated = []
 
     def compile_selector(expression):
@@ -339,14 +339,14 @@ def test_a_failed_evaluation_is_not_repeated():
         pytest.param({"value": "9"}, "-3", None, id="negative-request"),
     ],
 )
-def test_unusual_amounts_do_not_stop_the_scheduler(capacity, asked, expected):
+def test_edge_case_device_capacities_do_not_crash_the_allocator(capacity, asked, expected):
     slices = [offer(device("a", **SHARED, capacity={"memory": capacity}))]
     selector = f'device.capacity["{DRIVER}"].memory.isGreaterThan(quantity("-1"))'
     made = allocations(slices, [claim(wanted(1, selector, capacity={"requests": {"memory": asked} if asked else {}}))])
     assert (made and made[0]["devices"]["results"][0]["consumedCapacity"]) == (expected and {"memory": expected})
 
 
-def test_a_counter_without_a_value_is_zero():
+def test_shared_counter_without_a_value_counts_as_zero():
     counters = [{"name": "gpu-0", "counters": {"memory": {}}}]
     parts = [offer(name="s0", count=2, devices=None, sharedCounters=counters), PARTS[1]]
     assert devices_of(parts, [claim(wanted())]) is None

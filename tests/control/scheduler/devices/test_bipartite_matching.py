@@ -18,5 +18,5 @@ from minik8s.control.scheduler.devices.bipartite_matching import has_distinct_ch
         (["ab", "ab", "abc", "cd"], True),
     ],
 )
-def test_distinct_choices_are_found_by_reassignment(options, expected):
+def test_bipartite_matching_decides_whether_each_request_can_get_a_distinct_option(options, expected):
     assert has_distinct_choices(options) == expected

@@ -32,7 +32,7 @@ def pod(inits, containers, name="p"):
         pytest.param({"i": 1, "side": 1, "j": 1}, {"a": 0}, {1: 1, 2: 1}, "side1 i1 j2", id="a sidecar that runs"),
     ],
 )
-def test_containers_get_their_numbers_of_devices(inits, containers, counts, uses):
+def test_extended_resource_claim_requests_the_device_count_of_each_container(inits, containers, counts, uses):
     extended = extended_claim(pod(inits, containers), {GPU: "gpu"})
     assert {each.name: each.exactly.count for each in extended.claim.spec.devices.requests} == {
         f"container-{index}-request-1": count for index, count in counts.items()
@@ -40,7 +40,7 @@ def test_containers_get_their_numbers_of_devices(inits, containers, counts, uses
     assert " ".join(each["containerName"] + each["requestName"].split("-")[1] for each in extended.mappings) == uses
 
 
-def test_a_long_name_is_shortened():
+def test_extended_resource_claim_name_is_truncated_for_a_long_pod_name():
     document = extended_claim(pod({}, {"a": 1}, "p" * 253), {GPU: "gpu"}).to_document("abcde")
     assert document["metadata"]["name"] == "p" * 58 + "abcde"
     assert len(document["metadata"].get("generateName", "")) <= 253

@@ -93,7 +93,7 @@ APART = {
         "who is not wanted near",
     ],
 )
-def test_victims_are_selected(asked, nodes, running, budgets, expected):
+def test_preemption_selects_the_node_and_victims_as_upstream_does(asked, nodes, running, budgets, expected):
     found = outcome(asked, nodes, running, budgets)
     assert (found.node, [one.uid for one in found.victims]) == expected
 
@@ -122,7 +122,7 @@ def test_reasons_for_failed_preemption_match_upstream(asked, running, message):
     assert (found.message, found.node, found.victims) == (message, "", ())
 
 
-def test_pod_that_waits_for_terminating_victims_preempts_no_others():
+def test_pod_does_not_preempt_again_while_victims_terminate_on_its_nominated_node():
     running = [low("x", "4"), low("y", "4", "b")]
     found = outcome(high(), TWO, running, nominated="a", leaving={"x"})
     assert (found.node, found.victims) == ("a", ())

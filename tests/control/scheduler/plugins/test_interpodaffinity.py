@@ -90,7 +90,7 @@ def test_anti_affinity_of_a_running_pod_rejects_new_pods():
     ],
     ids=["nobody is there", "everybody is there", "both ways", "nodes lack the label"],
 )
-def test_messages_are_upstreams(asked, running, message):
+def test_unschedulable_messages_for_pod_affinity_match_upstream(asked, running, message):
     assert decide(asked, NODES, running).failure_message() == f"0/3 nodes are available: {message}."
 
 
@@ -125,7 +125,7 @@ def test_term_applies_to_the_namespaces_it_selects(way, more, expected):
     ],
     ids=["like this one", "keys it lacks say nothing", "unlike this one"],
 )
-def test_terms_can_compare_labels_with_the_pods_own(more, expected):
+def test_match_label_keys_and_mismatch_label_keys_use_the_labels_of_the_incoming_pod(more, expected):
     running = [pod("x", on="a", labels=WEB | {"hash": "1"}), pod("y", on="c", labels=WEB | {"hash": "2"})]
     asked = pod(affinity=apart(term(**more)), labels={"hash": "1"})
     assert feasible(asked, NODES, running) == expected
@@ -146,7 +146,7 @@ def test_preferred_terms_rank_the_feasible_nodes(asked, running, expected):
     assert {decide(asked, NODES, [running], seed).node for seed in range(8)} == expected
 
 
-def test_counts_are_right_after_any_sequence_of_events():
+def test_pod_counts_per_node_stay_correct_after_pod_updates_and_deletions():
     snapshot = build_snapshot(NODES)
     for number in range(6):
         snapshot.set_pod(pod(f"p{number}", on="abc"[number % 3], labels=WEB, affinity=apart(term())))

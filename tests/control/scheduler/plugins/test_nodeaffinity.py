@@ -25,5 +25,5 @@ def fields(*terms):
     ],
     ids=["none", "by labels", "one", "one of two", "one or the other", "contradiction"],
 )
-def test_a_pod_that_names_its_nodes_is_tried_nowhere_else(affinity, expected):
+def test_match_fields_on_node_names_limit_the_candidate_nodes(affinity, expected):
     assert nodeaffinity.named_nodes(pod_info(pod(affinity=affinity))) == expected

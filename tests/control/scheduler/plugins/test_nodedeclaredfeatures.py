@@ -30,7 +30,7 @@ RULES = {"containers": [{"name": "c", "restartPolicyRules": [RESTARTING]}]}
     ],
     ids=["nothing", "network", "network and users", "restarts", "restarts by an init container"],
 )
-def test_pod_runs_only_on_nodes_that_declare_its_features(spec, names):
+def test_pod_fits_only_nodes_that_declare_the_features_it_requires(spec, names):
     assert set(feasible(pod(**spec), NODES)) == names
 
 

@@ -75,6 +75,6 @@ def test_node_accepts_volumes_up_to_the_driver_limit(count, asked, running, atta
     assert reasons == [() if fits else ("node(s) exceed max volume count",), ()]
 
 
-def test_other_volumes_do_not_count():
+def test_non_csi_volumes_do_not_count_toward_the_volume_limit():
     info = pod_info(using("p", "a"))
     assert prepare_filter(info, storage("hostPath"), AttachedVolumes({"n1": limits(0)})) is None

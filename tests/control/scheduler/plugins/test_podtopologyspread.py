@@ -76,7 +76,7 @@ NOT_C = {
         "only pods like this one count",
     ],
 )
-def test_do_not_schedule_keeps_the_skew(constraints, cluster, running, expected):
+def test_do_not_schedule_filters_out_nodes_that_would_exceed_max_skew(constraints, cluster, running, expected):
     asked = pod(labels=WEB | {"hash": "new"}, topologySpreadConstraints=constraints)
     assert feasible(asked, cluster, running) == expected
 
@@ -99,7 +99,7 @@ def test_tainted_nodes_count_unless_the_taints_policy_is_honor(more, expected):
     assert feasible(pod(labels=WEB, topologySpreadConstraints=[spread(**more)]), cluster, web(n1=1)) == expected
 
 
-def test_messages_are_upstreams():
+def test_unschedulable_messages_for_topology_spread_match_upstream():
     asked = pod(labels=WEB, topologySpreadConstraints=[spread(HOST, minDomains=4)])
     assert decide(asked, [*nodes(n1="A", n2="B"), node("n3")], web(n1=1, n2=1)).failure_message() == (
         "0/3 nodes are available: 1 node(s) didn't match pod topology spread constraints (missing required label), "
@@ -129,7 +129,7 @@ OWNED = {
     ],
     ids=["by zone", "by node", "pods of a ReplicaSet are spread unasked"],
 )
-def test_schedule_anyway_prefers_where_there_are_few(asked, running, expected):
+def test_schedule_anyway_prefers_domains_with_fewer_matching_pods(asked, running, expected):
     assert {decide(asked, FOUR, running, seed).node for seed in range(8)} == expected
 
 

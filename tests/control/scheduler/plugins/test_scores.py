@@ -57,5 +57,5 @@ def preferring(**weights):
     ],
     ids=["the best there is of what is preferred", "unwelcoming taints", "balance is nothing to who asks for nothing"],
 )
-def test_preferences_outweigh_free_resources(asked, nodes, running, expected):
+def test_scheduling_preferences_of_a_pod_outweigh_free_node_resources(asked, nodes, running, expected):
     assert {decide(asked, nodes, running, seed).node for seed in range(5)} == {expected}

@@ -69,7 +69,7 @@ def test_ephemeral_claim_must_be_owned_by_the_pod():
     assert pod_volume_needs(one, storage([stranger])).waiting == [stranger]
 
 
-def test_a_pod_follows_its_volume():
+def test_pod_with_a_bound_pvc_fits_only_nodes_that_match_the_pv_node_affinity():
     bound = claim(status=BOUND, volumeName="v")
     there = storage([bound], [volume(claimRef=held(), nodeAffinity=on_node("n1"))])
     assert reasons(there, "n1", "n2") == ["", "node(s) didn't match PersistentVolume's node affinity"]
@@ -86,7 +86,7 @@ def test_free_volume_is_matched_to_only_one_claim():
     assert [one.metadata.name for _, one in chosen] == ["a", "b"]
 
 
-def test_a_volume_is_made_where_its_class_and_an_earlier_choice_allow():
+def test_provisioning_respects_allowed_topologies_and_the_selected_node_annotation():
     assert reasons(storage([claim()]), "n1", "n2") == ["", ""]
     no = "node(s) didn't find available persistent volumes to bind"
     assert reasons(storage([claim(notes={volume_matching.SELECTED_NODE: "n2"})]), "n1", "n2") == [no, ""]

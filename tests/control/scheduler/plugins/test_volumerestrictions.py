@@ -40,7 +40,7 @@ def test_read_write_once_pod_claim_is_used_by_one_pod(mode, running, expected):
     assert judged(using("p"), running, {"d/c": claim(accessModes=[mode])}) == expected
 
 
-def test_a_more_important_pod_takes_the_claim_of_another():
+def test_higher_priority_pod_preempts_the_user_of_a_read_write_once_pod_claim():
     claims, running = {"d/c": claim(accessModes=["ReadWriteOncePod"])}, [using("x", on="n1")]
     snapshot, info = build_snapshot([node("n1"), node("n2")], running), pod_info(using("p", priority=5))
 

@@ -21,7 +21,7 @@ from tests.control.scheduler.factories import node, pod
         ({"topology.kubernetes.io/zone": "a"}, {"topology.kubernetes.io/region": "r"}, False),
     ],
 )
-def test_a_labelled_volume_is_used_where_it_is(labels, on_node, is_there):
+def test_pod_fits_only_nodes_that_match_the_zone_labels_of_its_pv(labels, on_node, is_there):
     there = volume()
     there.metadata.labels = labels
     allows, info = volumezone.prepare_filter([there]), pod_info(pod())

@@ -52,7 +52,7 @@ def telling(scores, only=None):
     return {name: one for name, one in (scores or {}).items() if len(set((only or scores)[name].values())) > 1}
 
 
-def test_every_cluster_has_a_recorded_upstream_result():
+def test_every_test_case_has_a_recorded_kube_scheduler_result():
     assert [one["name"] for one in VERDICTS] == [case.name for case in CASES]
     assert len(CASES) >= 60
 

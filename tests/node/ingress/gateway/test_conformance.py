@@ -647,7 +647,7 @@ def _() -> None:
     assert world.reason("gateways/front", "Accepted") == "False InvalidParameters"
 
 
-def test_a_gateway_without_a_valid_listener_does_not_wait_for_its_ports() -> None:
+def test_gateway_without_a_valid_listener_is_not_programmed_with_reason_invalid() -> None:
     world = World(gateway("front", listener("https", 443, "HTTPS", tls=TLS)))
     assert world.reason("gateways/front", "Accepted") == "True Accepted"
     assert world.reason("gateways/front", "Programmed") == "False Invalid"
@@ -1047,7 +1047,7 @@ def _() -> None:
     } == names
 
 
-def test_a_filter_that_is_not_supported_refuses_its_rule_alone() -> None:
+def test_unsupported_filter_invalidates_only_its_httproute_rule() -> None:
     extension = {"type": "ExtensionRef", "extensionRef": {"group": "x.io", "kind": "Filter", "name": "x"}}
     world = World(FRONT, route("r", rule("/x", to="v1", filters=[extension]), rule(to="v2")))
     assert [world.ask(path) for path in ("/x", "/")] == [500, "v2"]
@@ -1073,5 +1073,5 @@ def _() -> None:
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_gateway_api_conformance_case(name: str) -> None:
+def test_passes_the_upstream_gateway_api_conformance_case(name: str) -> None:
     CASES[name]()

@@ -145,7 +145,7 @@ CONFLICTS = {"Accepted": "False", "Programmed": "False", "Conflicted": "True"}
 
 
 @pytest.mark.parametrize(("reason", "more"), [("HostnameConflict", {}), ("ProtocolConflict", {"protocol": "TCP"})])
-def test_the_gateway_wins_conflicts_and_then_the_older_set(reason: str, more: dict) -> None:
+def test_listener_conflict_is_won_by_the_gateway_then_by_the_older_listener_set(reason: str, more: dict) -> None:
     """ListenerSetHostnameConflict, ListenerSetProtocolConflict."""
 
     def rival(name: str) -> dict:
@@ -187,7 +187,7 @@ def _() -> None:
     assert world.reason("listenersets/secured", "ResolvedRefs", listener="tls") == "False RefNotPermitted"
 
 
-def test_a_set_is_refused_with_its_gateway() -> None:
+def test_listener_set_of_a_rejected_gateway_gets_parent_not_accepted() -> None:
     front = allowing("All")
     front.spec.listeners = [*gateway("x", listener(protocol="SCTP")).spec.listeners]
     world = World(front, *SETS, route("r", rule(to="v1"), parent=to_set("near")))
@@ -306,5 +306,5 @@ def _() -> None:
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_listener_conformance_case(name: str) -> None:
+def test_passes_the_upstream_listener_set_or_certificate_conformance_case(name: str) -> None:
     CASES[name]()

@@ -61,7 +61,7 @@ async def test_a_gateway_gets_an_address_where_its_routes_are_served():
 
 
 @scenario
-async def test_a_grpc_stream_passes_a_grpcroute():
+async def test_grpcroute_proxies_a_bidirectional_grpc_stream():
     async with gateway_cluster() as cluster, echoing() as (endpoint, _):
         await cluster.expose("echo", endpoint)
         listeners = [{"name": "http", "port": 8080, "protocol": "HTTP"}]
@@ -84,7 +84,7 @@ async def test_a_grpc_stream_passes_a_grpcroute():
 
 
 @scenario
-async def test_without_the_kinds_nothing_is_served():
+async def test_deleting_the_gateway_crd_closes_the_listener_ports():
     async with gateway_cluster() as cluster:
         listeners = [{"name": "http", "port": 8080, "protocol": "HTTP"}]
         await cluster.create(GATEWAYS, "front", {"gatewayClassName": "minik8s", "listeners": listeners})
@@ -145,7 +145,7 @@ async def test_tls_is_passed_through_or_reencrypted_to_the_backend(tmp_path: Pat
 
 
 @scenario
-async def test_clients_and_gateways_authenticate_with_certificates(tmp_path: Path):
+async def test_gateway_verifies_client_certificates_and_presents_one_to_the_backend(tmp_path: Path):
     """HTTPS with certificates on both sides: of clients for the Gateway, and of the Gateway for a backend."""
     authority = CertificateAuthority(tmp_path, "ca")
     own = authority.issue("gateway", user="gateway", hosts=["web.example"])

@@ -27,7 +27,7 @@ def test_grpc_service_match_takes_precedence_over_method_match():
     assert [world.ask(path, method="POST") for path in ("/s/GetAllOfThem", "/t/GetAllOfThem")] == ["v2", "v1"]
 
 
-def test_service_and_method_are_expressions_of_their_own():
+def test_grpcroute_matches_service_and_method_as_separate_regular_expressions():
     world = World(FRONT, grpc_route(v1={"type": "RegularExpression", "service": "^s$", "method": "Get|List"}))
     assert [world.ask(path, method="POST") for path in ("/s/Get", "/s/List", "/t/List")] == ["v1", "v1", 404]
 
@@ -36,7 +36,7 @@ def test_service_and_method_are_expressions_of_their_own():
     ("host", "created", "accepted"),
     [("a.example", 3, ["httproutes/r"]), ("*.example", 1, ["grpcroutes/g"]), ("b.example", 3, None)],
 )
-def test_of_an_httproute_and_a_grpcroute_for_one_host_the_older_is_accepted(host, created, accepted):
+def test_older_route_wins_a_hostname_conflict_between_httproute_and_grpcroute(host, created, accepted):
     http = route("r", rule(to="v1"), hosts=["a.example"], created=2)
     world = World(FRONT, http, grpc_route((host,), created, v2={"service": "s"}))
     for name in ("httproutes/r", "grpcroutes/g"):
@@ -45,18 +45,18 @@ def test_of_an_httproute_and_a_grpcroute_for_one_host_the_older_is_accepted(host
     assert world.ask("/s/Get", "a.example", method="POST") == ("v2" if created == 1 else "v1")
 
 
-def test_names_of_parameters_are_compared_exactly():
+def test_query_parameter_names_are_matched_case_sensitively():
     world = World(FRONT, route("r", rule(match(query="id=1&ID=2"), to="v1")))
     assert [world.ask(path) for path in ("/?id=1", "/?id=1&ID=2")] == [404, "v1"]
 
 
-def test_an_added_cookie_is_a_header_of_its_own():
+def test_header_modifier_adds_set_cookie_as_a_separate_header():
     headers = CIMultiDict([("Set-Cookie", "a=1"), ("Set-Cookie", "b=2")])
     modify_headers(headers, msgspec.convert({"add": [{"name": "set-cookie", "value": "c=3"}]}, HeaderModifier))
     assert headers.getall("Set-Cookie") == ["a=1", "b=2", "c=3"]
 
 
-def test_a_client_cannot_get_around_a_filter_with_underscores():
+def test_request_header_modifier_also_removes_underscore_variants_of_a_header():
     headers = CIMultiDict(X_User="admin", X_Role="admin", X_Other="1")
     modifier = {"set": [{"name": "X-User", "value": "guest"}], "remove": ["x-role"]}
     modify_request_headers(headers, msgspec.convert(modifier, HeaderModifier))
@@ -64,7 +64,7 @@ def test_a_client_cannot_get_around_a_filter_with_underscores():
 
 
 @pytest.mark.parametrize(("vary", "expected"), [("Cookie", "Cookie,Origin"), ("Cookie, origin", "Cookie, origin")])
-def test_cors_adds_to_vary(vary: str, expected: str):
+def test_cors_filter_adds_origin_to_the_vary_header(vary: str, expected: str):
     world = cors_world({"Vary": vary}, allowOrigins=["https://a.example"])
     assert world.response(Origin="https://a.example").headers["Vary"] == expected
 
@@ -73,13 +73,13 @@ def test_cors_adds_to_vary(vary: str, expected: str):
     ("allowed", "is_allowed"),
     [("https://a.example:443", True), ("https://*.example:443", True), ("https://a.example:80", False)],
 )
-def test_an_origin_without_a_port_has_the_default_one(allowed: str, is_allowed: bool):
+def test_cors_origin_without_a_port_matches_the_default_port(allowed: str, is_allowed: bool):
     response = cors_world({}, allowOrigins=[allowed]).response(Origin="https://a.example")
     assert ("Access-Control-Allow-Origin" in response.headers) == is_allowed
 
 
 @pytest.mark.parametrize(("has_credentials", "expected"), [(False, "*"), (True, "X-A, X-B")])
-def test_with_credentials_all_exposed_headers_are_named(has_credentials: bool, expected: str):
+def test_cors_expands_wildcard_expose_headers_when_credentials_are_allowed(has_credentials: bool, expected: str):
     cors = {"allowOrigins": ["*"], "exposeHeaders": ["*"], "allowCredentials": has_credentials}
     response = cors_world({"X-A": "1", "X-B": "2"}, **cors).response(Origin="https://a.example")
     assert response.headers["Access-Control-Expose-Headers"] == expected

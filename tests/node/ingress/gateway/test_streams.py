@@ -24,7 +24,7 @@ async def locate(endpoint: Endpoint) -> Endpoint:
 
 
 @pytest.mark.parametrize("loop_factory", [uvloop.new_event_loop, asyncio.new_event_loop])
-def test_a_terminated_connection_reaches_a_backend_that_speaks_first(loop_factory, tmp_path: Path):
+def test_tls_terminating_relay_works_with_a_backend_that_sends_first(loop_factory, tmp_path: Path):
     authority = CertificateAuthority(tmp_path, "ca")
     served = server_context(authority.issue("front", user="front", hosts=["web.example"]))
     trusting = ssl.create_default_context(cafile=str(authority.cert_file))
@@ -69,7 +69,7 @@ class FailingOnce(socket.socket):
 
 
 @pytest.mark.parametrize("loop_factory", [uvloop.new_event_loop, asyncio.new_event_loop])
-def test_connections_are_accepted_again_after_a_failure(loop_factory):
+def test_tcp_relay_keeps_accepting_connections_after_an_accept_error(loop_factory):
     async def greet(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"welcome\n")
         writer.close()

@@ -124,7 +124,7 @@ def _() -> None:
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_udproute_conformance_case(name: str) -> None:
+def test_passes_the_upstream_udproute_conformance_case(name: str) -> None:
     CASES[name]()
 
 
@@ -161,7 +161,7 @@ def routes_to(*endpoints: Endpoint) -> PortRoutes:
 
 
 @scenario
-async def test_an_active_client_keeps_its_endpoint_until_no_route_leads_there() -> None:
+async def test_udp_client_sticks_to_its_endpoint_until_the_endpoint_is_removed() -> None:
     async with echoing("one") as one, echoing("two") as two:
         routes, answers, loop = routes_to(one), [], asyncio.get_running_loop()
         listening = bound_socket(socket.SOCK_DGRAM, (IP, free_port(IP)))

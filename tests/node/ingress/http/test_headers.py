@@ -28,7 +28,7 @@ def test_forwarded_headers_of_clients_are_replaced():
 @pytest.mark.parametrize(
     ("authority", "host"), [("A.b:80", "a.b"), ("a.b.", "a.b"), ("[::1]:443", "[::1]"), ("a b", None), ("", None)]
 )
-def test_the_host_is_a_name_without_its_port(authority, host):
+def test_host_header_is_lowercased_and_stripped_of_its_port(authority, host):
     if host is None:
         with pytest.raises(ValueError, match="is not a host"):
             headers.parse_host_header(authority)
@@ -40,5 +40,5 @@ def test_the_host_is_a_name_without_its_port(authority, host):
     ("connection", "upgrade", "expected"),
     [("Upgrade", "websocket", "websocket"), ("keep-alive", "websocket", ""), ("Upgrade", "h2c", "")],
 )
-def test_upgrade_headers_are_passed_on(connection, upgrade, expected):
+def test_websocket_upgrade_is_forwarded_but_h2c_upgrade_is_not(connection, upgrade, expected):
     assert headers.upgrade_protocol([("Connection", connection), ("Upgrade", upgrade)]) == expected

@@ -40,7 +40,7 @@ async def respond(
     ],
 )
 @scenario
-async def test_source_ranges_exclude_clients(annotations: dict[str, str], status: int):
+async def test_source_range_annotations_reject_disallowed_clients_with_403(annotations: dict[str, str], status: int):
     assert (await respond(annotations, **{"X-Forwarded-For": "10.2.0.1"})).status == status
 
 
@@ -61,7 +61,9 @@ async def test_source_ranges_exclude_clients(annotations: dict[str, str], status
     ],
 )
 @scenario
-async def test_requests_are_redirected(annotations: dict[str, str], target: str, expected: tuple[int, str | None]):
+async def test_redirect_annotations_set_the_status_and_location(
+    annotations: dict[str, str], target: str, expected: tuple[int, str | None]
+):
     response = await respond(annotations, target)
     assert (response.status, response.headers.get("Location")) == expected
 
@@ -106,7 +108,7 @@ async def test_cors_headers_have_the_values_of_the_annotations():
 
 
 @scenario
-async def test_a_backend_gets_its_host_and_prefix_unless_a_source_range_is_invalid():
+async def test_upstream_vhost_and_prefix_reach_the_backend_and_a_bad_source_range_gives_503():
     annotations = {NGINX + "upstream-vhost": "inner:82", NGINX + "x-forwarded-prefix": "/shop"}
     ingresses = (
         ingress(("h", "/", "web"), annotations=annotations | {NGINX + "allowlist-source-range": "127.0.0.0/8"}),

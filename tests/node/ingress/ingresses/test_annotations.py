@@ -18,7 +18,7 @@ from tests.node.ingress.factories import NGINX
         ("proxy-connect-timeout", "7s", IngressOptions(proxy_connect_timeout=7.0)),
     ],
 )
-def test_annotations_are_read(name: str, value: str, expected: IngressOptions):
+def test_ingress_nginx_annotations_are_parsed_into_options(name: str, value: str, expected: IngressOptions):
     assert parse({NGINX + name: value}) == (expected, [])
 
 
@@ -41,7 +41,7 @@ def test_annotations_are_read(name: str, value: str, expected: IngressOptions):
         ("cors-max-age", "-1"),
     ],
 )
-def test_a_value_that_cannot_be_read_counts_as_not_given(name: str, value: str):
+def test_invalid_annotation_value_is_reported_and_the_default_is_used(name: str, value: str):
     options, (error,) = parse({NGINX + name: value})
     assert options == IngressOptions()
     assert repr(value) in error

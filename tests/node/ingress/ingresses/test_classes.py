@@ -25,12 +25,14 @@ NGINX = ingress_class("nginx", "k8s.io/ingress-nginx")
         ("", "nginx", [NGINX], False),
     ],
 )
-def test_an_ingress_is_served_if_its_class_is_ours(named: str, annotated: str, classes: list, expected: bool):
+def test_ingress_is_served_only_if_its_ingress_class_belongs_to_this_controller(
+    named: str, annotated: str, classes: list, expected: bool
+):
     annotations = {"kubernetes.io/ingress.class": annotated} if annotated else {}
     made = ingress(annotations=annotations, **({"ingressClassName": named} if named else {}))
     assert served_ingresses([made], classes) == ([made] if expected else [])
 
 
-def test_oldest_ingress_comes_first():
+def test_served_ingresses_are_sorted_oldest_first():
     old, young = ingress(created=1, name="z"), ingress(created=2, name="a")
     assert served_ingresses([young, old], [DEFAULT]) == [old, young]

@@ -37,7 +37,7 @@ async def test_backend_receives_the_request_and_the_client_address():
 
 
 @scenario
-async def test_a_target_arrives_as_it_was_sent():
+async def test_request_path_and_query_reach_the_backend_unmodified():
     async with program("a") as a, proxying(EVERYTHING, web=[a]) as port:
         for target in ("/a%2Fb//c/./d?q=%20&r=a+b", "/x/../y", "/%C3%A4;v=1", "//a/b"):
             assert (await ask(port, target))["target"] == target
@@ -46,7 +46,7 @@ async def test_a_target_arrives_as_it_was_sent():
 
 
 @scenario
-async def test_a_path_is_rewritten_and_keeps_its_query():
+async def test_rewrite_target_changes_the_path_and_keeps_the_query():
     annotations = {NGINX + "rewrite-target": "/$2"}
     made = ingress(("h", "/app(/|$)(.*)", "web"), annotations=annotations, path_type="ImplementationSpecific")
     async with program("a") as a, proxying(made, web=[a]) as port:
@@ -162,7 +162,7 @@ async def test_websockets_are_proxied():
 
 
 @scenario
-async def test_requests_take_turns_among_endpoints():
+async def test_requests_are_balanced_round_robin_over_endpoints():
     async with program("a") as a, program("b") as b, proxying(EVERYTHING, web=[a, b]) as port:
         assert sorted([(await ask(port))["name"] for _ in range(4)]) == ["a", "a", "b", "b"]
 
@@ -195,7 +195,7 @@ async def test_backend_failures_get_error_responses(request_: bytes, status: int
 
 
 @scenario
-async def test_a_chunked_body_that_grows_too_large_is_refused():
+async def test_chunked_body_over_the_size_limit_gets_413():
     async with program("a") as a, proxying(EVERYTHING, web=[a]) as port:
         chunk = b"10000\r\n" + bytes(65536) + b"\r\n"
         status, _ = await say(
@@ -206,7 +206,7 @@ async def test_a_chunked_body_that_grows_too_large_is_refused():
 
 @pytest.mark.parametrize("path", [b"/%ff", b"/%ed%b2%80", b"/\xe4", b"/%", b"/%zz", b"/[", b"/a?%ff=\xff", b"/;:@"])
 @scenario
-async def test_strange_bytes_do_no_harm(path: bytes):
+async def test_invalid_bytes_in_the_path_or_headers_cause_no_server_error(path: bytes):
     annotations = {NGINX + "rewrite-target": "/x$1"}
     for made in (EVERYTHING, ingress(("h", "/(.*)", "web"), annotations=annotations)):
         async with program("a") as a, proxying(made, web=[a]) as port:

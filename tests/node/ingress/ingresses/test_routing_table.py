@@ -50,12 +50,12 @@ def answers(found: RoutingTable, url: str) -> str:
         ),
     ],
 )
-def test_the_most_specific_host_and_the_longest_path_answer(rules: list, expected: dict[str, str]):
+def test_most_specific_host_and_longest_path_select_the_backend(rules: list, expected: dict[str, str]):
     found = table(ingress(*rules))
     assert {url: answers(found, url) for url in expected} == expected
 
 
-def test_an_exact_path_goes_before_an_equal_prefix():
+def test_exact_path_takes_precedence_over_an_equal_prefix_path():
     exact = ingress(("h", "/foo", "a"), path_type="Exact")
     found = table(ingress(("h", "/foo", "b")), exact)
     assert (answers(found, "h/foo"), answers(found, "h/foo/")) == ("a", "b")
@@ -102,7 +102,7 @@ def test_ready_endpoints_are_used_or_else_serving_ones(conditions: dict[str, boo
     assert route.endpoints == ((address_of("a"),) if is_asked else ())
 
 
-def test_hosts_with_tls_have_a_certificate():
+def test_tls_hosts_are_mapped_to_their_certificate_secrets():
     tls = [{"hosts": ["a.x", "*.y"], "secretName": "s"}, {"secretName": "t"}, {"hosts": ["z"]}]
     made = render([ingress(("h", "/", "a"), tls=tls)], backends("a"), certificates=["default/s", "default/t"])
     found = {host: made.tls_secret_for(host) for host in ("a.x", "b.y", "h", "z", "else")}
@@ -129,7 +129,7 @@ def test_configuration_errors_are_reported(made: Ingress, error: str):
     assert error in message
 
 
-def test_host_with_its_own_rules_does_not_inherit_tls():
+def test_host_with_explicit_rules_does_not_inherit_tls_from_a_catch_all_ingress():
     tls = [{"secretName": "web"}]
     plain, secure = ingress(("plain.example", "/", "b")), ingress(("s.example", "/", "c"), tls=tls)
     found = table(ingress(("", "/", "a"), tls=tls), plain, secure)

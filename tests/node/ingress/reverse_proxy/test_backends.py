@@ -16,7 +16,7 @@ from tests.node.ingress.programs import EVERYTHING, GET, ask, program, proxying,
 
 
 @scenario
-async def test_an_endpoint_that_is_gone_costs_no_request():
+async def test_request_fails_over_from_an_unreachable_endpoint():
     gone = Endpoint("127.79.1.9", 9)
     async with program("a") as a, proxying(EVERYTHING, web=[gone, a]) as port:
         assert [(await ask(port))["name"] for _ in range(4)] == ["a"] * 4
@@ -48,7 +48,7 @@ def found(service, port=80):
     ],
     ids=["a name", "a port of its own", "an address", "another Service", "its short name"],
 )
-def test_an_external_name_is_an_endpoint(service, endpoint):
+def test_external_name_service_is_used_as_the_backend_endpoint(service, endpoint):
     assert found(service) == (endpoint,)
 
 
@@ -62,7 +62,7 @@ def test_pods_with_addresses_of_both_ip_families_are_reached_by_ipv4():
 
 
 @pytest.mark.parametrize("name", ["localhost", "a.localhost.", "127.0.0.1", "0.0.0.0", "169.254.1.1"])
-def test_an_external_name_does_not_lead_to_the_machine_itself(name):
+def test_external_name_of_a_loopback_or_link_local_address_is_rejected(name):
     with pytest.raises(LookupError, match="points to this machine"):
         found(external(name))
 
@@ -84,7 +84,7 @@ async def test_external_name_is_requested_at_its_resolved_address():
 
 
 @scenario
-async def test_a_name_that_leads_to_the_machine_itself_has_no_address():
+async def test_external_name_resolver_drops_loopback_and_link_local_addresses():
     asked = []
 
     async def look_up(name):

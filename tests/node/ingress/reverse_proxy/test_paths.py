@@ -49,19 +49,19 @@ def test_path_matching_follows_the_kubernetes_documentation(type_: str, rule: st
         ("/a/(.*)", "/index.php?q=$1", "/a/b?c", "/index.php?q=b%3Fc"),
     ],
 )
-def test_a_path_is_rewritten(rule: str, target: str, path: str, expected: str):
+def test_rewrite_target_substitutes_regex_capture_groups(rule: str, target: str, path: str, expected: str):
     made = PathRule(rule, "ImplementationSpecific", is_regex=True)
     assert made.matches(path)
     assert made.rewrite(path, target) == expected
 
 
-def test_regular_expressions_keep_to_their_type():
+def test_use_regex_does_not_change_exact_and_prefix_path_types():
     assert not PathRule("/app", "Prefix", is_regex=True).matches("/apple")
     assert not PathRule("/app", "Exact", is_regex=True).matches("/app/le")
     assert PathRule("/app[0-9]", "ImplementationSpecific", is_regex=True).matches("/app12")
 
 
-def test_an_expression_that_re2_does_not_know_is_refused():
+def test_path_regex_that_is_invalid_in_re2_is_rejected():
     with pytest.raises(ValueError, match="repetition"):
         PathRule("/(*)", is_regex=True).check_regex()
 

@@ -102,7 +102,7 @@ async def pods(client, *names, claim="gpus"):
 
 
 @scenario
-async def test_a_claim_is_prepared_once_and_released_after_its_last_pod(tmp_path):
+async def test_resource_claim_is_prepared_once_and_unprepared_after_its_last_pod(tmp_path):
     driver = Driver()
     async with node(tmp_path, driver) as made:
         assert driver.status == "registered"
@@ -141,7 +141,7 @@ async def test_containers_get_the_devices_of_their_extended_resources(tmp_path):
 
 
 @scenario
-async def test_a_container_shows_the_health_of_its_devices(tmp_path):
+async def test_container_status_reports_the_health_of_its_allocated_devices(tmp_path):
     async with node(tmp_path, Driver()) as made:
         [pod] = await pods(made.client, "p")
         await made.claims.prepare(pod)
@@ -161,7 +161,7 @@ async def test_a_container_shows_the_health_of_its_devices(tmp_path):
 
 
 @scenario
-async def test_a_pod_does_not_start_without_its_devices(tmp_path):
+async def test_claim_preparation_fails_on_a_driver_error_or_a_missing_resource_claim(tmp_path):
     driver = Driver()
     async with node(tmp_path, driver) as made:
         [pod] = await pods(made.client, "p")
@@ -205,14 +205,14 @@ async def test_a_driver_that_hangs_delays_only_pods_with_the_same_claim(tmp_path
 
 
 @scenario
-async def test_a_driver_of_another_version_is_refused(tmp_path):
+async def test_dra_driver_with_an_unsupported_api_version_is_rejected(tmp_path):
     driver = Driver(versions=["v2.DRAPlugin"])
     async with node(tmp_path, driver):
         assert "none of services supported by the plugin" in driver.status
 
 
 @scenario
-async def test_documented_driver_provides_a_device(tmp_path):
+async def test_example_dra_driver_from_the_docs_registers_and_prepares_a_device(tmp_path):
     page = (Path(__file__).parents[4] / "docs/devices.md").read_text()
     (tmp_path / "lamps.py").write_text(page.partition("```python\n")[2].partition("```")[0])
     example = runpy.run_path(str(tmp_path / "lamps.py"))
@@ -233,7 +233,7 @@ async def test_documented_driver_provides_a_device(tmp_path):
 
 
 @scenario
-async def test_a_driver_is_reached_in_the_directory_of_its_node_however_long_its_path(tmp_path):
+async def test_dra_socket_under_a_long_kubelet_root_path_is_reachable(tmp_path):
     root = tmp_path / ("n" * 110)
     (root / "plugins").mkdir(parents=True)
     (tmp_path / "short").symlink_to(root / "plugins")

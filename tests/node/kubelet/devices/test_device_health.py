@@ -35,7 +35,7 @@ def test_health_report_expires_after_its_timeout():
 
 
 @scenario
-async def test_drivers_report_until_they_end(tmp_path):
+async def test_device_health_follows_the_driver_stream_and_is_unknown_after_it_ends(tmp_path):
     queue: asyncio.Queue = asyncio.Queue()
 
     async def watch(call):

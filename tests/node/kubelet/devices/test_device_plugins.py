@@ -109,7 +109,7 @@ async def counted(kubelet, capacity, allocatable):
 
 
 @scenario
-async def test_containers_get_healthy_devices_of_their_own(tmp_path):
+async def test_containers_are_allocated_healthy_devices_exclusively(tmp_path):
     changed = []
     kubelet = DevicePluginManager(tmp_path, changed.append)
     async with running(kubelet.run()):
@@ -151,7 +151,7 @@ async def test_containers_get_healthy_devices_of_their_own(tmp_path):
 
 
 @scenario
-async def test_a_plugin_selects_devices_that_fit_together(tmp_path):
+async def test_preferred_allocation_of_the_device_plugin_is_used(tmp_path):
     kubelet = DevicePluginManager(tmp_path)
     async with running(kubelet.run()):
         await until(lambda: asyncio.sleep(0, (tmp_path / "kubelet.sock").exists()))
@@ -183,7 +183,7 @@ async def given(kubelet, of):
 
 
 @scenario
-async def test_a_restarted_kubelet_starts_no_container_without_its_devices(tmp_path):
+async def test_device_allocations_survive_a_kubelet_restart(tmp_path):
     plugin, old = Plugin(tmp_path), pod("old")
     async with contextlib.AsyncExitStack() as stack:
         async with started(tmp_path) as kubelet:
@@ -204,7 +204,7 @@ async def test_a_restarted_kubelet_starts_no_container_without_its_devices(tmp_p
 
 
 @scenario
-async def test_the_checkpoint_of_format_1_is_read(tmp_path):
+async def test_device_allocations_are_restored_from_a_format_1_checkpoint(tmp_path):
     (tmp_path / "kubelet_internal_checkpoint").write_text(
         '[{"pod":"old","container":"c","resource":"example.com/gpu","devices":["b"],"is_passing":false}]'
     )
@@ -224,7 +224,7 @@ def test_a_checkpoint_of_a_newer_format_is_refused(tmp_path):
 
 
 @scenario
-async def test_a_pod_holds_no_more_devices_than_it_requests(tmp_path):
+async def test_init_container_devices_are_reused_and_a_failed_allocation_holds_no_device(tmp_path):
     plugin, with_init = Plugin(tmp_path), pod("second", init=True)
     async with started(tmp_path) as kubelet, plugin.registered():
         plugin.report(a="Healthy", b="Healthy")
@@ -255,7 +255,7 @@ async def test_plugin_is_registered_and_unregistered_through_the_registry(tmp_pa
 
 
 @scenario
-async def test_a_plugin_of_another_version_is_refused(tmp_path):
+async def test_device_plugin_with_an_unsupported_api_version_is_rejected(tmp_path):
     async with running(DevicePluginManager(tmp_path).run()):
         await until(lambda: asyncio.sleep(0, (tmp_path / "kubelet.sock").exists()))
         with pytest.raises(RpcError, match="is not supported"):
@@ -264,7 +264,7 @@ async def test_a_plugin_of_another_version_is_refused(tmp_path):
 
 
 @scenario
-async def test_a_node_in_a_deep_folder_works_without_plugins(tmp_path):
+async def test_too_long_socket_path_disables_device_plugins_without_an_error(tmp_path):
     kubelet = DevicePluginManager(tmp_path / ("x" * 100))
     await kubelet.run()
     assert kubelet.capacity() == {}

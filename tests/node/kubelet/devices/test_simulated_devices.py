@@ -21,7 +21,7 @@ async def offers(client):
 
 
 @scenario
-async def test_node_offers_the_configured_devices():
+async def test_simulated_node_publishes_resource_slices_for_the_configured_devices():
     async with local_api() as api:
         admin, node = (Client(api.as_user(user), field_manager="test") for user in (ADMIN, N1))
         await admin.create(NODES, {"metadata": {"name": "n1"}})

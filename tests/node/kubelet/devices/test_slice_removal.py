@@ -42,7 +42,7 @@ def slice_of(node, driver):
 
 
 @scenario
-async def test_only_slices_of_running_drivers_stay(tmp_path):
+async def test_resource_slices_of_absent_drivers_are_deleted(tmp_path):
     async with local_api() as api:
         admin, node = (Client(api.as_user(user), field_manager="test") for user in (ADMIN, N1))
         for name in ("n1", "n2"):
@@ -80,7 +80,7 @@ async def test_only_slices_of_running_drivers_stay(tmp_path):
         assert await names() == ["n2-gpu.example.com"]
 
 
-def test_an_api_server_without_resource_slices_is_asked_once():
+def test_resource_slice_list_is_not_retried_if_the_api_is_not_served():
     requests = []
 
     async def list_(kind, **_):
@@ -99,7 +99,7 @@ def test_an_api_server_without_resource_slices_is_asked_once():
 
 
 @pytest.mark.parametrize("version", ["v1", "v1beta1"])
-def test_drivers_are_called_in_their_version(tmp_path, version):
+def test_dra_driver_is_called_with_the_api_version_it_registered(tmp_path, version):
     method = dra.DESCRIPTOR.services_by_name["DRAPlugin"].methods_by_name["NodePrepareResources"]
 
     async def answer(request):

@@ -28,7 +28,7 @@ NOW_S = 1000.0
         (900, ImageGcPolicy(high_percent=0, low_percent=0), 100),
     ],
 )
-def test_a_disk_above_the_high_threshold_is_emptied_to_the_low_one(available, policy, wanted):
+def test_image_gc_frees_disk_space_from_the_high_threshold_down_to_the_low_threshold(available, policy, wanted):
     assert to_free_bytes(1000, available, policy) == wanted
 
 
@@ -50,7 +50,7 @@ def test_least_recently_used_images_are_deleted_first_and_used_or_new_ones_stay(
 
 
 @scenario
-async def test_two_collections_at_the_same_time_remove_each_image(tmp_path):
+async def test_concurrent_image_gc_runs_remove_all_unused_images(tmp_path):
     """The regular one, and that of a node under disk pressure."""
     images = {"a": 1, "b": 1}
 

@@ -37,7 +37,7 @@ def test_pull_records_are_separate_for_each_image_name(tmp_path):
     assert PullRecords(tmp_path).allows_image_use("sha256:2", "r.io/b", [])
 
 
-def test_no_password_is_written_down(tmp_path):
+def test_pull_record_does_not_contain_the_registry_password(tmp_path):
     PullRecords(tmp_path).add("sha256:1", "r.io/a", login("s", "p4zz"))
     assert not any(b"p4zz" in path.read_bytes() for path in tmp_path.iterdir())
 

@@ -34,7 +34,7 @@ def config(auths: object, kind: str = "dockerconfigjson") -> Secret:
         ("localhost/a", []),
     ],
 )
-def test_the_longest_entries_that_fit_come_first(image, names):
+def test_matching_registry_credentials_are_ordered_most_specific_first(image, names):
     known = secret(
         hub="https://index.docker.io/v1/",
         quay="quay.io",
@@ -45,7 +45,7 @@ def test_the_longest_entries_that_fit_come_first(image, names):
     assert [login.auth.username for login in logins_for_image(image, [known])] == names
 
 
-def test_both_kinds_of_secrets_and_of_entries_are_read():
+def test_credentials_are_read_from_dockercfg_and_dockerconfigjson_secrets():
     auth = base64.b64encode(b"name:pass:word").decode()
     (login,) = logins_for_image("r.io/a", [config({"r.io": {"auth": auth, "email": "x@y"}}, "dockercfg")])
     assert (login.auth.username, login.auth.password) == ("name", "pass:word")
@@ -53,7 +53,7 @@ def test_both_kinds_of_secrets_and_of_entries_are_read():
 
 
 @pytest.mark.parametrize("auth", ["dXNlcjpwYXNzd29yZA", "dXNlcjpwYXNzd29yZA==", "dXNlcjpw\nYXNzd29yZA==\n"])
-def test_auth_wins_and_needs_no_padding(auth):
+def test_auth_field_overrides_username_and_password_and_needs_no_base64_padding(auth):
     entry = {"auth": auth, "username": "other", "password": "old"}
     (login,) = logins_for_image("r.io/a", [config({"r.io": entry})])
     assert (login.auth.username, login.auth.password) == ("user", "password")

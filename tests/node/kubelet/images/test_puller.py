@@ -82,7 +82,7 @@ class Scene:
             return error.reason
 
 
-def test_a_private_image_is_not_for_pods_that_could_not_pull_it(tmp_path):
+def test_cached_private_image_is_denied_to_pods_without_a_valid_pull_secret(tmp_path):
     scene = Scene(tmp_path)
     assert scene.ask() == "ErrImagePull"
     assert scene.ask("other", "user") == "sha256:1"

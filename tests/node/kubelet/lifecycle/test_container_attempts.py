@@ -22,7 +22,7 @@ def attempts() -> ContainerStartHistory:
     return ContainerStartHistory(CrashLoopPolicy(first_s=10, max_s=300), HandClock(100.0))
 
 
-def test_container_replacement_is_hidden_only_for_the_first_attempt():
+def test_container_counts_as_being_replaced_only_for_the_first_start_attempt():
     found, old = attempts(), ended("c")
     found.record_kills([KillContainer(old.id, "c", "", successor="always"), KillContainer("other", "d", "")])
     assert found.replaced == {old.id}
@@ -30,7 +30,7 @@ def test_container_replacement_is_hidden_only_for_the_first_attempt():
     assert [found.is_replacing(plan), found.is_replacing(plan)] == [True, False]
 
 
-def test_restarts_take_ever_longer_until_a_container_is_changed():
+def test_restart_backoff_doubles_and_is_reset_when_the_container_spec_changes():
     found, again = attempts(), StartContainer("c", 1, ended("c"))
     delays = []
     for _ in range(2):
@@ -41,7 +41,7 @@ def test_restarts_take_ever_longer_until_a_container_is_changed():
     assert found.crash_loops == {}
 
 
-def test_failure_is_remembered_until_the_next_success():
+def test_sandbox_or_container_start_failure_is_kept_until_the_next_success():
     found, error = attempts(), LaunchError("CreateContainerError", "no")
     for action, name in ((RunSandbox(0), ""), (StartContainer("c", 0), "c")):
         found.record_failure(action, error)
@@ -54,7 +54,7 @@ def test_failure_is_remembered_until_the_next_success():
     assert [*found.crash_loops] == ["c"]  # A container that starts may crash all the same.
 
 
-def test_a_missing_secret_does_not_lengthen_the_delay():
+def test_create_container_config_error_does_not_increase_the_backoff():
     found = attempts()
     for _ in range(3):
         found.record_failure(StartContainer("c", 0), LaunchError("CreateContainerConfigError", 'secret "s" not found'))
@@ -62,7 +62,7 @@ def test_a_missing_secret_does_not_lengthen_the_delay():
 
 
 @pytest.mark.parametrize(("runs_s", "delays_s"), [(8, [0, 0, 10, 20]), (30, [0, 0, 0, 0, 40])])
-def test_containers_that_fail_their_liveness_probe_wait_as_upstream(runs_s, delays_s):
+def test_restart_backoff_after_liveness_failures_matches_upstream(runs_s, delays_s):
     clock = HandClock(100.0)
     found = ContainerStartHistory(CrashLoopPolicy(), clock)
     for attempt, delay_s in enumerate(delays_s):

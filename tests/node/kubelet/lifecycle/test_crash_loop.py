@@ -3,7 +3,7 @@
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy, back_off_after_restart, eligible_at_s
 
 
-def test_delays_double_up_to_the_longest_and_start_over_after_a_long_run():
+def test_crash_loop_backoff_doubles_up_to_the_maximum_and_resets_after_a_long_run():
     policy = CrashLoopPolicy(first_s=10, max_s=300)
     loop, now_s, delays = None, 0.0, []
     for _ in range(8):

@@ -152,14 +152,14 @@ def describe_plan(plan: PodActionPlan) -> list[str]:
         pytest.param(None, view(running()), PodStage.STOPPING, ["kill c0"], id="gone from the API"),
     ],
 )  # fmt: skip
-def test_next_pod_actions_are_decided(pod, seen, stage, expected):
+def test_next_sandbox_and_container_actions_follow_from_pod_spec_and_runtime_state(pod, seen, stage, expected):
     plan = compute_pod_actions(pod, seen, PodSyncInputs(now_s=NOW_S))
     assert (plan.stage, describe_plan(plan), plan.is_finished) == (stage, expected, False)
 
 
 @pytest.mark.parametrize("seen", [NOTHING, view(ended(), sandboxes=(sandbox(ready=False),))])
 @pytest.mark.parametrize("pod", [make_pod(deleting=True), None])
-def test_a_stopping_pod_is_finished_when_nothing_of_it_runs(pod, seen):
+def test_deleted_pod_is_finished_when_no_container_or_sandbox_runs(pod, seen):
     assert compute_pod_actions(pod, seen, PodSyncInputs(now_s=NOW_S)) == PodActionPlan(
         PodStage.STOPPING, is_finished=True
     )
@@ -187,7 +187,7 @@ def test_container_killed_for_replacement_restarts_whatever_its_exit_code():
     assert describe_plan(compute_pod_actions(make_pod(restart="Never"), view(ended()), facts)) == ["start c 1"]
 
 
-def test_a_container_with_another_image_is_replaced():
+def test_container_is_restarted_when_its_definition_changes():
     pod = make_pod(restart="Never")
     same = replace(running(), definition=container_hash(pod.spec.containers[0]))
     assert describe_plan(compute_pod_actions(pod, view(same), PodSyncInputs(now_s=NOW_S))) == []
@@ -223,7 +223,7 @@ def test_container_restart_policy_and_rules_override_those_of_the_pod(restart, o
         assert describe_plan(plan) == (["start one 1"] if expected else ["stop sandbox s0"])
 
 
-def test_a_sidecar_s_rule_restarts_all_containers_of_a_pod_that_has_ended():
+def test_restart_all_containers_rule_of_a_sidecar_kills_and_removes_all_containers():
     own = {"restartPolicy": "Always", "restartPolicyRules": rules("RestartAllContainers", "In", 9)}
     pod = make_pod(restart="Never", initContainers=[{"name": "one"}, {"name": "side"} | own])
     cause, done = ended("side", code=9), ended("one")
@@ -281,7 +281,7 @@ def test_container_is_resized_to_its_allocated_resources(policy, expected):
     assert compute_pod_actions(after, view(running()), failed) == PodActionPlan(PodStage.RUNNING, wake_at_s=110.0)
 
 
-def test_init_container_is_resized_too():
+def test_running_init_container_is_resized_in_place():
     def pod(cpu: str):
         return make_pod(initContainers=[{"name": "one", "resources": {"limits": {"cpu": cpu}}}])
 
@@ -290,14 +290,14 @@ def test_init_container_is_resized_too():
     assert plan.actions == (ResizeContainer("one0", "one"),)
 
 
-def test_a_sidecar_must_have_started_before_the_containers_do():
+def test_app_containers_wait_until_the_sidecar_has_started():
     plan = compute_pod_actions(
         make_pod(**SIDECAR), view(running("side")), PodSyncInputs(now_s=NOW_S, started={"side0": False})
     )
     assert (plan.stage, plan.actions) == (PodStage.INITIALIZING, ())
 
 
-def test_a_crashing_container_waits_for_its_delay():
+def test_crashed_container_is_restarted_only_after_its_backoff():
     facts = PodSyncInputs(now_s=NOW_S, crash_loops={"c": CrashLoopBackOffState(20.0, 60.0)})
     assert compute_pod_actions(make_pod(), view(ended(at_s=90.0)), facts) == PodActionPlan(
         PodStage.RUNNING, wake_at_s=110.0
@@ -325,7 +325,7 @@ def test_failed_container_start_is_retried_later(name, seen):
     assert compute_pod_actions(make_pod(), seen, PodSyncInputs(now_s=106.0, failures=failures)).actions
 
 
-def test_an_image_that_cannot_be_pulled_is_soon_backed_off_from():
+def test_err_image_pull_turns_into_a_backoff_after_one_second():
     facts = PodSyncInputs(now_s=NOW_S, failures={"c": StartFailure("ErrImagePull", "why", 99.5)})
     assert compute_pod_actions(make_pod(), view(), facts).wake_at_s == 100.5
     assert compute_pod_actions(make_pod(), view(), replace(facts, now_s=101.0)).wake_at_s == 109.5

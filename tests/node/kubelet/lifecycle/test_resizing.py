@@ -14,7 +14,7 @@ def pod(cpu: str, *, status: dict[str, object] | None = None, resources: object 
     return make_pod(containers=[{"name": "c", "resources": wanted}], status=status, resources=resources)
 
 
-def test_pod_uses_its_allocated_resources():
+def test_allocated_resources_override_the_desired_resources_of_the_pod_spec():
     before, after = pod("1"), pod("2")
     grant = resizing.requested_resources(before)
     assert resizing.with_granted_resources(before, grant) is before

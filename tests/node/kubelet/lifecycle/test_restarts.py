@@ -16,7 +16,7 @@ from tests.node.kubelet.lifecycle.test_pod_actions import DEBUGGED, SIDECAR
         ("Never", {"side": "Always", "one": "Never", "c": "Never", "e": "Never"}),
     ],
 )
-def test_each_container_has_a_restart_policy(restart, expected):
+def test_effective_restart_policy_depends_on_container_type_and_pod_policy(restart, expected):
     inits = [*SIDECAR["initContainers"], {"name": "one"}]
     pod = make_pod(restart=restart, initContainers=inits, **DEBUGGED)
     assert {each.name: restart_policy(pod, each) for each in all_containers(pod)} == expected

@@ -30,14 +30,14 @@ def test_rotated_files_are_compressed_and_the_oldest_deleted(tmp_path):
     assert names(log) == [""]
 
 
-def test_log_is_deleted_with_its_rotated_files_but_not_its_neighbours(tmp_path):
+def test_removing_a_log_deletes_its_rotated_files_but_no_other_logs(tmp_path):
     write(tmp_path / "1.log", "", ".1.gz", ".2")
     write(tmp_path / "11.log", "")
     remove_log_files(tmp_path / "1.log")
     assert [path.name for path in tmp_path.iterdir()] == ["11.log"]
 
 
-def test_logs_are_checked_while_pods_are_added_and_removed(tmp_path):
+def test_scan_finds_only_current_logs_at_the_size_limit_and_ignores_unreadable_paths(tmp_path):
     for name, text in (("a_b_1/c/0.log", "long"), ("a_b_2/c/0.log", "x"), ("a_b_3/c/0.log.1", "long")):
         (tmp_path / name).parent.mkdir(parents=True)
         (tmp_path / name).write_text(text)
@@ -51,7 +51,7 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.mark.slow
-def test_a_full_log_is_moved_away_while_its_container_writes_on(node):
+def test_full_log_is_rotated_without_restarting_the_container(node):
     async def scenario(w: World):
         script = "while :; do head -c 2000 /dev/zero | tr '\\0' x; echo; sleep 0.01; done"
         await w.create("talker", "sh", "-c", script)

@@ -49,7 +49,7 @@ def test_log_options_select_lines(tmp_path, selection, expected):
     assert read(path, **selection) == expected
 
 
-def test_entries_are_selected_by_time_in_any_zone(tmp_path):
+def test_since_time_filters_log_entries_with_any_utc_offset(tmp_path):
     path = tmp_path / "0.log"
     path.write_text("2026-01-01T02:00:02.559588123+02:00 stdout F east\n2025-12-31T19:00:03.5-05:00 stdout F west\n")
     assert read(path, since_s=1767225602.5) == b"east\nwest\n"
@@ -66,13 +66,13 @@ def test_entries_are_selected_by_time_in_any_zone(tmp_path):
         ({"timestamps": True, "tail_lines": 1}, b"2026-01-01T00:00:03Z 2026-01-01T00:00:03Z INFO b\n"),
     ],
 )
-def test_lines_of_plain_text_have_the_time_that_they_or_earlier_ones_begin_with(tmp_path, selection, expected):
+def test_plain_text_log_line_without_a_timestamp_inherits_the_previous_one(tmp_path, selection, expected):
     path = tmp_path / "scheduler.log"
     path.write_text("banner\n2026-01-01T00:00:01Z INFO Pod P P\n  File x\n2026-01-01T00:00:03Z INFO b\n")
     assert read(path, is_plain=True, **selection) == expected
 
 
-def test_a_followed_log_goes_on_after_its_file_was_emptied(tmp_path):
+def test_log_follow_continues_after_the_file_is_truncated(tmp_path):
     path = tmp_path / "scheduler.log"
     path.write_text("a long first line\n")
 
@@ -91,7 +91,7 @@ def test_a_followed_log_goes_on_after_its_file_was_emptied(tmp_path):
     assert asyncio.run(main()) == [b"a long first line\n", b"next\n"]
 
 
-def test_the_tail_of_a_long_log_is_found_from_its_end(tmp_path):
+def test_tail_lines_returns_the_last_lines_of_a_long_log(tmp_path):
     path = tmp_path / "0.log"
     path.write_text("".join(f"2026-01-01T00:00:01.000000000Z stdout F line {n}\n" for n in range(20_000)))
     for count in (1, 1500, 19_999):
@@ -100,7 +100,7 @@ def test_the_tail_of_a_long_log_is_found_from_its_end(tmp_path):
         ]
 
 
-def test_a_followed_log_goes_on_after_its_file_was_rotated(tmp_path):
+def test_log_follow_continues_after_the_file_is_rotated(tmp_path):
     path = tmp_path / "0.log"
     path.write_text("2026-01-01T00:00:01.000000000Z stdout F one\n")
 
@@ -122,7 +122,7 @@ def test_a_followed_log_goes_on_after_its_file_was_rotated(tmp_path):
     assert asyncio.run(asyncio.wait_for(main(), 120)) == [b"one\n", b"late\n", b"two\n"]
 
 
-def test_a_simulated_container_has_one_line_since_its_start():
+def test_log_of_a_simulated_container_is_one_line_and_respects_log_options():
     async def is_running() -> bool:
         return False
 
@@ -139,7 +139,7 @@ def test_a_simulated_container_has_one_line_since_its_start():
     asyncio.run(main())
 
 
-def test_the_tail_leaves_out_lines_that_are_written_while_it_is_read(tmp_path):
+def test_tail_without_follow_omits_lines_appended_during_the_read(tmp_path):
     path = tmp_path / "0.log"
     path.write_text(f"{LINES[0]}\n")
 

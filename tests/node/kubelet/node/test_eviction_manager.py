@@ -12,7 +12,7 @@ from tests.control.apiserver.harness import scenario
 
 
 @scenario
-async def test_a_pod_that_is_deleted_while_it_is_measured_is_passed_over(tmp_path):
+async def test_eviction_manager_survives_a_pod_deleted_while_its_usage_is_measured(tmp_path):
     volumes = [{"name": "data", "emptyDir": {"sizeLimit": "100Ki"}}]
     spec = {"containers": [{"name": "c", "image": "x"}], "volumes": volumes}
     pod = msgspec.convert({"metadata": {"name": "p", "namespace": "n", "uid": "u"}, "spec": spec}, Pod)

@@ -51,7 +51,7 @@ def test_the_node_is_ready_and_keeps_its_lease(node):
     node.run(scenario)
 
 
-def test_an_administrator_adds_and_removes_an_extended_resource(node):
+def test_extended_resource_patched_into_node_capacity_is_mirrored_to_allocatable(node):
     async def scenario(w: World):
         async def offers(amount) -> bool:
             status = (await w.client.get(NODES, "n1")).status
@@ -101,7 +101,7 @@ class ReadyRuntime:
         return []
 
 
-def test_a_lease_waits_for_its_namespace():
+def test_node_lease_creation_is_retried_until_its_namespace_exists():
     async def scenario() -> None:
         api: Any = ApiWithoutNamespace()
         runtime: Any = ReadyRuntime()
@@ -125,9 +125,9 @@ def test_a_lease_waits_for_its_namespace():
     asyncio.run(scenario())
 
 
-def test_nodes_that_renewed_within_one_second_renew_together_next_time():
+def test_lease_renewals_are_aligned_to_whole_seconds():
     assert {at_s + heartbeat.next_renewal_s(at_s, 10.0) for at_s in (3.0, 3.25, 3.75)} == {13.0}
 
 
-def test_nodes_that_wait_for_long_check_less_often():
+def test_readiness_check_interval_grows_while_the_node_stays_not_ready():
     assert [heartbeat.unready_check_s(waited_s) for waited_s in (0, 1, 10, 600)] == [0.1, 0.1, 0.5, 1.0]

@@ -25,7 +25,7 @@ def test_ephemeral_storage_capacity_is_that_of_the_pod_directory(tmp_path: Path)
         ([], True, "etc/resolv.conf"),
     ],
 )
-def test_pods_use_the_servers_behind_the_stub_of_systemd_resolved(tmp_path, servers, has_resolved, expected):
+def test_upstream_resolv_conf_is_used_instead_of_the_systemd_resolved_stub(tmp_path, servers, has_resolved, expected):
     usual, behind_stub = tmp_path / "etc/resolv.conf", tmp_path / "run/systemd/resolve/resolv.conf"
     for file in (usual, behind_stub):
         file.parent.mkdir(parents=True)

@@ -17,12 +17,12 @@ from minik8s.node.kubelet.runtime.runtime_view import RuntimeHandlerView, Runtim
 MACHINE = StaticNodeInfo(name="n1", ip="127.2.0.1", port=10250, capacity={"cpu": "2"}, labels={"zone": "a"})
 
 
-def test_a_node_has_its_labels():
+def test_node_has_hostname_os_and_configured_labels():
     labels = node_document(MACHINE)["metadata"]["labels"]
     assert (labels["kubernetes.io/hostname"], labels["kubernetes.io/os"], labels["zone"]) == ("n1", "linux", "a")
 
 
-def test_a_node_is_ready_without_problems_and_its_conditions_keep_their_times():
+def test_node_conditions_reflect_problems_and_keep_transition_times_when_unchanged():
     first = node_conditions([], [], [], "t1")
     assert [(found["type"], found["status"]) for found in first] == [
         ("MemoryPressure", "False"),
@@ -53,7 +53,7 @@ def test_node_status_lists_its_largest_images():
     assert len(image_list([([f"i:{number}" for number in range(9)], 1)])[0]["names"]) == 5
 
 
-def test_a_node_in_a_cloud_waits_to_be_initialized():
+def test_node_with_a_cloud_provider_registers_with_the_uninitialized_taint():
     taint = {"key": UNINITIALIZED, "value": "true", "effect": "NoSchedule"}
     assert node_document(msgspec.structs.replace(MACHINE, has_cloud=True))["spec"] == {"taints": [taint]}
     assert node_document(MACHINE)["spec"] == {}

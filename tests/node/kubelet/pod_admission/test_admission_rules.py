@@ -73,7 +73,7 @@ def test_node_admits_pods_that_fit(pod, others, node, reason, message):
     assert (verdict and (verdict.reason, verdict.message)) == ((reason, message) if reason else None)
 
 
-def test_a_runtime_that_takes_groups_from_images_takes_no_pod_that_forbids_it():
+def test_strict_supplemental_groups_policy_is_rejected_without_runtime_support():
     node = msgspec.convert(NODE, Node)
     for policy, reason in (("Merge", None), ("Strict", "SupplementalGroupsPolicyNotSupported")):
         pod = make_pod(securityContext={"supplementalGroupsPolicy": policy})
@@ -82,7 +82,7 @@ def test_a_runtime_that_takes_groups_from_images_takes_no_pod_that_forbids_it():
         assert pod_rejection(pod, [], node, ALLOCATABLE) is None
 
 
-def test_a_resource_that_a_claim_provides_is_not_counted():
+def test_extended_resource_backed_by_a_resource_claim_needs_no_node_allocatable():
     pod, allocatable = asking(**{"a.b/gpu": "1"}), ALLOCATABLE | {"a.b/gpu": "0"}  # A device plugin was removed.
     assert resource_rejection(pod, [], allocatable).reason == "OutOfa.b/gpu"
     mapping = {"containerName": "c", "resourceName": "a.b/gpu", "requestName": "r"}

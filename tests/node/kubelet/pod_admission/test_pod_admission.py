@@ -45,11 +45,11 @@ def admit(pod, **options):
     ],
     ids=["none", "safe", "unsafe", "with slashes", "the host's network"],
 )
-def test_a_node_takes_no_pod_with_unsafe_sysctls(pod, why):
+def test_pod_with_unsafe_sysctls_is_rejected_with_sysctl_forbidden(pod, why):
     assert admit(pod) == (why and ("SysctlForbidden", f"forbidden sysctl: {why}"))
 
 
-def test_the_runtime_gets_names_with_dots():
+def test_sysctl_names_with_slashes_are_passed_to_the_runtime_with_dots():
     assert dict(sandbox_security_config(setting("kernel/shm_rmid_forced")).sysctls) == {"kernel.shm_rmid_forced": "1"}
 
 
@@ -86,7 +86,7 @@ def test_deferred_resizes_are_granted_in_order(first, first_since_s, second):
     assert woken == ["first"]
 
 
-def test_a_node_without_apparmor_takes_no_pod_that_needs_a_profile_of_the_machine():
+def test_pod_with_a_localhost_apparmor_profile_is_rejected_without_apparmor():
     def confined(type_: str, **profile: str):
         return make_pod(securityContext={"appArmorProfile": {"type": type_, **profile}})
 

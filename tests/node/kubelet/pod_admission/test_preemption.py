@@ -37,5 +37,5 @@ VITAL = pod("vital", "1", priority=CRITICAL)
         (pod("new", priority=CRITICAL), [SURE, SMALL, pod("a"), pod("b"), pod("c")], ["a"]),
     ],
 )
-def test_fewest_and_least_important_pods_are_preempted(asks, others, leave):
+def test_critical_pod_preempts_the_fewest_and_least_important_pods(asks, others, leave):
     assert sorted(each.metadata.name for each in select_victims(asks, others, ALLOCATABLE)) == leave

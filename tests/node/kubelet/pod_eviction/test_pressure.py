@@ -20,7 +20,7 @@ PLENTY = SignalObservation(80, 100)
 ALL = {"memory.available": PLENTY, "nodefs.available": PLENTY, "nodefs.inodesFree": PLENTY, "pid.available": PLENTY}
 
 
-def test_thresholds_are_read_as_upstream_s_flags():
+def test_eviction_thresholds_are_parsed_in_upstream_flag_syntax():
     hard, soft = parse_thresholds("memory.available<100Mi", "nodefs.available<10%", "nodefs.available=1m30s")
     assert (hard.minimum_available(0), hard.grace_s) == (100 << 20, None)
     assert (soft.minimum_available(1000), soft.grace_s) == (100, 90.0)
@@ -51,7 +51,7 @@ def test_invalid_threshold_reports_the_reason(flags, why):
         parse_thresholds(*flags)
 
 
-def test_the_most_urgent_threshold_comes_first_and_soft_ones_after_a_while():
+def test_hard_memory_threshold_ranks_first_and_soft_thresholds_wait_their_grace_period():
     soft = parse_thresholds("nodefs.available<10%,memory.available<10", "memory.available<50", "memory.available=1m")
     pressure = PressureTracker(soft)
 
@@ -100,7 +100,7 @@ def test_eviction_order_is_excess_over_requests_then_priority_then_usage():
     ]
 
 
-def test_evicted_pod_gets_a_reason():
+def test_eviction_message_has_the_threshold_and_the_container_usage():
     (threshold,) = parse_thresholds("memory.available<100Mi")
     verdict = eviction_rejection(threshold, SignalObservation(29028 << 10, 1 << 30), pod("a"), {"c": 482960 << 10})
     assert verdict.reason == "Evicted"
@@ -119,7 +119,7 @@ def test_evicted_pod_gets_a_reason():
         ("Burstable", ["DiskPressure", "MemoryPressure"], True),
     ],
 )
-def test_node_under_pressure_rejects_most_pods(qos, conditions, is_refused):
+def test_admission_under_node_pressure_depends_on_qos_class_and_critical_priority(qos, conditions, is_refused):
     assert (pressure_rejection(make_pod(status={"qosClass": qos}), conditions) is not None) == is_refused
     assert pressure_rejection(make_pod(priority=2_000_000_000), conditions) is None
 

@@ -37,7 +37,7 @@ def test_cgroup_names_depend_on_the_driver(resources, cgroupfs, systemd):
     assert (cgroups.cgroup_path("cgroupfs", steps), cgroups.cgroup_path("systemd", steps)) == (cgroupfs, systemd)
 
 
-def test_a_dash_in_a_uid_does_not_make_a_slice_of_its_own():
+def test_dashes_in_a_pod_uid_become_underscores_in_the_systemd_slice_name():
     assert cgroups.cgroup_path("systemd", ("kubepods", "poda-b")) == "/kubepods.slice/kubepods-poda_b.slice"
 
 
@@ -56,7 +56,7 @@ def test_pod_cgroup_has_its_limits_and_is_removed_with_the_pod(tmp_path):
     assert texts["memory/kubepods/burstable/memory.limit_in_bytes"] == "-1"
 
 
-def test_kubepods_can_be_within_other_cgroups(tmp_path):
+def test_kubepods_cgroup_is_created_under_the_configured_cgroup_root(tmp_path):
     for controller in ("cpu", "memory"):
         (tmp_path / controller).mkdir()
     made = PodCgroupManager(lambda: "cgroupfs", list, tmp_path, parents=("minik8s", "n1"))
@@ -73,7 +73,7 @@ def test_kubepods_cpu_weight_matches_the_node_cpus(tmp_path):
     assert (tmp_path / "cpu/kubepods/cpu.shares").read_text() == "8192"
 
 
-def test_cgroup_v2_controllers_must_be_enabled_by_the_parent(tmp_path):
+def test_cgroup_v2_setup_enables_controllers_in_parents_and_writes_the_pod_limits(tmp_path):
     (tmp_path / "cgroup.controllers").touch()
     PodCgroupManager(lambda: "cgroupfs", list, tmp_path).set_up(pod(GUARANTEED))
     group = tmp_path / "kubepods/podu1"
@@ -99,7 +99,7 @@ def test_cgroup_v2_controllers_must_be_enabled_by_the_parent(tmp_path):
         (BURSTABLE, False, ["CPUShares=512", "CPUQuota=", "MemoryLimit=infinity"]),
     ],
 )
-def test_systemd_driver_sets_the_same_limits(resources, is_unified, expected):
+def test_pod_limits_are_converted_to_systemd_slice_properties(resources, is_unified, expected):
     assert cgroups.systemd_properties(cgroups.pod_cgroup_resources(pod(resources)), is_unified=is_unified) == expected
 
 

@@ -39,7 +39,7 @@ def component(w: World, *, runs: bool, restarts: int) -> HostComponent:
     )
 
 
-def test_a_component_is_shown_as_it_is_and_deleting_its_pod_does_not_end_it(tmp_path):
+def test_control_plane_pod_mirrors_its_process_and_deleting_it_does_not_stop_the_process(tmp_path):
     async def main() -> None:
         async with world(tmp_path) as w:
             states: asyncio.Queue[list[HostComponent]] = asyncio.Queue()

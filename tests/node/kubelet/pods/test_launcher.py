@@ -31,7 +31,7 @@ def launcher_in(root, kind=PodLauncher, **more):
 
 
 @pytest.mark.parametrize("is_stuck", [False, True])
-def test_volumes_are_deleted_unless_something_stays_mounted_there(tmp_path, monkeypatch, is_stuck):
+def test_pod_cleanup_deletes_volume_files_only_if_unmounting_succeeds(tmp_path, monkeypatch, is_stuck):
     def release(directory):
         if is_stuck:
             raise OSError("still mounted")
@@ -67,7 +67,9 @@ def test_runtime_gets_the_cgroup_parent_of_the_pod(tmp_path, monkeypatch, driver
         ({"fake.minik8s.io/missing": "ignore"}, "wait", "because of the annotation fake.minik8s.io/missing"),
     ],
 )
-def test_an_event_names_what_lets_a_pod_start_without_a_secret(tmp_path, annotations, missing, expected):
+def test_event_names_the_setting_that_lets_a_simulated_pod_ignore_a_missing_secret(
+    tmp_path, annotations, missing, expected
+):
     pod = make_pod(containers=[{"name": "c", "envFrom": [{"secretRef": {"name": "none"}}]}])
     pod.metadata.annotations = annotations
     client, events = Mock(get=AsyncMock(side_effect=not_found("secrets", "", "none"))), Mock()
@@ -80,7 +82,7 @@ def test_an_event_names_what_lets_a_pod_start_without_a_secret(tmp_path, annotat
 
 
 @pytest.mark.parametrize("runs_as_root", [False, True])
-def test_pod_without_host_users_never_runs_with_host_users(tmp_path, runs_as_root):
+def test_pod_with_host_users_false_is_refused_when_the_node_runs_as_root(tmp_path, runs_as_root):
     cri, hosts = Mock(run_sandbox=AsyncMock()), Mock(cluster=ClusterDns())
     launcher = launcher_in(tmp_path, cri=cri, hosts=hosts, runs_as_root=runs_as_root)
     refusal = pytest.raises(LaunchError, match="hostUsers: false") if runs_as_root else contextlib.nullcontext()

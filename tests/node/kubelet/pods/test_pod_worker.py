@@ -136,7 +136,7 @@ def test_recreated_pod_is_not_deleted_in_place_of_the_old_one(is_late: bool) -> 
 
 
 @pytest.mark.parametrize("is_forced", [False, True])
-def test_a_pod_that_is_deleted_while_a_container_starts_ends(*, is_forced: bool) -> None:
+def test_pod_deleted_during_a_container_start_starts_no_further_containers(*, is_forced: bool) -> None:
     async def main() -> None:
         async def start(pod: Pod, container: Container, *_: Any, **__: Any) -> str:
             started.append(container.name)
@@ -160,7 +160,7 @@ def test_a_pod_that_is_deleted_while_a_container_starts_ends(*, is_forced: bool)
 
 
 @pytest.mark.parametrize("finalizers", [[], ["example.com/wait"]])
-def test_the_short_lifecycle_reports_the_end_only_of_pods_with_finalizers(finalizers: list[str]) -> None:
+def test_short_lifecycle_mode_reports_a_final_status_only_for_pods_with_finalizers(finalizers: list[str]) -> None:
     async def main() -> None:
         reports = StatusRecorder()
         reports.run = nothing  # type: ignore[method-assign]
@@ -176,7 +176,7 @@ def test_the_short_lifecycle_reports_the_end_only_of_pods_with_finalizers(finali
     asyncio.run(main())
 
 
-def test_wait_for_a_container_that_never_starts_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_container_is_reported_not_ready_while_its_start_keeps_failing(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pod_worker, "RUNTIME_RETRY_S", 0.001)
 
     async def main() -> None:
@@ -194,7 +194,7 @@ def test_wait_for_a_container_that_never_starts_is_reported(monkeypatch: pytest.
     asyncio.run(main())
 
 
-def test_readiness_is_reported_while_the_containers_end() -> None:
+def test_failed_readiness_probe_is_reported_during_pod_termination() -> None:
     async def main() -> None:
         async def stop(*_: Any, **__: Any) -> None:
             is_stopping.set()
@@ -224,7 +224,7 @@ def test_readiness_is_reported_while_the_containers_end() -> None:
     asyncio.run(main())
 
 
-def test_container_restarted_with_all_others_reports_its_last_state() -> None:
+def test_container_keeps_last_state_and_restart_count_after_restart_all_containers() -> None:
     async def main() -> None:
         async def start(pod: Pod, container: Container, attempt: int, *_: Any, **__: Any) -> str:
             runtime.found = view(running(attempt=attempt))
@@ -244,7 +244,7 @@ def test_container_restarted_with_all_others_reports_its_last_state() -> None:
     asyncio.run(main())
 
 
-def test_a_command_that_ends_at_once_is_never_called_ready() -> None:
+def test_pod_whose_container_exits_immediately_is_never_reported_as_running() -> None:
     class Watched(Runtime):
         looks = 0
 
@@ -315,7 +315,7 @@ def test_an_outdated_state_from_the_api_does_not_change_transition_times() -> No
     asyncio.run(main())
 
 
-def test_the_status_that_the_api_has_from_the_worker_does_not_wake_it() -> None:
+def test_watch_event_for_a_status_written_by_the_worker_triggers_no_sync() -> None:
     class Watched(Runtime):
         looks = 0
 
@@ -342,7 +342,7 @@ def test_the_status_that_the_api_has_from_the_worker_does_not_wake_it() -> None:
     asyncio.run(main())
 
 
-def test_a_deleted_pod_s_end_is_reported_once() -> None:
+def test_terminal_phase_of_a_deleted_pod_is_reported_once() -> None:
     async def main() -> None:
         reports, runtime = StatusRecorder(), Runtime(view(running()))
         reports.run = nothing  # type: ignore[method-assign]

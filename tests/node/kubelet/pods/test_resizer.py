@@ -77,7 +77,7 @@ def pod(cpu: str, memory: str = "1Gi") -> Pod:
     return make_pod(containers=[{"name": "c", "resources": {"limits": {"cpu": cpu, "memory": memory}}}])
 
 
-def test_a_resize_is_granted_and_carried_out():
+def test_accepted_resize_updates_the_container_and_emits_started_and_completed_events():
     async def main() -> None:
         scene = Scene()
         await scene.change(pod("1"))
@@ -125,7 +125,7 @@ def test_the_pod_s_memory_limit_is_not_lowered_below_its_usage():
     asyncio.run(main())
 
 
-def test_a_resize_waits_for_room():
+def test_resize_is_deferred_until_the_node_has_enough_resources():
     async def main() -> None:
         scene = Scene()
         await scene.change(pod("1"))
@@ -173,7 +173,7 @@ def test_failed_runtime_resize_is_reported_and_retried():
     asyncio.run(main())
 
 
-def test_restarted_kubelet_starts_from_the_status_in_the_api():
+def test_restarted_kubelet_recovers_actual_container_resources_from_the_pod_status():
     async def main() -> None:
         scene = Scene()
         container_status = {

@@ -7,7 +7,7 @@ from tests.clocks import HandClock
 from tests.node.kubelet.factories import make_pod
 
 
-def test_only_events_about_problems_are_sent() -> None:
+def test_simulated_node_records_problem_events_but_no_routine_lifecycle_events() -> None:
     events, pod = RoutineEventFilter(None, "kubelet", clock=HandClock()), event_reference(make_pod())  # type: ignore[arg-type]
     for reason in ("Pulled", "Created", "Started", "Killing"):
         events.event(pod, NORMAL, reason, "as usual")

@@ -13,7 +13,7 @@ PROBE = {"httpGet": {"port": 80}}
 
 
 @pytest.mark.parametrize("is_short", [False, True])
-def test_no_probe_or_hook_needs_a_program(is_short):
+def test_simulated_pod_drops_lifecycle_hooks_and_real_probe_handlers(is_short):
     container = {"name": "c", "livenessProbe": PROBE, "readinessProbe": PROBE, "startupProbe": PROBE}
     hooked = container | {"name": "d", "lifecycle": {"preStop": {"exec": {"command": ["x"]}}}}
     pod = simulated_pod(
@@ -52,7 +52,7 @@ def test_pods_can_ignore_missing_secrets():
     assert variable.valueFrom.secretKeyRef.optional and source.configMapRef.optional
 
 
-def test_completion_never_keeps_containers_running_with_any_restart_policy():
+def test_completion_never_keeps_app_containers_running_except_in_job_pods():
     def part(pod: Pod, name: str) -> FakeBehaviour:
         return behaviour_from_annotations(
             name, 0, {RESTART_POLICY: "OnFailure"}, simulated_pod(pod, completion="never").metadata.annotations
@@ -64,7 +64,7 @@ def test_completion_never_keeps_containers_running_with_any_restart_policy():
     assert part(owned, "c").runs_s == 0
 
 
-def test_volumes_need_no_driver():
+def test_simulated_pod_replaces_csi_and_nfs_volumes_with_empty_dir_but_keeps_pvcs():
     volumes = [{"name": "a", "csi": {"driver": "d"}}, {"name": "b", "nfs": {"server": "s", "path": "/"}}]
     assert all(each.emptyDir for each in simulated_pod(make_pod(volumes=volumes)).spec.volumes)
     [kept] = simulated_pod(make_pod(volumes=[{"name": "c", "persistentVolumeClaim": {"claimName": "c"}}])).spec.volumes

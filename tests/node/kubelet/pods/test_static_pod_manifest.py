@@ -25,14 +25,14 @@ def manifest(**spec) -> dict:
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": {"containers": containers} | spec}
 
 
-def test_a_manifest_becomes_a_pod_of_its_node():
+def test_static_pod_gets_the_node_name_config_annotations_and_no_execute_toleration():
     pod = static_pod(manifest(), HERE)
     assert (pod.metadata.namespace, pod.metadata.name, pod.spec.nodeName) == ("default", "web-n1", "n1")
     assert pod.metadata.annotations == {HASH: pod.metadata.uid, SOURCE: "file"}
     assert [(each.operator, each.effect) for each in pod.spec.tolerations] == [("Exists", "NoExecute")]
 
 
-def test_the_same_manifest_is_the_same_pod_and_a_changed_one_another():
+def test_static_pod_uid_depends_only_on_the_manifest_and_the_node():
     uids = [
         static_pod(document, place).metadata.uid
         for document, place in [
@@ -70,7 +70,7 @@ def with_container(**fields) -> dict:
     return manifest(containers=[{"name": "c", "image": "i"} | fields])
 
 
-def test_amounts_may_be_numbers():
+def test_numeric_resource_quantities_in_a_static_pod_are_accepted():
     pod = static_pod(with_container(resources={"requests": {"cpu": 1}, "limits": {"cpu": 1.5}}), HERE)
     [container] = pod.spec.containers
     assert (container.resources.requests, container.resources.limits) == ({"cpu": "1"}, {"cpu": "1500m"})

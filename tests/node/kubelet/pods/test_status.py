@@ -97,18 +97,18 @@ def test_pod_status_shows_phase_and_container_states(pod, seen, facts, expected)
 
 
 @pytest.mark.parametrize(("code", "phase"), [(0, "Succeeded"), (137, "Failed")])
-def test_a_deleted_pod_ends_in_a_phase_that_is_final(code, phase):
+def test_deleted_pod_ends_as_succeeded_or_failed_by_exit_code(code, phase):
     status = status_of(make_pod(deleting=True), view(ended(code=code), sandboxes=LOST), final=True)
     assert (status["phase"], status["containerStatuses"][0]["state"]["terminated"]["exitCode"]) == (phase, code)
 
 
-def test_addresses_are_the_sandboxes_or_the_nodes():
+def test_pod_ip_is_the_sandbox_ip_or_else_the_node_ip():
     assert status_of(make_pod(), view(running()))["podIPs"] == [{"ip": "127.9.0.2"}]
     assert status_of(make_pod(), view(running(), sandboxes=(sandbox(ip=""),)))["podIP"] == "10.0.0.1"
     assert status_of(make_pod(), PodView("u1"))["podIP"] is None
 
 
-def test_a_condition_that_does_not_change_keeps_its_time_and_a_changed_one_does_not():
+def test_last_transition_time_changes_only_when_the_condition_status_changes():
     old = [
         {"type": "Ready", "status": "True", "lastTransitionTime": "2020-01-01T00:00:00Z"},
         {"type": "ContainersReady", "status": "False", "lastTransitionTime": "2020-01-01T00:00:00Z"},
@@ -118,7 +118,7 @@ def test_a_condition_that_does_not_change_keeps_its_time_and_a_changed_one_does_
     assert conditions["ContainersReady"]["lastTransitionTime"] == "1970-01-01T00:01:40Z"
 
 
-def test_a_readiness_gate_holds_the_pod_but_not_its_containers():
+def test_unmet_readiness_gate_makes_ready_false_but_not_containers_ready():
     gated = make_pod(readinessGates=[{"conditionType": "example.org/lb"}])
     assert words(status_of(gated, view(running()))) == "Running: running not Ready"
 
@@ -141,13 +141,13 @@ def test_pod_stopped_by_the_kubelet_fails_only_after_it_has_ended():
         ([{"type": "x", "status": "True"}], None),
     ],
 )
-def test_a_readiness_gate_that_is_not_met_is_named(conditions, message):
+def test_ready_condition_message_names_the_unmet_readiness_gate(conditions, message):
     pod = make_pod(readinessGates=[{"conditionType": "x"}], status={"conditions": conditions})
     ready = next(found for found in status_of(pod, view(running()))["conditions"] if found["type"] == "Ready")
     assert (ready["status"], ready["message"]) == ("False" if message else "True", message)
 
 
-def test_conditions_of_a_resize_are_there_while_they_hold():
+def test_resize_conditions_are_added_while_active_and_deleted_afterwards():
     going = ResizeProgress("PodResizeInProgress", 7)
     known = {"conditions": [{"type": "PodResizePending", "status": "True"}]}
     conditions = status_of(make_pod(status=known), view(running()), resizes=[going])["conditions"]
@@ -156,7 +156,7 @@ def test_conditions_of_a_resize_are_there_while_they_hold():
     assert gone == {"type": "PodResizePending", "$patch": "delete"}
 
 
-def test_a_pod_whose_containers_have_policies_of_their_own_ends_as_they_do():
+def test_pod_phase_follows_container_level_restart_policies():
     never = {"name": "c", "restartPolicy": "Never"}
     assert status_of(make_pod(containers=[never]), view(ended(code=1), sandboxes=LOST))["phase"] == "Failed"
     assert status_of(make_pod(containers=[never]), view(ended(), sandboxes=LOST))["phase"] == "Succeeded"
@@ -181,6 +181,6 @@ def test_disruption_condition_is_set_once_the_pod_has_failed():
         (["one"], view(ended("one")), "Failed: Completed ContainerStatusUnknown*"),
     ],
 )
-def test_containers_of_a_deleted_pod_that_never_ran_have_ended_too(inits, seen, expected):
+def test_deleted_pod_with_unstarted_containers_fails_with_container_status_unknown(inits, seen, expected):
     pod = make_pod(deleting=True, initContainers=[{"name": name} for name in inits])
     assert words(status_of(pod, seen, final=True)).startswith(expected)

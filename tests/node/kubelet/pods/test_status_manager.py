@@ -16,7 +16,7 @@ from tests.node.kubelet.statuses import status_of
 
 
 @scenario
-async def test_reports_end_when_another_pod_has_the_name():
+async def test_status_is_not_written_to_a_recreated_pod_with_another_uid():
     async with local_api() as api:
         client = Client(api.as_user(ADMIN), field_manager="test")
         spec = {"containers": [{"name": "c", "image": "x"}], "automountServiceAccountToken": False}

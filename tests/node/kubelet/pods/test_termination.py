@@ -11,7 +11,7 @@ from tests.waiting import until
 pytestmark = pytest.mark.slow
 
 
-def test_a_pod_ends_at_its_deadline(node):
+def test_pod_fails_with_deadline_exceeded_after_active_deadline_seconds(node):
     async def scenario(w: World):
         await w.create("late", "sleep", "1000", activeDeadlineSeconds=1)
         pod = await w.wait("late", in_phase("Failed"))
@@ -21,7 +21,7 @@ def test_a_pod_ends_at_its_deadline(node):
     node.run(scenario)
 
 
-def test_the_pre_stop_hook_comes_before_the_signal(tmp_path, node):
+def test_pre_stop_hook_runs_before_sigterm(tmp_path, node):
     async def scenario(w: World):
         lifecycle = {"preStop": {"exec": {"command": ["sh", "-c", f"echo hook >>{tmp_path}/told"]}}}
         script = f"trap 'echo signal >>{tmp_path}/told; exit 0' TERM; echo up; while :; do sleep 0.05; done"
@@ -47,7 +47,7 @@ def test_a_deleted_pod_does_not_wait_for_its_post_start_hook(node):
     node.run(scenario)
 
 
-def test_a_shorter_grace_period_cuts_a_stubborn_pod_short(node):
+def test_second_delete_with_grace_period_zero_kills_a_pod_that_ignores_sigterm(node):
     async def scenario(w: World):
         script = "trap '' TERM; echo up; while :; do sleep 0.05; done"
         await w.create("stubborn", "sh", "-c", script, terminationGracePeriodSeconds=600)

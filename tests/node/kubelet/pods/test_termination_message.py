@@ -56,7 +56,7 @@ def test_termination_message_comes_from_the_file_or_the_end_of_the_log(tmp_path,
     assert message_of(tmp_path, attempt, **more) == expected
 
 
-def test_each_attempt_has_a_file_of_its_own_until_it_is_shown_no_more(tmp_path):
+def test_termination_message_files_are_kept_for_the_last_two_attempts(tmp_path):
     container = make_pod(containers=[{"name": "c", "terminationMessagePath": PATH}]).spec.containers[0]
     for attempt in range(4):
         [mount] = termination_message.create_message_mounts(tmp_path, container, attempt)
@@ -64,7 +64,7 @@ def test_each_attempt_has_a_file_of_its_own_until_it_is_shown_no_more(tmp_path):
     assert sorted(path.name for path in Path(mount.host_path).parent.iterdir()) == ["2", "3"]
 
 
-def test_volume_at_the_termination_message_path_is_kept(tmp_path):
+def test_termination_message_file_is_not_mounted_over_a_volume_at_the_same_path(tmp_path):
     container = {"name": "c", "terminationMessagePath": PATH, "volumeMounts": [{"name": "v", "mountPath": PATH}]}
     assert (
         termination_message.create_message_mounts(tmp_path, make_pod(containers=[container]).spec.containers[0], 0)

@@ -61,19 +61,19 @@ def ask(port: int, service: str | None, timeout_s: int = 10, *, probed: int | No
         (None, 'error: failed to connect service at "127.0.0.1:'),
     ],
 )
-def test_a_grpc_probe_asks_the_health_service(service, expected):
+def test_grpc_probe_result_follows_the_health_check_response(service, expected):
     answer = ask(free_port(), service)
     assert answer.result == ("failure" if expected else "success")
     assert answer.text.startswith(expected or "")
 
 
-def test_a_grpc_probe_does_not_wait_forever():
+def test_grpc_probe_fails_after_its_timeout():
     assert ask(free_port(), "silent", timeout_s=1) == HandlerResult(
         "failure", "timeout: health rpc did not complete within 1s"
     )
 
 
-def test_a_grpc_probe_asks_where_an_ordinary_user_reaches_the_port(monkeypatch):
+def test_grpc_probe_uses_the_remapped_port_in_rootless_mode(monkeypatch):
     port, pod_port = free_port(), free_port()
     monkeypatch.setattr(handlers, "reachable_port", lambda ip, asked: port if asked == pod_port else asked)
     assert ask(port, "SERVING", probed=pod_port) == HandlerResult("success")
@@ -104,7 +104,7 @@ class Commands(CriClient):
         ("INTERNAL", HandlerResult("unknown", "broken"), 3),
     ],
 )
-def test_a_probe_runs_a_command(command, expected, times):
+def test_exec_probe_result_follows_the_exit_code_of_the_command(command, expected, times):
     cri = Commands()
     probe = msgspec.convert({"exec": {"command": [command]}}, Probe)
     container = msgspec.convert({"name": "c", "env": [{"name": "CODE", "value": "1"}]}, Container)

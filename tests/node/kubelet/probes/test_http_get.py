@@ -28,7 +28,7 @@ from tests.node.kubelet.probing import TARGET, with_http
         ("/headers?User-Agent=kube-probe/1.36&Accept=*/*&Connection=close", HandlerResult("success")),
     ],
 )
-def test_http_probe_follows_redirects_only_on_its_own_host(path, expected):
+def test_http_probe_follows_redirects_only_to_the_same_host(path, expected):
     async def use(handlers: HandlerRunner, port: int) -> None:
         probe = msgspec.convert({"httpGet": {"port": port, "path": path}, "timeoutSeconds": 60}, Probe)
         assert await handlers.run_probe(probe, TARGET) == expected
@@ -36,7 +36,7 @@ def test_http_probe_follows_redirects_only_on_its_own_host(path, expected):
     with_http(use)
 
 
-def test_an_http_probe_gives_up_in_time_and_after_ten_redirects():
+def test_http_probe_fails_on_timeout_or_after_ten_redirects():
     async def use(handlers: HandlerRunner, port: int) -> None:
         for path, time_s, why in (("/slow", 1, "context deadline exceeded"), ("/round", 60, "after 10 redirects")):
             probe = msgspec.convert({"httpGet": {"port": port, "path": path}, "timeoutSeconds": time_s}, Probe)
@@ -48,7 +48,7 @@ def test_an_http_probe_gives_up_in_time_and_after_ten_redirects():
 
 
 @pytest.mark.parametrize("headers", ["X: {}\r\n".format("a" * 100_000), "X: a\r\n" * 1_000], ids=["large", "many"])
-def test_an_http_probe_takes_any_headers(headers):
+def test_http_probe_accepts_very_large_or_many_response_headers(headers):
     async def main() -> None:
         async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             await reader.readuntil(b"\r\n\r\n")

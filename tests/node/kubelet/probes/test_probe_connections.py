@@ -7,7 +7,7 @@ from minik8s.api.core_v1 import Container
 from minik8s.node.kubelet.probes.probe_connections import port_number
 
 
-def test_ports_may_be_named():
+def test_named_probe_port_is_resolved_from_the_container_ports():
     container = msgspec.convert({"name": "c", "ports": [{"name": "http", "containerPort": 8080}]}, Container)
     assert [port_number(port, container) for port in (80, "81", "http")] == [80, 81, 8080]
     with pytest.raises(ValueError, match="couldn't find port: admin in container c"):

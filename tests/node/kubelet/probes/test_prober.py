@@ -9,7 +9,7 @@ from tests.waiting import until
 pytestmark = pytest.mark.slow
 
 
-def test_readiness_and_liveness_are_probed(node):
+def test_readiness_probe_sets_ready_and_a_failed_liveness_probe_restarts_the_container(node):
     async def scenario(w: World):
         def probe(test: str) -> dict:
             return {

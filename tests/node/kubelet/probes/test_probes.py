@@ -25,7 +25,7 @@ from tests.waiting import until
         ({}, "+--+---", [True, True, True, True, True, True, False]),
     ],
 )
-def test_probe_result_changes_after_its_threshold_of_equal_results(probe, answers, verdicts):
+def test_probe_result_flips_only_at_success_threshold_or_failure_threshold(probe, answers, verdicts):
     tally = ProbeThresholdCounter(msgspec.convert(probe, Probe))
     seen, before = [], None
     for answer in answers:
@@ -35,7 +35,7 @@ def test_probe_result_changes_after_its_threshold_of_equal_results(probe, answer
     assert seen == verdicts
 
 
-def test_a_container_without_a_program_becomes_ready_by_the_cluster_s_time():
+def test_initial_delay_of_a_simulated_readiness_probe_follows_cluster_clock_skips():
     async def main() -> None:
         async def probe(*_: Any) -> HandlerResult:
             return HandlerResult("success")

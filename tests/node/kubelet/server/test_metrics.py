@@ -11,7 +11,7 @@ from tests.node.kubelet.factories import ended, make_pod, running, view
 from tests.node.kubelet.statuses import status_of
 
 
-def test_each_end_of_a_container_counts_once():
+def test_each_container_termination_is_counted_once():
     registry, pod = CollectorRegistry(), make_pod()
     shown: list[object] = []
     reports = SimpleNamespace(set_status=shown.append, request_deletion=None, run=None, is_status_in_api=None)
@@ -33,5 +33,5 @@ def test_each_end_of_a_container_counts_once():
         ("ListImagesRequest", "list_images"),
     ],
 )
-def test_calls_of_the_runtime_have_upstream_s_names(request_type, expected):
+def test_runtime_operation_type_labels_match_upstream(request_type, expected):
     assert operation_type(request_type) == expected

@@ -13,7 +13,7 @@ from tests.node.kubelet.test_kubelet import run
 from tests.node.kubelet.world import World, is_ready
 
 
-def test_the_summary_reports_what_containers_have_written():
+def test_stats_summary_reports_the_rootfs_usage_of_containers():
     usage = NodeUsage(at_s=1.0, cpu_ns=1)
     container = ContainerUsage("default", "web", "uid", "c", 0.5, usage, written_bytes=4096, written_inodes=2)
     (pod,) = stats_summary("n1", usage, [container], has_disks=True)["pods"]
@@ -22,7 +22,7 @@ def test_the_summary_reports_what_containers_have_written():
     assert "rootfs" not in pod["containers"][0]
 
 
-def test_dashboards_find_the_usage_of_containers_under_the_names_of_cadvisor():
+def test_container_usage_is_exported_under_cadvisor_metric_names():
     usage = NodeUsage(at_s=1.0, cpu_ns=2 * 10**9, working_set_bytes=5)
     containers = [ContainerUsage("default", "web", "u", name, 0.5, usage, id=f"id-{name}", image="i") for name in "ab"]
     families = {family.name: family.samples for family in cadvisor_metrics(usage, containers)}

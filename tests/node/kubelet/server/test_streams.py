@@ -12,7 +12,7 @@ from tests.node.runtime.streaming.client import connected, remote_command
 pytestmark = pytest.mark.slow
 
 
-def test_streams_lead_through_the_kubelet_to_the_program(node):
+def test_exec_attach_and_port_forward_reach_the_container_through_the_kubelet(node):
     async def scenario(w: World):
         await w.create("web", "sh", "-c", "read line; echo got $line; exec sleep 1000", container={"stdin": True})
         pod = await w.wait("web", is_ready)

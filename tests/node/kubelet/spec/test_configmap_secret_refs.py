@@ -6,13 +6,13 @@ from minik8s.api.core_v1 import ConfigMap, Secret
 from minik8s.node.kubelet.spec import configmap_secret_refs
 
 
-def test_volumes_get_binary_data_and_variables_only_text():
+def test_configmap_binary_data_is_available_to_volumes_but_not_to_env_variables():
     found = msgspec.convert({"data": {"a": "ä"}, "binaryData": {"b": "/w=="}}, ConfigMap, strict=False)
     assert configmap_secret_refs.data_as_bytes(found) == {"a": "ä".encode(), "b": b"\xff"}
     assert configmap_secret_refs.data_as_text(found) == {"a": "ä"}
 
 
-def test_any_byte_of_a_secret_reaches_a_variable():
+def test_non_utf8_secret_bytes_are_preserved_in_env_variables():
     found = msgspec.convert({"data": {"a": "/2E="}}, Secret, strict=False)
     assert configmap_secret_refs.data_as_text(found)["a"].encode(errors="surrogateescape") == b"\xffa"
     assert configmap_secret_refs.data_as_bytes(found) == {"a": b"\xffa"}

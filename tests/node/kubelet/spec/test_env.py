@@ -62,22 +62,22 @@ def test_env_variable_is_resolved_from_its_source(variable, expected):
         ({"env": [{"name": "V", "valueFrom": {"fieldRef": {"fieldPath": "spec.x"}}}]}, "unsupported fieldPath: spec.x"),
     ],
 )
-def test_missing_env_source_is_named(container, message):
+def test_error_names_the_missing_configmap_or_secret_of_an_env_variable(container, message):
     with pytest.raises(ConfigError, match=message):
         env_of(container)
 
 
-def test_later_sources_win_and_keys_that_cannot_be_names_are_left_out():
+def test_env_overrides_env_from_and_invalid_variable_names_are_skipped():
     container = {"envFrom": [{"configMapRef": {"name": "cm"}, "prefix": ""}], "env": [{"name": "A", "value": "own"}]}
     assert env_of(container) == {"POD_IP": "127.9.0.2", "A": "own", "b.c": "2"}
 
 
-def test_secrets_give_all_their_keys_and_what_is_optional_may_be_missing():
+def test_env_from_imports_all_secret_keys_and_skips_a_missing_optional_secret():
     sources = [{"secretRef": {"name": "s"}, "prefix": "DB_"}, {"secretRef": {"name": "none", "optional": True}}]
     assert env_of({"envFrom": sources}) == {"POD_IP": "127.9.0.2", "DB_PASSWORD": "p4zz", "DB_RAW": "\udcff"}
 
 
-def test_all_referenced_objects_are_requested():
+def test_configmaps_and_secrets_referenced_by_env_and_env_from_are_collected():
     container = {
         "name": "c",
         "envFrom": [{"configMapRef": {"name": "a"}}, {"secretRef": {"name": "b"}}],
@@ -91,7 +91,7 @@ def test_all_referenced_objects_are_requested():
     assert referenced_objects(msgspec.convert(container, Container)) == wanted
 
 
-def test_services_of_the_namespace_are_linked_unless_the_pod_declines():
+def test_service_env_variables_are_set_unless_enable_service_links_is_false():
     def service(name: str, namespace: str = "default", ip: str = "127.3.0.9") -> Service:
         ports = [{"name": "http", "port": 80}, {"name": "other-one", "port": 81}]
         return msgspec.convert(
@@ -132,7 +132,7 @@ def test_services_of_the_namespace_are_linked_unless_the_pod_declines():
         ({"key": "A", "path": "broken"}, "couldn't parse env file"),
     ],
 )
-def test_a_variable_may_come_from_a_file_that_another_container_has_written(key, expected):
+def test_file_key_ref_reads_an_env_variable_from_a_file_in_a_volume(key, expected):
     source = {"volumeName": "v", "path": "env"} | key
     made = msgspec.convert({"name": "c", "env": [{"name": "X", "valueFrom": {"fileKeyRef": source}}]}, Container)
     files = {("v", "env"): "A='1'", ("v", "broken"): "A=1"}
@@ -148,7 +148,7 @@ def test_a_variable_may_come_from_a_file_that_another_container_has_written(key,
             found()
 
 
-def test_a_container_without_a_limit_has_its_pod_s_or_the_node_s():
+def test_resource_field_ref_falls_back_to_the_pod_limit_then_to_node_allocatable():
     def limit(resource: str, **spec) -> str | None:
         source = {"resourceFieldRef": {"resource": f"limits.{resource}"}}
         return env_of({"env": [{"name": "X", "valueFrom": source}]}, pod=make_pod(**spec)).get("X")

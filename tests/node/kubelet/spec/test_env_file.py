@@ -19,11 +19,11 @@ from minik8s.node.kubelet.spec.env import env_file_value
         ("A='1'\nB=2", "1"),
     ],
 )
-def test_a_variable_is_found(text, expected):
+def test_variable_value_is_parsed_from_an_env_file(text, expected):
     assert env_file_value(text, "A") == expected
 
 
 @pytest.mark.parametrize("text", ["B", "='1'", "B ='1'", "B=1", 'B="1"', "B='1", "B='1' x", "B="])
-def test_lines_before_the_variable_must_be_well_formed(text):
+def test_malformed_env_file_line_before_the_variable_is_an_error(text):
     with pytest.raises(ValueError, match="line 1"):
         env_file_value(text + "\nA='1", "A")

@@ -39,17 +39,17 @@ def service(name: str, namespace: str = "default", ip: str | None = "10.3.0.2") 
         ({"hostnameOverride": "a.example", "subdomain": "b"}, ("a.example", ""), "a.example"),
     ],
 )
-def test_hostname_and_domain_of_a_pod(spec, expected, in_kernel):
+def test_pod_hostname_and_domain_follow_the_hostname_and_subdomain_fields(spec, expected, in_kernel):
     pod = make_pod(**spec)
     assert (hostname_and_domain(pod, DOMAIN), kernel_hostname(pod, DOMAIN)) == (expected, in_kernel)
 
 
-def test_a_full_name_longer_than_the_kernel_takes_is_refused():
+def test_set_hostname_as_fqdn_fails_for_a_name_over_64_characters():
     with pytest.raises(ConfigError, match=r"too long \(64 is the max, 88 characters requested\)"):
         kernel_hostname(make_pod(hostname="a" * 60, subdomain="b", setHostnameAsFQDN=True), DOMAIN)
 
 
-def test_the_file_names_the_pod_and_its_aliases():
+def test_hosts_file_has_the_pod_fqdn_and_host_aliases():
     aliases = [{"ip": "192.0.2.1", "hostnames": ["a", "b"]}, {"ip": "192.0.2.2", "hostnames": ["c"]}]
     text = hosts_file(make_pod(subdomain="sub", hostAliases=aliases), ["10.1.0.2"], DOMAIN, "")
     assert text.startswith("# Kubernetes-managed hosts file.\n127.0.0.1\tlocalhost\n")
@@ -59,12 +59,12 @@ def test_the_file_names_the_pod_and_its_aliases():
     )
 
 
-def test_the_file_has_a_line_for_each_address_of_the_pod():
+def test_hosts_file_has_a_line_for_each_pod_ip():
     text = hosts_file(make_pod(), ["10.1.0.2", "fd00::2"], DOMAIN, "")
     assert text.endswith("10.1.0.2\tweb\nfd00::2\tweb\n")
 
 
-def test_on_the_node_s_network_the_file_is_the_node_s():
+def test_host_network_pod_gets_the_hosts_file_of_the_node():
     text = hosts_file(make_pod(hostNetwork=True), ["10.1.0.2"], DOMAIN, "127.0.0.1 localhost\n")
     assert text == "# Kubernetes-managed hosts file (host network).\n127.0.0.1 localhost\n"
 
@@ -99,7 +99,7 @@ def test_headless_service_resolves_to_its_ready_endpoints():
     ]
 
 
-def test_new_services_take_the_place_of_the_old_and_nothing_else():
+def test_service_update_replaces_only_the_services_section_of_the_hosts_file():
     before = replace_services_section(
         "127.0.0.1 localhost\n", services_section("default", [service("old")], [], DOMAIN)
     )
@@ -108,7 +108,7 @@ def test_new_services_take_the_place_of_the_old_and_nothing_else():
     assert ("old" in after, "new" in after) == (False, True)
 
 
-def test_there_is_a_limit_and_the_pod_s_own_namespace_comes_first():
+def test_service_entries_are_capped_with_the_pod_namespace_first():
     services = [service(f"s{number}", "a") for number in range(hosts.SERVICES_MAX)] + [service("web")]
     lines = services_section("default", services, [], DOMAIN).splitlines()
     assert lines[2].endswith(" web")

@@ -32,7 +32,7 @@ def of(pod, name: str = "c", host: HostResources = HOST):
         ({}, {"memory": "1Gi"}, {"cpu": "1", "memory": "2Gi"}, 1024, 100_000, GI),
     ],
 )
-def test_a_container_s_limits_are_its_own_or_else_its_pod_s(requests, limits, of_pod, shares, quota_us, memory):
+def test_container_cgroup_limits_fall_back_to_pod_level_limits(requests, limits, of_pod, shares, quota_us, memory):
     found = of(make_pod(containers=[container(requests=requests, limits=limits)], resources={"limits": of_pod}))
     assert (found.cpu_shares, found.cpu_quota, found.memory_limit_in_bytes) == (shares, quota_us, memory)
 
@@ -71,12 +71,12 @@ def test_sidecars_have_no_higher_oom_score_than_regular_containers():
     assert of(pod, "s").oom_score_adj == of(pod).oom_score_adj == 800
 
 
-def test_a_container_ends_as_a_whole_when_its_memory_runs_out():
+def test_memory_oom_group_is_set_only_on_cgroup_v2():
     assert dict(of(make_pod(), host=HostResources(has_unified_cgroups=True)).unified) == {"memory.oom.group": "1"}
     assert not of(make_pod()).unified
 
 
-def test_huge_pages_are_named_as_the_kernel_names_them():
+def test_hugepage_limits_use_the_page_size_names_of_the_kernel():
     limits = {"hugepages-2Mi": "4Mi", "hugepages-1Gi": "1Gi", "memory": "1Gi", "cpu": "1"}
     found = of(make_pod(containers=[container(limits=limits)])).hugepage_limits
     assert {each.page_size: each.limit for each in found} == {"2MB": 4 << 20, "1GB": GI}

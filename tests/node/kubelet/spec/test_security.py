@@ -38,7 +38,7 @@ def test_container_security_context_overrides_that_of_the_pod():
     assert not context(pod()).HasField("run_as_user")
 
 
-def test_groups_of_the_image_count_unless_the_pod_forbids_it():
+def test_supplemental_groups_policy_is_passed_to_the_runtime_and_defaults_to_merge():
     policies = cri.SupplementalGroupsPolicy
     asked = {None: policies.Merge, "Merge": policies.Merge, "Strict": policies.Strict}
     for word, policy in asked.items():
@@ -72,7 +72,7 @@ def test_seccomp_profiles_reach_the_runtime(pods, own, kind, path):
         (None, None, "", ""),
     ],
 )
-def test_a_container_that_must_not_be_root_is_refused_as_root(asked, uid, username, message):
+def test_run_as_non_root_rejects_a_root_or_non_numeric_user(asked, uid, username, message):
     careful = pod({"runAsNonRoot": True}, {} if asked is None else {"runAsUser": asked})
     careful.metadata = ObjectMeta(name="web")
     container = careful.spec.containers[0]
@@ -87,7 +87,7 @@ def test_proc_paths_are_masked_unless_unmasked_is_requested():
     assert (list(unmasked.masked_paths), list(unmasked.readonly_paths)) == ([], [])
 
 
-def test_a_sandbox_knows_of_privileged_containers_and_sysctls():
+def test_sandbox_config_has_the_privileged_flag_sysctls_and_host_ipc():
     assert sandbox_security_config(pod(own={"privileged": True})).security_context.privileged
     plain = sandbox_security_config(pod({"sysctls": [{"name": "net.core.somaxconn", "value": "5"}]}, hostIPC=True))
     assert dict(plain.sysctls) == {"net.core.somaxconn": "5"}

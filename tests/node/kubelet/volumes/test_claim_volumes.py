@@ -47,14 +47,14 @@ def test_claim_directory_is_mounted_and_survives_the_pod(place):
     assert (place.disk / "file").read_text() == "kept"
 
 
-def test_sub_path_and_read_only_mounts_of_a_claim(place):
+def test_pvc_mount_honors_sub_path_and_read_only(place):
     assert mounted(place, pod(subPath="a/b")).host_path == f"{place.disk}/./a/b"
     assert (place.disk / "a/b").is_dir()
     assert mounted(place, pod(readOnly=True)).readonly
     assert mounted(place, pod(claim_is_readonly=True)).readonly
 
 
-def test_a_link_in_a_volume_leads_no_other_container_out_of_it(place):
+def test_sub_path_symlink_that_points_outside_the_volume_is_rejected(place):
     (place.disk / "out").symlink_to("/etc")
     with pytest.raises(volumes.VolumeError, match="must stay within its volume"):
         mounted(place, pod(subPath="out"))
@@ -88,7 +88,7 @@ def test_volume_mode_must_match_the_mount_or_device(mode, use):
 
 
 @pytest.mark.parametrize("source", [{"csi": {"driver": "d", "volumeHandle": "h"}}, {"local": {"path": "/missing"}}])
-def test_a_pod_that_runs_nothing_needs_neither_a_driver_nor_a_directory(source, tmp_path):
+def test_simulated_pod_mounts_a_pv_without_its_driver_or_host_directory(source, tmp_path):
     found = claim_volumes.simulated_volume(volume(hostPath=None, **source), tmp_path)
     assert claim_volumes.volume_source_path(found, tmp_path).is_dir()
 
@@ -104,7 +104,7 @@ def test_volume_is_mounted_only_for_its_bound_claim(reference):
     ("annotations", "found"),
     [({"pv.kubernetes.io/provisioned-by": "minik8s.io/local-directory"}, "/new/pvc-1"), ({}, "/old/pvc-1")],
 )
-def test_a_copied_cluster_uses_its_own_volumes_and_not_the_originals(annotations, found):
+def test_copied_cluster_resolves_provisioned_pv_paths_to_its_own_directory(annotations, found):
     made = volume("pvc-1", meta={"annotations": annotations}, hostPath=None, local={"path": "/old/pvc-1"})
     assert claim_volumes.in_current_directory(made, Path("/new")).spec.local.path == found
     assert claim_volumes.in_current_directory(made, None).spec.local.path == "/old/pvc-1"

@@ -6,7 +6,7 @@ from minik8s.api.core_v1 import NFSVolumeSource
 from minik8s.node.kubelet.volumes import nfs
 
 
-def test_the_server_is_reached_from_the_network_that_has_a_way_to_it(tmp_path, monkeypatch):
+def test_nfs_mount_runs_in_the_given_network_namespace(tmp_path, monkeypatch):
     program = tmp_path / "nsenter"
     program.write_text(f'#!/bin/sh\necho "$@" >{tmp_path}/calls\n')
     program.chmod(0o755)
@@ -15,7 +15,7 @@ def test_the_server_is_reached_from_the_network_that_has_a_way_to_it(tmp_path, m
     assert (tmp_path / "calls").read_text() == f"--net={tmp_path}/net -- mount -t nfs -- s:/x {tmp_path}/v\n"
 
 
-def test_unreachable_nfs_server_is_named(tmp_path, monkeypatch):
+def test_nfs_mount_timeout_error_names_the_server_and_path(tmp_path, monkeypatch):
     (tmp_path / "mount").write_text("#!/bin/sh\nexec sleep 1000\n")
     (tmp_path / "mount").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")

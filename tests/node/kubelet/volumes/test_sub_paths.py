@@ -46,7 +46,7 @@ def host_path(home: Path, *, may_mount: bool) -> str:
     return mount.host_path
 
 
-def test_the_runtime_gets_what_the_kubelet_has_checked(home: Path, volume: Path) -> None:
+def test_bind_mounted_sub_path_is_unaffected_by_a_later_symlink_swap(home: Path, volume: Path) -> None:
     path = host_path(home, may_mount=True)
     replace_by_link(volume)
     assert Path(path, "file").read_text() == "inside"
@@ -54,7 +54,7 @@ def test_the_runtime_gets_what_the_kubelet_has_checked(home: Path, volume: Path)
         host_path(home, may_mount=True)
 
 
-def test_a_restarted_container_gets_the_present_file_and_unbinding_deletes_nothing(home: Path, volume: Path) -> None:
+def test_sub_path_is_bound_again_on_restart_and_unmounting_deletes_no_files(home: Path, volume: Path) -> None:
     host_path(home, may_mount=True)
     (volume / "a/b").rename(volume / "a/old")
     (volume / "a/b").write_text("a file")
@@ -65,7 +65,7 @@ def test_a_restarted_container_gets_the_present_file_and_unbinding_deletes_nothi
     assert [(volume / name).read_text() for name in ("a/b", "a/old/file")] == ["a file", "inside"]
 
 
-def test_unbinding_keeps_what_is_mounted_in_the_volume(home: Path, volume: Path) -> None:
+def test_unmounting_a_sub_path_keeps_nested_mounts_of_the_volume(home: Path, volume: Path) -> None:
     kernel.mount(volume, volume, flags=kernel.MS_BIND)
     kernel.mount("", volume, flags=kernel.MS_SHARED)
     (volume / "a/b/disk").mkdir()
@@ -75,7 +75,7 @@ def test_unbinding_keeps_what_is_mounted_in_the_volume(home: Path, volume: Path)
     assert kernel.is_mounted(volume / "a/b/disk")
 
 
-def test_without_mounts_of_the_kubelet_the_runtime_follows_no_link(tmp_path: Path, volume: Path) -> None:
+def test_runtime_rejects_a_symlink_swap_of_a_sub_path_that_is_not_bind_mounted(tmp_path: Path, volume: Path) -> None:
     path = host_path(tmp_path, may_mount=False)
     with open_mount_source(path) as source:
         replace_by_link(volume)
@@ -84,14 +84,16 @@ def test_without_mounts_of_the_kubelet_the_runtime_follows_no_link(tmp_path: Pat
         pass
 
 
-def test_links_within_the_volume_are_followed(volume: Path) -> None:
+def test_sub_path_symlink_within_the_volume_is_followed(volume: Path) -> None:
     (volume / "link").symlink_to("a/b")
     assert sub_paths.marked_sub_path(volume, "link/new") == f"{volume}/./a/b/new"
     assert (volume / "a/b/new").is_dir()
 
 
 @pytest.mark.parametrize("target", ["../../../outside", "loop"])
-def test_no_directory_is_created_through_other_links(tmp_path: Path, volume: Path, target: str) -> None:
+def test_sub_path_creates_no_directory_through_an_escaping_or_looping_symlink(
+    tmp_path: Path, volume: Path, target: str
+) -> None:
     (volume / "loop").symlink_to(target)
     with pytest.raises(sub_paths.SubPathEscapesVolume):
         sub_paths.marked_sub_path(volume, "loop/new")

@@ -48,7 +48,7 @@ def get(tokens, pod, **source):
     return asyncio.run(tokens.get(pod, projection))
 
 
-def test_a_token_is_bound_to_its_pod():
+def test_service_account_token_request_is_bound_to_the_pod():
     tokens, api, _ = keeper()
     pod = make_pod(serviceAccountName="robot")
     assert get(tokens, pod, audience="vault") == "t1"
@@ -58,7 +58,7 @@ def test_a_token_is_bound_to_its_pod():
     assert spec == {"boundObjectRef": bound, "expirationSeconds": 3600, "audiences": ["vault"]}
 
 
-def test_a_token_is_kept_until_four_fifths_of_its_life_are_over():
+def test_service_account_token_is_renewed_after_80_percent_of_its_lifetime():
     tokens, _, clock = keeper()
     pod = make_pod()
     assert get(tokens, pod) == "t1"
@@ -76,7 +76,7 @@ def test_a_token_that_lives_for_years_is_renewed_every_day():
     assert get(tokens, pod, expirationSeconds=10 * 365 * 86400) == "t2"
 
 
-def test_each_audience_has_its_own_token_and_all_are_dropped_with_the_pod():
+def test_tokens_are_cached_per_audience_and_dropped_with_the_pod():
     tokens, _, _ = keeper()
     pod = make_pod()
     assert [get(tokens, pod), get(tokens, pod, audience="a"), get(tokens, pod)] == ["t1", "t2", "t1"]
@@ -90,7 +90,7 @@ def test_rejected_token_request_is_reported():
         get(tokens, make_pod(serviceAccountName="refused"))
 
 
-def test_token_is_readable_by_the_container_user_only(tmp_path):
+def test_projected_token_file_is_refreshed_inside_a_private_pod_directory(tmp_path):
     home, pod = tmp_path / "pod", make_pod(volumes=[VOLUME])
     ((place, source),) = volumes.token_sources(pod).items()
     assert (place, source.expirationSeconds) == (("v", "token"), 3607)

@@ -26,7 +26,7 @@ def objects(**data: str) -> Objects:
     return {configmap_reference("cm"): made, secret_reference("s"): SECRET}
 
 
-def test_a_configmap_becomes_files_that_follow_it(tmp_path):
+def test_configmap_volume_files_are_updated_when_the_configmap_changes(tmp_path):
     pod = make_pod(volumes=[{"name": "v", "configMap": {"name": "cm"}}])
     place = tmp_path / "volumes/kubernetes.io~configmap/v"
     for data in ({"a": "1", "b": "2"}, {"a": "1", "b": "3"}, {"b": "3", "c": "4"}, {}):
@@ -35,7 +35,7 @@ def test_a_configmap_becomes_files_that_follow_it(tmp_path):
         assert len([path for path in place.iterdir() if path.name.startswith("..")]) == 2  # ..data and what it leads to
 
 
-def test_a_configmap_has_places_for_volumes_within_it(tmp_path):
+def test_configmap_volume_keeps_mount_points_for_nested_volumes(tmp_path):
     mounts = [{"name": "v", "mountPath": "/etc/x"}, {"name": "e", "mountPath": "/etc/x/nested"}]
     mounts += [{"name": "e", "mountPath": "/etc/x/../y"}, {"name": "v", "mountPath": "/etc/x/b", "subPath": "b"}]
     pod = make_pod(
@@ -48,7 +48,7 @@ def test_a_configmap_has_places_for_volumes_within_it(tmp_path):
         assert {path.name for path in place.iterdir() if not path.name.startswith("..")} == {*data, "nested"}
 
 
-def test_keys_may_be_given_paths(tmp_path):
+def test_configmap_items_project_only_the_listed_keys_to_their_paths(tmp_path):
     items = [{"key": "a", "path": "deep/er/x"}]
     pod = make_pod(volumes=[{"name": "v", "configMap": {"name": "cm", "items": items}}])
     volumes.set_up(tmp_path, pod, objects(a="1", b="2"), {}, ADDRESSES)
@@ -57,7 +57,7 @@ def test_keys_may_be_given_paths(tmp_path):
     assert not (place / "b").exists()
 
 
-def test_secret_files_are_readable_only_by_the_intended_users(tmp_path):
+def test_secret_and_projected_volume_files_get_the_requested_modes(tmp_path):
     items = [{"key": "user", "path": "me"}, {"key": "password", "path": "deep/password", "mode": 0o400}]
     parts = [{"configMap": {"name": "cm"}}, {"secret": {"name": "s", "items": items}}]
     pod = make_pod(
@@ -106,7 +106,7 @@ def test_volume_that_cannot_be_set_up_reports_the_reason(tmp_path, volume, messa
         volumes.set_up(tmp_path, make_pod(volumes=[{"name": "v"} | volume]), objects(a="1"), {}, ADDRESSES)
 
 
-def test_mounts_lead_to_volumes_and_their_sub_paths(tmp_path):
+def test_volume_mounts_resolve_to_host_paths_including_sub_path_expr(tmp_path):
     mounts = [
         {"name": "e", "mountPath": "/data"},
         {"name": "e", "mountPath": "/sub", "subPathExpr": "$(POD)/x", "readOnly": True},
@@ -135,7 +135,7 @@ def test_mounts_lead_to_volumes_and_their_sub_paths(tmp_path):
         ("/var/lib/kubelet/plugins-old", "/var/lib/kubelet/plugins-old"),
     ],
 )
-def test_drivers_of_devices_get_the_directories_of_their_own_node(path, expected):
+def test_kubelet_plugin_host_paths_are_mapped_to_the_directory_of_the_node(path, expected):
     [volume] = make_pod(volumes=[{"name": "v", "hostPath": {"path": path}}]).spec.volumes
     assert volumes.host_path(Path("/n1/pods/uid"), volume) == Path(expected)
 
@@ -150,7 +150,7 @@ def test_empty_dir_is_writable_by_any_container_user(tmp_path):
 
 
 @pytest.mark.skipif(os.getuid() != 0, reason="needs root, to give files away")
-def test_volumes_belong_to_the_pod_s_group(tmp_path):
+def test_fs_group_sets_the_group_and_mode_of_secret_and_empty_dir_volumes(tmp_path):
     found = [{"name": "s", "secret": {"secretName": "s", "defaultMode": 0o400}}, {"name": "e", "emptyDir": {}}]
     pod = make_pod(volumes=found, securityContext={"fsGroup": 1234})
     for _ in range(2):
@@ -175,7 +175,7 @@ def test_volumes_belong_to_the_pod_s_group(tmp_path):
     ],
     ids=["an image decides", "a user", "two users", "a group", "both", "root"],
 )
-def test_a_token_belongs_to_the_user_of_its_pod(tmp_path, context, own, looks):
+def test_projected_token_owner_and_mode_follow_the_security_context(tmp_path, context, own, looks):
     sources = [{"serviceAccountToken": {"path": "token"}}]
     pod = make_pod(
         containers=[{"name": "a"}, {"name": "b", "securityContext": own}],
@@ -205,7 +205,7 @@ def test_a_new_sub_path_has_the_group_and_permissions_of_its_volume(tmp_path, mo
     assert (place.stat().st_mode & 0o7777, place.stat().st_gid, (place / "x").stat().st_gid) == (mode, 123, 123)
 
 
-def test_a_sub_path_that_cannot_be_made_is_named(tmp_path):
+def test_failure_to_create_a_sub_path_names_the_volume_mount(tmp_path):
     container = {"name": "c", "volumeMounts": [{"name": "e", "mountPath": "/data", "subPath": "file/new"}]}
     pod = make_pod(containers=[container], volumes=[{"name": "e", "emptyDir": {}}])
     volumes.set_up(tmp_path, pod, {}, {}, ADDRESSES)
@@ -221,7 +221,7 @@ def test_a_sub_path_cannot_leave_its_volume(tmp_path):
         volumes.container_mounts(tmp_path, pod, pod.spec.containers[0], {})
 
 
-def test_a_refresh_leaves_alone_what_a_container_has_linked_to(tmp_path):
+def test_configmap_refresh_does_not_follow_a_tampered_data_symlink(tmp_path):
     pod = make_pod(volumes=[{"name": "v", "configMap": {"name": "cm"}}])
     data = tmp_path / "volumes/kubernetes.io~configmap/v/..data"
     volumes.set_up(tmp_path, pod, objects(a="1"), {}, ADDRESSES)
@@ -235,7 +235,7 @@ def test_a_refresh_leaves_alone_what_a_container_has_linked_to(tmp_path):
         assert (data.parent / "a").read_text() == "2"
 
 
-def test_volumes_from_api_objects_are_read_only(tmp_path):
+def test_configmap_secret_downward_api_and_projected_volumes_are_read_only(tmp_path):
     parts = {"sources": [{"configMap": {"name": "cm"}}]}
     kinds = {"configMap": {"name": "cm"}, "secret": {"secretName": "s"}, "downwardAPI": {}, "projected": parts}
     found = [{"name": kind.lower(), kind: source} for kind, source in (kinds | {"emptyDir": {}}).items()]
@@ -257,7 +257,7 @@ def test_mount_propagation_is_passed_to_the_runtime(tmp_path):
         assert mounted(tmp_path, {"mountPropagation": asked}).propagation == expected
 
 
-def test_an_image_is_a_volume_that_the_runtime_has(tmp_path):
+def test_image_volume_is_passed_to_the_runtime_as_a_read_only_image_mount(tmp_path):
     image = {"image": {"reference": "r.io/a"}}
     found = mounted(tmp_path, {"subPath": "deep"}, image, images={"v": "sha256:1"})
     assert found == volumes.DirectoryMount("/v", "", True, image="sha256:1", image_sub_path="deep")
@@ -289,13 +289,13 @@ def test_recursive_read_only_mounts_are_supported(tmp_path, mount, is_possible, 
             mounted(tmp_path, mount, has_recursive_readonly=is_possible)
 
 
-def test_a_sub_path_needs_its_variables(tmp_path):
+def test_sub_path_expr_with_an_undefined_variable_is_rejected(tmp_path):
     assert mounted(tmp_path, {"subPathExpr": "$(A)/$$(B)"}).host_path.endswith("/a/$(B)")
     with pytest.raises(volumes.VolumeError, match="missing value for B, C"):
         mounted(tmp_path, {"subPathExpr": "$(C)$(A)$(B)"})
 
 
-def test_env_files_are_read_from_their_volume(tmp_path):
+def test_file_key_ref_env_files_are_read_only_from_inside_their_volume(tmp_path):
     def variable(path: str) -> dict:
         return {"name": "X", "valueFrom": {"fileKeyRef": {"volumeName": "v", "path": path, "key": "A"}}}
 

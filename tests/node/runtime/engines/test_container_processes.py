@@ -5,7 +5,7 @@ import subprocess
 from minik8s.node.runtime.engines.container_processes import MARK, list_container_processes
 
 
-def test_escaped_process_is_recognized_by_the_end_of_a_long_environment(tmp_path):
+def test_escaped_process_is_found_by_its_marker_variable_in_a_large_environment(tmp_path):
     variables = {f"A{number}": "x" * 1000 for number in range(40)} | {MARK: str(tmp_path)}
     with subprocess.Popen(["/bin/sleep", "60"], env=variables, start_new_session=True) as process:
         try:

@@ -8,7 +8,7 @@ import pytest
 from minik8s.node.runtime.engines import kill
 
 
-def test_only_parents_outside_the_container_are_left_to_reap(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_kill_spares_only_the_parent_process_outside_the_container(monkeypatch: pytest.MonkeyPatch) -> None:
     # nsenter (2) waits for a command (3), which has created a PID namespace of its own for its child (4).
     depths, parents, killed = {os.getpid(): 1, 2: 1, 3: 2, 4: 3, 5: 1}, {2: 1, 3: 2, 4: 3, 5: 1}, []
     monkeypatch.setattr(kill, "_namespace_depth", depths.__getitem__)

@@ -12,7 +12,7 @@ from tests.waiting import until
 
 
 @pytest.mark.parametrize("has_terminal", [False, True])
-def test_a_start_that_is_given_up_leaves_no_process(tmp_path, has_terminal):
+def test_cancelled_container_start_leaves_no_process(tmp_path, has_terminal):
     async def main() -> None:
         shim.make_pipes(tmp_path, has_stdin=False, has_terminal=has_terminal)
         # The program waits to begin until somebody writes here.

@@ -141,7 +141,7 @@ def test_mounts_are_at_the_pod_paths_and_invisible_to_the_host(who):
     asyncio.run(main())
 
 
-def test_without_mount_namespaces_mounts_are_links_and_the_status_reports_it(tmp_path):
+def test_volumes_fall_back_to_symlinks_without_mount_namespaces_and_status_reports_it(tmp_path):
     forbidding = 'echo 0 >/proc/sys/user/max_mnt_namespaces && exec "$@"'
     prefix = ["unshare", "--user", "--map-root-user", "sh", "-c", forbidding, "sh"]
     if subprocess.run([*prefix, "true"], capture_output=True).returncode:

@@ -16,7 +16,7 @@ from tests.node.runtime.images.serving import fake_registry
 from tests.node.runtime.images.tars import entry, image, tar
 
 
-def test_images_use_the_configured_limits(tmp_path):
+def test_image_pull_enforces_the_configured_layer_size_limit(tmp_path):
     async def scenario() -> None:
         async with asyncio.timeout(120), fake_registry() as registry:
             registry.put("1", *image([tar(entry("a", b"data"))]))

@@ -65,7 +65,7 @@ async def says(runtime: RuntimeProcess, pod: str, text: str) -> None:
 
 
 @pytest.mark.parametrize("flags", [(), ("--no-mount-namespaces",)], ids=["view", "links"])
-def test_process_1_is_the_container_s_own_program(tmp_path, flags):
+def test_pid_1_in_a_container_is_the_container_process(tmp_path, flags):
     async def main() -> None:
         async with asyncio.timeout(120), machine(tmp_path, *flags) as runtime:
             pod = runtime.sandbox_config("web")
@@ -83,7 +83,7 @@ def test_process_1_is_the_container_s_own_program(tmp_path, flags):
     asyncio.run(main())
 
 
-def test_where_the_host_forbids_it_process_1_is_protected_and_the_status_warns(tmp_path):
+def test_without_pid_namespaces_host_pid_1_is_protected_and_the_status_warns(tmp_path):
     async def main() -> None:
         async with asyncio.timeout(120), machine(tmp_path, forbidding="pid") as runtime:
             pod = runtime.sandbox_config("web")
@@ -104,12 +104,12 @@ def test_where_the_host_forbids_it_process_1_is_protected_and_the_status_warns(t
     asyncio.run(main())
 
 
-def test_only_process_1_and_all_at_once_are_protected():
+def test_seccomp_signal_filter_has_16_instructions_on_x86_64_and_aarch64():
     for machine_name in ("x86_64", "aarch64"):
         assert len(signal_guard.signal_filter(machine_name)) == 8 * 16
 
 
-def test_a_pod_s_containers_share_their_processes_if_it_says_so_and_a_debugger_those_of_its_target(who):
+def test_containers_share_the_pid_namespace_of_the_pod_or_of_a_debug_target(who):
     home, options = who
 
     async def main() -> None:
@@ -141,7 +141,7 @@ def test_a_pod_s_containers_share_their_processes_if_it_says_so_and_a_debugger_t
     asyncio.run(main())
 
 
-def test_background_process_of_a_hook_continues(shared):
+def test_background_process_started_by_exec_sync_keeps_running(shared):
     async def scenario(runtime: RuntimeProcess, container: str) -> None:
         start = ["sh", "-c", "sleep 777 >/dev/null 2>&1 &"]
         assert await runtime.client.exec_sync(container, start, 10) == (0, b"")

@@ -15,7 +15,7 @@ def write(file: Path, size_bytes: int) -> None:
     file.write_bytes(bytes(size_bytes))
 
 
-def test_a_file_with_several_names_counts_once(tmp_path):
+def test_hard_linked_file_counts_once_in_disk_usage(tmp_path):
     write(tmp_path / "a/file", MIB)
     (tmp_path / "again").hardlink_to(tmp_path / "a/file")
     (tmp_path / "link").symlink_to(Path("/"))
@@ -23,7 +23,7 @@ def test_a_file_with_several_names_counts_once(tmp_path):
     assert directory_usage(tmp_path).size_bytes < 2 * MIB
 
 
-def test_nothing_counts_before_its_marker_or_without_one(tmp_path):
+def test_disk_usage_is_zero_without_a_start_marker_or_for_files_older_than_it(tmp_path):
     write(tmp_path / "root/old", MIB)
     assert usage_since(tmp_path / "marker", tmp_path / "root") == DiskUsage()
     (tmp_path / "marker").touch()
@@ -31,7 +31,7 @@ def test_nothing_counts_before_its_marker_or_without_one(tmp_path):
 
 
 @pytest.mark.parametrize("is_copy", [False, True], ids=["overlay", "copy"])
-def test_files_of_the_image_do_not_count(tmp_path, is_copy):
+def test_image_files_do_not_count_in_writable_layer_usage(tmp_path, is_copy):
     write(tmp_path / "layer/usr/big", MIB)
     home = tmp_path / "home"
     overlay.create_directories(home, [tmp_path / "layer"])

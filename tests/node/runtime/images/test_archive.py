@@ -32,14 +32,14 @@ def docker_archive(*tags: str, layers=("x/layer.tar", "y/layer.tar"), more=()) -
 
 
 @pytest.mark.parametrize("pack", [bytes, gzip.compress, bz2.compress, lzma.compress])
-def test_an_archive_of_an_older_docker_is_loaded(tmp_path, pack):
+def test_legacy_docker_save_archive_is_loaded(tmp_path, pack):
     (tmp_path / "a.tar").write_bytes(pack(docker_archive("a:1", "b:2")))
     (loaded,) = asyncio.run(ImageStore(tmp_path / "s").load(tmp_path / "a.tar"))
     assert loaded.repo_tags == ("docker.io/library/a:1", "docker.io/library/b:2")
     assert [next(layer.iterdir()).name for layer in loaded.layers] == ["a", "b", "a"]
 
 
-def test_an_archive_may_come_through_a_pipe(tmp_path):
+def test_image_archive_is_loaded_from_a_pipe(tmp_path):
     for name, pack in (("plain", bytes), ("packed", gzip.compress)):
         (tmp_path / name).write_bytes(pack(docker_archive("a:1")))
         with subprocess.Popen(["cat", tmp_path / name], stdout=subprocess.PIPE) as cat:
@@ -49,7 +49,7 @@ def test_an_archive_may_come_through_a_pipe(tmp_path):
 
 
 @pytest.mark.parametrize("kind", ["oci", "docker"])
-def test_a_folder_is_as_good_as_an_archive(tmp_path, kind):
+def test_extracted_archive_directory_loads_the_same_image_as_the_archive(tmp_path, kind):
     archive = tmp_path / "a.tar"
     if kind == "oci":
         oci_archive(archive, *image([BASE, TOP]), name="a:1")
@@ -62,7 +62,7 @@ def test_a_folder_is_as_good_as_an_archive(tmp_path, kind):
     assert from_file == from_folder
 
 
-def test_an_image_that_an_archive_lists_by_each_of_its_tags_is_one(tmp_path):
+def test_image_listed_once_per_tag_is_loaded_as_one_image_with_all_tags(tmp_path):
     manifest, blobs = image([BASE])
     archive = tmp_path / "folder"
     (archive / "blobs/sha256").mkdir(parents=True)
@@ -77,7 +77,7 @@ def test_an_image_that_an_archive_lists_by_each_of_its_tags_is_one(tmp_path):
     assert loaded.repo_tags == ("docker.io/library/a:1", "docker.io/library/a:2")
 
 
-def test_a_folder_gives_no_files_outside_of_it(tmp_path):
+def test_archive_directory_cannot_reference_files_outside_of_it(tmp_path):
     (tmp_path / "secret").write_text("{}")
     (tmp_path / "folder").mkdir()
     (tmp_path / "folder/link").symlink_to(tmp_path / "secret")
@@ -87,7 +87,7 @@ def test_a_folder_gives_no_files_outside_of_it(tmp_path):
             asyncio.run(ImageStore(tmp_path / "s").load(tmp_path / "folder"))
 
 
-def test_documents_that_do_not_match_their_digest_are_refused(tmp_path):
+def test_manifest_or_config_with_a_wrong_digest_is_rejected(tmp_path):
     manifest, blobs = image([BASE])
     config = json.loads(manifest)["config"]["digest"]
     for key, document in ((digest(manifest), manifest), (config, blobs[config])):
@@ -96,7 +96,7 @@ def test_documents_that_do_not_match_their_digest_are_refused(tmp_path):
             asyncio.run(ImageStore(tmp_path / "s").load(archive))
 
 
-def test_an_image_without_a_name_needs_one(tmp_path):
+def test_archive_without_an_image_name_loads_only_with_an_explicit_name(tmp_path):
     store = ImageStore(tmp_path / "s")
     archive = oci_archive(tmp_path / "a.tar", *image([BASE]), name="latest")
     with pytest.raises(CriCallError, match="contains no name for its image"):
@@ -129,7 +129,7 @@ def test_a_bad_archive_is_refused_with_a_reason_and_leaves_nothing(tmp_path, arc
     assert list(store.root.glob("*/*")) == []
 
 
-def test_blobs_that_are_missing_are_named(tmp_path):
+def test_incomplete_archive_error_names_the_missing_blob(tmp_path):
     manifest, blobs = image([BASE, TOP])
     del blobs[digest(TOP)]
     archive = oci_archive(tmp_path / "a.tar", manifest, blobs)

@@ -16,7 +16,7 @@ def built(home, *items: str, command=()) -> Image:
     return asyncio.run(ImageStore(home / "s").load(home / "a.tar"))[0]
 
 
-def test_a_directory_becomes_the_root_and_belongs_to_root(tmp_path):
+def test_image_built_from_a_directory_uses_it_as_the_root_filesystem(tmp_path):
     (tmp_path / "d/bin").mkdir(parents=True)
     (tmp_path / "d/bin/run").write_text("#!/bin/sh\n")
     image = built(tmp_path, str(tmp_path / "d"), command=["/bin/run", "-v"])
@@ -34,14 +34,14 @@ def test_same_input_builds_the_same_image(tmp_path):
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="chroot needs root")
-def test_a_program_brings_the_libraries_it_needs(tmp_path):
+def test_image_built_from_a_binary_includes_its_shared_libraries(tmp_path):
     image = built(tmp_path, shutil.which("env") or "", "sh")
     assert image.config.cmd == (shutil.which("env"),)
     run = ["chroot", image.layers[0], "/bin/sh", "-c", "exec /usr/bin/env A=1"]
     assert "A=1" in subprocess.run(run, check=True, capture_output=True, text=True).stdout
 
 
-def test_programs_are_found_by_name_wherever_they_are(tmp_path):
+def test_directory_of_an_added_binary_is_appended_to_the_image_path_variable(tmp_path):
     program = tmp_path / "opt/tool"
     program.parent.mkdir()
     program.write_text("#!/bin/sh\n")
@@ -51,12 +51,12 @@ def test_programs_are_found_by_name_wherever_they_are(tmp_path):
 
 
 @pytest.mark.skipif(not shutil.which("busybox"), reason="needs Debian's busybox-static")
-def test_busybox_brings_its_commands(tmp_path):
+def test_image_built_from_busybox_has_symlinks_for_its_applets(tmp_path):
     layer = built(tmp_path, "busybox").layers[0]
     assert (layer / "usr/bin/sh").readlink() == (layer / "usr/bin/wget").readlink()
 
 
-def test_missing_program_or_tag_is_rejected(tmp_path):
+def test_build_rejects_a_missing_binary_or_an_image_name_with_a_digest(tmp_path):
     with pytest.raises(CriCallError, match='there is no "no-such-program" on this machine'):
         parse_item("no-such-program")
     with pytest.raises(CriCallError, match="must not contain a digest"):

@@ -24,14 +24,14 @@ zstd = pytest.importorskip("compression.zstd" if sys.version_info >= (3, 14) els
     ],
     ids=["gzip", "zstd", "eStargz", "zstd:chunked", "zstd with a note in front"],
 )
-def test_layers_are_packed_in_several_ways(tmp_path, pack):
+def test_layers_are_unpacked_in_each_supported_compression_format(tmp_path, pack):
     layer = tar(entry("a", b"1" * 5000), entry("b", b"2"))
     root = unpack_layer(pack(layer), tmp_path / "l", diff_id=digest(layer))
     assert ((root / "a").read_bytes(), (root / "b").read_bytes()) == (b"1" * 5000, b"2")
 
 
 @pytest.mark.parametrize("keep", [4, 30, -9])
-def test_a_torn_layer_of_zstd_is_refused(tmp_path, keep):
+def test_truncated_zstd_layer_is_rejected(tmp_path, keep):
     layer = tar(entry("a", b"1" * 99_999))
     with pytest.raises(CriCallError, match="a layer is damaged"):
         unpack_layer(zstd.compress(layer)[:keep], tmp_path / "l", diff_id=digest(layer))

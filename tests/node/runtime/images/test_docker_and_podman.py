@@ -38,7 +38,7 @@ def stand_ins(tmp_path, monkeypatch):
     return make
 
 
-def test_the_first_daemon_that_has_an_image_is_asked_for_it(stand_ins):
+def test_image_is_taken_from_the_first_of_docker_and_podman_that_has_it(stand_ins):
     stand_ins(docker="a:1", podman="b:1")
     assert docker_and_podman.installed_daemons() == ["docker", "podman"]
     assert [
@@ -57,7 +57,7 @@ def test_missing_docker_and_podman_are_reported(stand_ins):
         docker_and_podman.daemon_with_image("a:1", docker_and_podman.installed_daemons())
 
 
-def test_no_daemon_is_asked_for_a_file_that_is_not_there(stand_ins, tmp_path):
+def test_image_load_of_a_missing_file_fails_without_asking_docker(stand_ins, tmp_path):
     stand_ins(docker="a:1")
     done = CliRunner().invoke(main, ["image", "load", f"{tmp_path}/a.tar", "--root", str(tmp_path)])
     assert (done.exit_code, done.output) == (1, f'Error: there is no file "{tmp_path}/a.tar"\n')

@@ -55,12 +55,12 @@ def test_files_keep_content_modes_owners_times_and_links(tmp_path):
     assert stat.S_IMODE(root.stat().st_mode) == 0o755
 
 
-def test_directories_that_may_not_be_written_are_filled_all_the_same(tmp_path):
+def test_files_are_unpacked_into_read_only_directories(tmp_path):
     root = unpack_layer(tar(directory("a", 0o555), directory("a/b", 0), entry("a/b/c", b"1")), tmp_path / "l")
     assert (root / "a/b/c").read_bytes() == b"1"
 
 
-def test_extended_attributes_are_kept_but_for_those_of_overlayfs(tmp_path):
+def test_xattrs_are_preserved_except_overlayfs_xattrs(tmp_path):
     headers = {
         "SCHILY.xattr.user.note": "a\udcff",
         "SCHILY.xattr.user.overlay.redirect": "/etc",
@@ -71,7 +71,7 @@ def test_extended_attributes_are_kept_but_for_those_of_overlayfs(tmp_path):
     assert os.getxattr(root / "a", "user.note") == b"a\xff"
 
 
-def test_deletions_become_those_of_overlayfs(tmp_path):
+def test_oci_whiteouts_are_converted_to_overlayfs_whiteouts(tmp_path):
     root = unpack_layer(
         tar(
             directory("a"),
@@ -98,7 +98,7 @@ def test_deletions_become_those_of_overlayfs(tmp_path):
     assert sorted(path.name for path in root.iterdir()) == list("abcdeg")
 
 
-def test_directories_that_a_layer_leaves_out_look_like_those_below(tmp_path):
+def test_implicit_parent_directories_inherit_their_mode_from_lower_layers(tmp_path):
     lowest = unpack_layer(tar(directory("."), directory("tmp", 0o1777), directory("x", 0o700)), tmp_path / "1")
     middle = unpack_layer(tar(directory("x", 0o711)), tmp_path / "2", lowest)
     top = unpack_layer(tar(entry("tmp/a"), entry("x/y/z")), tmp_path / "3", middle, lowest)
@@ -106,7 +106,7 @@ def test_directories_that_a_layer_leaves_out_look_like_those_below(tmp_path):
     assert modes == {"tmp": 0o1777, "x": 0o711, "x/y": 0o755}
 
 
-def test_links_of_the_layer_are_followed_within_it_alone(tmp_path):
+def test_symlinks_in_a_layer_resolve_inside_the_layer_directory(tmp_path):
     outside = tmp_path / "outside"
     outside.mkdir()
     root = unpack_layer(
@@ -144,13 +144,13 @@ def test_paths_above_the_root_resolve_to_the_root(tmp_path):
 
 
 @pytest.mark.parametrize("mtime", [-5, 2**33, 2**70, 1.5])
-def test_out_of_range_times_become_the_epoch(tmp_path, mtime):
+def test_out_of_range_mtimes_are_set_to_the_epoch(tmp_path, mtime):
     root = unpack_layer(tar(entry("a", mtime=mtime)), tmp_path / "l")
     assert (root / "a").stat().st_mtime == (mtime if 0 <= mtime < 2**33 + 1 else 0)
 
 
 @pytest.mark.skipif(not IS_ROOT, reason="giving files away needs root")
-def test_owners_are_those_of_the_image_or_as_the_caller_maps_them(tmp_path):
+def test_file_owners_are_preserved_or_remapped_by_the_id_mapping(tmp_path):
     packed = tar(entry("a", uid=7, gid=8), entry("b", uid=2**31 + 5, gid=-2), entry("c", uid=-1))
 
     def owners(root: Path) -> dict[str, tuple[int, int]]:
@@ -161,7 +161,7 @@ def test_owners_are_those_of_the_image_or_as_the_caller_maps_them(tmp_path):
     assert owners(mapped) == {"a": (100_007, 8), "b": (0, 0), "c": (0, 0)}
 
 
-def test_a_directory_that_becomes_a_link_takes_its_mode_nowhere(tmp_path):
+def test_directory_replaced_by_a_symlink_does_not_chmod_the_symlink_target(tmp_path):
     outside = tmp_path / "outside"
     (outside / "b").mkdir(parents=True, mode=0o700)
     unpack_layer(tar(directory("a"), directory("a/b", 0o777), link("a", str(outside))), tmp_path / "l")
@@ -188,7 +188,7 @@ def test_hostile_layers_are_refused_with_a_reason(tmp_path, entries, reason):
         unpack_layer(tar(*entries), tmp_path / "l")
 
 
-def test_a_layer_may_not_grow_without_end(tmp_path):
+def test_layer_over_the_size_or_file_count_limit_is_rejected(tmp_path):
     header = tarfile.TarInfo("a")
     header.size = LIMITS.layer_bytes + 1
     with pytest.raises(CriCallError, match=r"a layer is larger than 64Gi \(--image-layer-size-max\)"):
@@ -238,12 +238,12 @@ def test_no_tar_writes_outside_its_directory(tmp_path_factory, entries):
 
 
 @pytest.mark.parametrize("pack", [bytes, gzip.compress])
-def test_a_layer_may_have_no_bytes(tmp_path, pack):
+def test_zero_byte_layer_unpacks_to_an_empty_directory(tmp_path, pack):
     root = unpack_layer(pack(b""), tmp_path / "l", diff_id=digest(b""))
     assert list(root.iterdir()) == []
 
 
-def test_global_headers_do_not_change_files(tmp_path):
+def test_pax_global_headers_are_ignored(tmp_path):
     buffer = io.BytesIO()
     headers = {"mtime": "1000", "SCHILY.xattr.user.note": "all"}
     with tarfile.open(fileobj=buffer, mode="w", format=tarfile.PAX_FORMAT, pax_headers=headers) as file:

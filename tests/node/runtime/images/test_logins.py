@@ -63,7 +63,7 @@ esac
         * 99)),
     ],
 )  # fmt: skip
-def test_a_login_is_for_its_registry_or_a_path_in_it(find, name, auths, found):
+def test_login_is_matched_by_registry_host_or_repository_path(find, name, auths, found):
     assert find(name, {"auths": auths}) == found
 
 
@@ -76,7 +76,7 @@ def test_credential_helpers_are_called_with_the_docker_login_address(find, helpe
     assert find("docker.io/library/x", config) == ANONYMOUS
 
 
-def test_a_helper_that_is_missing_or_broken_hides_no_other_login(find, tmp_path):
+def test_missing_or_broken_credential_helper_falls_back_to_other_logins(find, tmp_path):
     (tmp_path / "docker-credential-broken").write_text("#!/bin/sh\necho no keychain; exit 1\n")
     (tmp_path / "docker-credential-broken").chmod(0o755)
     for name, error in (("gone", "executable file not found in $PATH"), ("broken", "no keychain")):
@@ -86,14 +86,14 @@ def test_a_helper_that_is_missing_or_broken_hides_no_other_login(find, tmp_path)
 
 
 @pytest.mark.parametrize("config", ["", "[]", '{"auths": 1}'])
-def test_files_that_cannot_be_read_are_no_login(find, config):
+def test_unreadable_docker_config_results_in_anonymous_access(find, config):
     assert find("a.example/x", config) == ANONYMOUS
 
 
-def test_unreadable_login_is_reported(find):
+def test_malformed_auth_entry_is_reported(find):
     assert "it is not NAME:PASSWORD" in find("a.example/x", {"auths": {"a.example": {"auth": encoded("me")}}}).error
 
 
-def test_docker_hub_has_several_names():
+def test_docker_hub_aliases_are_normalized_to_docker_io():
     names = "docker.io", "https://index.docker.io/v1/", "registry-1.docker.io"
     assert {host_of(name) for name in names} == {"docker.io"}

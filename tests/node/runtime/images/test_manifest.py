@@ -49,11 +49,11 @@ def index(*platforms: str) -> Index:
         (("/x86_64", "linux/arm64/v9"), "x86_64", A),
     ],
 )
-def test_of_an_index_the_best_entry_for_the_machine_is_taken(platforms, machine, chosen):
+def test_best_matching_platform_is_chosen_from_an_image_index(platforms, machine, chosen):
     assert select_for_platform(index(*platforms), machine).digest == chosen
 
 
-def test_an_index_without_this_machine_is_not_found():
+def test_image_index_without_a_matching_platform_gives_not_found():
     with pytest.raises(CriCallError, match="no match for platform in manifest: linux/amd64") as caught:
         select_for_platform(index("linux/arm64", "windows/amd64"), "x86_64")
     assert caught.value.code == "NOT_FOUND"
@@ -76,7 +76,7 @@ def test_a_bad_manifest_is_refused_with_a_reason(document, reason):
         read_manifest(document)
 
 
-def test_the_configuration_may_leave_out_or_null_everything_but_its_layers():
+def test_image_config_requires_only_rootfs_diff_ids():
     config, diff_ids = read_config(
         json.dumps(
             {"config": {"Env": None, "Cmd": ["sh"], "Volumes": {"/data": {}}}, "rootfs": {"diff_ids": [A]}}
@@ -99,7 +99,7 @@ def test_a_bad_configuration_is_refused_with_a_reason(document, reason):
 
 
 @pytest.mark.parametrize("platform", [{"architecture": "arm64"}, {"os": "linux"}])
-def test_a_configuration_for_another_machine_is_not_found(platform):
+def test_image_config_for_another_platform_is_rejected(platform):
     with pytest.raises(CriCallError, match="no match for platform in manifest: linux/amd64"):
         read_config(json.dumps(platform | {"rootfs": {"diff_ids": []}}).encode(), "x86_64")
 
@@ -117,7 +117,7 @@ _json = st.recursive(
 
 
 @given(st.binary(max_size=50) | _json.map(lambda document: json.dumps(document).encode()))
-def test_any_document_is_read_or_refused(data):
+def test_arbitrary_manifest_or_config_is_parsed_or_rejected_without_a_crash(data):
     for read in (read_manifest, lambda document: read_config(document, "x86_64")):
         with contextlib.suppress(CriCallError):
             read(data)

@@ -41,7 +41,7 @@ def pull(image: str, command: str | None) -> str:
         pytest.param("web", None, image_id("web"), id="nobody tells"),
     ],
 )
-def test_an_image_is_pulled_if_its_container_needs_it(image: str, command: str | None, found: str) -> None:
+def test_image_is_pulled_only_if_the_command_is_not_a_host_program(image: str, command: str | None, found: str) -> None:
     assert pull(image, command) == found
 
 
@@ -50,13 +50,13 @@ def test_image_is_required_if_the_container_has_no_command() -> None:
         pull("any", "")
 
 
-def test_a_failed_pull_is_reported_for_a_command_that_this_machine_does_not_have() -> None:
+def test_pull_error_is_reported_if_the_command_is_not_a_host_program() -> None:
     with pytest.raises(CriCallError, match=r'^not found .*"serve-web" is not a program of this machine'):
         pull("any", "serve-web")
 
 
 @pytest.mark.parametrize(("is_pulled", "found"), [(True, image_id("web")), (False, "sha256:web")])
-def test_status_reports_the_host_program_that_runs_instead(is_pulled: bool, found: str) -> None:
+def test_image_status_reports_the_host_program_that_replaces_the_image(is_pulled: bool, found: str) -> None:
     """Also if somebody has loaded the image: it does not run all the same."""
     service: Any = Registry()
     images = PullIfNeededImageService(StubImageService(Path(), SystemClock()), service, lambda command: command == "sh")

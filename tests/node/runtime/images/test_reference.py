@@ -19,7 +19,7 @@ def test_invalid_name_is_rejected_as_by_containerd(text, message):
     assert (caught.value.code, caught.value.message) == ("INVALID_ARGUMENT", message)
 
 
-def test_ids_are_known_with_and_without_their_algorithm():
+def test_image_id_is_parsed_with_and_without_the_sha256_prefix():
     assert parse_id(HEX) == parse_id(f"sha256:{HEX}") == f"sha256:{HEX}"
     assert parse_id_prefix("sha256:ab1") == parse_id_prefix("ab1") == "sha256:ab1"
     assert parse_id("busybox") == parse_id_prefix("busybox") == ""

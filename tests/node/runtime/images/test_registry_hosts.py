@@ -28,14 +28,14 @@ def write(directory: Path, name: str, text: str = "") -> Path:
         ("[::1]:5000", ["http://[::1]:5000/v2", "https://[::1]:5000/v2"]),
     ],
 )
-def test_without_settings_there_is_the_registry_itself(domain, urls):
+def test_without_hosts_toml_only_the_registry_itself_is_used(domain, urls):
     found = hosts_for_domain(domain)
     assert [host.url for host in found] == urls
     assert all(host.is_own for host in found)
     assert [host.is_checked for host in found] == [True, False][: len(urls)]
 
 
-def test_mirrors_come_first_in_the_order_of_their_file(tmp_path):
+def test_mirrors_are_tried_in_hosts_toml_order_before_the_registry(tmp_path):
     write(
         tmp_path,
         "registry.example/hosts.toml",
@@ -84,7 +84,7 @@ def test_credentials_are_sent_only_to_the_registry_itself(tmp_path):
     assert hub.is_own
 
 
-def test_settings_without_a_server_apply_to_the_registry_itself(tmp_path):
+def test_hosts_toml_without_a_server_applies_to_the_registry_itself(tmp_path):
     write(tmp_path, "registry.example/hosts.toml", "skip_verify = true")
     write(tmp_path, "localhost:5000/hosts.toml", '[header]\nx-note = "1"')
     assert hosts_for_domain("registry.example", (), [tmp_path]) == [
@@ -112,13 +112,13 @@ def test_certificates_work_without_hosts_toml_as_in_docker(tmp_path):
 
 
 @pytest.mark.parametrize("text", ["server = ", "server = 1", 'client = [["a"]]', "skip_verify = 1", "host = 1"])
-def test_settings_that_cannot_be_read_are_named(tmp_path, text):
+def test_invalid_hosts_toml_error_names_the_file(tmp_path, text):
     path = write(tmp_path, "registry.example/hosts.toml", text)
     with pytest.raises(CriCallError, match=f"the settings of registry registry.example cannot be used: {path}: "):
         hosts_for_domain("registry.example", (), [tmp_path])
 
 
-def test_a_folder_that_only_root_may_read_has_no_settings_for_others(tmp_path):
+def test_unreadable_registry_config_directory_is_ignored(tmp_path):
     """As Docker's often is."""
     write(tmp_path, "private/registry.example/hosts.toml", "skip_verify = true")
     (tmp_path / "private").chmod(0)
@@ -131,7 +131,7 @@ def test_a_folder_that_only_root_may_read_has_no_settings_for_others(tmp_path):
         (tmp_path / "private").chmod(0o700)
 
 
-def test_flags_name_mirrors_by_registry():
+def test_mirror_flags_are_parsed_as_registry_equals_url():
     assert parse_mirrors(["a=http://b", "a=https://c", "d=http://e"]) == {
         "a": ["http://b", "https://c"],
         "d": ["http://e"],

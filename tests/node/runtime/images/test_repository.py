@@ -49,7 +49,7 @@ def test_manifest_is_fetched_if_the_registry_sends_no_usable_digest(tmp_path, re
     run(scenario)
 
 
-def test_any_certificate_is_accepted_on_loopback(tmp_path):
+def test_tls_verification_is_skipped_for_a_loopback_registry(tmp_path):
     async def scenario() -> None:
         tls = server_context(CertificateAuthority(tmp_path).issue("server", user="server", hosts=["elsewhere.example"]))
         async with fake_registry(tls) as registry:
@@ -77,7 +77,7 @@ def test_registry_with_a_private_ca_is_trusted_when_configured(tmp_path):
     run(scenario)
 
 
-def test_an_authority_of_a_registry_need_not_be_a_root(tmp_path):
+def test_non_root_certificate_can_be_configured_as_the_registry_ca(tmp_path):
     async def scenario() -> None:
         identity = CertificateAuthority(tmp_path).issue("server", user="server", hosts=["127.0.0.1"])
         async with fake_registry(server_context(identity)) as registry:
@@ -98,7 +98,7 @@ def test_plain_http_registry_gives_a_clear_error(tmp_path):
     run(scenario)
 
 
-def test_what_a_mirror_lacks_or_breaks_off_comes_from_the_registry(tmp_path):
+def test_layers_missing_or_interrupted_on_a_mirror_are_fetched_from_the_registry(tmp_path):
     """Also of one image: some of its layers here, some there, and half of one."""
     other = tar(entry("b", b"other"))
 
@@ -126,7 +126,7 @@ def test_what_a_mirror_lacks_or_breaks_off_comes_from_the_registry(tmp_path):
     run(scenario)
 
 
-def test_a_mirror_that_may_not_resolve_is_asked_for_digests_alone(tmp_path):
+def test_mirror_without_the_resolve_capability_is_queried_only_by_digest(tmp_path):
     async def scenario() -> None:
         async with fake_registry() as registry, fake_registry() as mirror:
             manifest, blobs = image([LAYER])
@@ -141,7 +141,7 @@ def test_a_mirror_that_may_not_resolve_is_asked_for_digests_alone(tmp_path):
     run(scenario)
 
 
-def test_a_redirect_to_another_server_takes_no_password_along(tmp_path):
+def test_password_is_not_sent_on_a_redirect_to_another_server(tmp_path):
     async def scenario() -> None:
         async with fake_registry() as registry, fake_registry() as blobs:
             reported = []
@@ -163,7 +163,7 @@ def test_a_redirect_to_another_server_takes_no_password_along(tmp_path):
     run(scenario)
 
 
-def test_a_redirect_to_another_server_takes_no_identity_token_along(tmp_path):
+def test_identity_token_is_not_sent_on_a_redirect_to_another_server(tmp_path):
     async def scenario() -> None:
         async with fake_registry() as registry, fake_registry() as other:
             registry.token = other.token = "secret"
@@ -176,7 +176,7 @@ def test_a_redirect_to_another_server_takes_no_identity_token_along(tmp_path):
     run(scenario)
 
 
-def test_a_layer_that_breaks_off_after_its_last_byte_is_whole(tmp_path):
+def test_layer_download_succeeds_if_the_connection_drops_after_the_last_byte(tmp_path):
     async def scenario() -> None:
         async def break_off(request: web.Request, data: bytes) -> web.StreamResponse | None:
             if data != LAYER:
@@ -213,7 +213,7 @@ async def pull(home: Path, registry: FakeRegistry) -> Image:
     return await ImageStore(home).pull(f"{registry.host}/a:1")
 
 
-def test_a_registry_that_is_busy_is_asked_again(tmp_path):
+def test_pull_is_retried_after_503_and_429(tmp_path):
     async def scenario() -> None:
         async with fake_registry() as registry:
             soon = web.Response(status=429, headers={"Retry-After": "1"})
@@ -227,7 +227,7 @@ def test_a_registry_that_is_busy_is_asked_again(tmp_path):
 HOURS_LATER = {"Date": "Wed, 21 Oct 2026 07:28:00 GMT", "Retry-After": "Wed, 21 Oct 2026 13:28:00 GMT"}
 
 
-def test_a_registry_that_is_busy_until_a_date_is_not_asked_before(tmp_path):
+def test_pull_fails_without_retry_on_429_with_a_distant_retry_after_date(tmp_path):
     async def scenario() -> None:
         async with fake_registry() as registry:
             registry.first = [web.Response(status=429, headers=HOURS_LATER)]  # to HEAD
@@ -246,7 +246,7 @@ def test_a_registry_that_is_busy_until_a_date_is_not_asked_before(tmp_path):
         'Digest realm="a, b", nonce="c", bearer Service=here,realm="{}"',
     ],
 )
-def test_a_token_comes_in_pieces_from_where_the_challenge_says(tmp_path, challenge):
+def test_large_bearer_token_is_fetched_from_the_realm_of_the_challenge(tmp_path, challenge):
     async def scenario() -> None:
         async with fake_registry() as registry:
             registry.token, registry.challenge = "secret" * 800, challenge
@@ -259,7 +259,7 @@ def test_a_token_comes_in_pieces_from_where_the_challenge_says(tmp_path, challen
 TOO_MANY = {"errors": [{"code": "TOOMANYREQUESTS", "message": "You have reached your pull rate limit."}]}
 
 
-def test_a_registry_that_will_be_busy_for_hours_is_not_waited_for(tmp_path):
+def test_pull_fails_at_once_on_429_with_a_retry_after_of_hours(tmp_path):
     async def scenario() -> None:
         async with fake_registry() as registry:
             registry.misbehave = scripted(web.json_response(TOO_MANY, status=429, headers={"Retry-After": "21600"}))
@@ -274,7 +274,7 @@ def test_a_registry_that_will_be_busy_for_hours_is_not_waited_for(tmp_path):
     run(scenario)
 
 
-def test_a_layer_that_is_too_large_is_not_even_asked_for(tmp_path):
+def test_layer_over_the_size_limit_is_rejected_before_download(tmp_path):
     async def scenario() -> None:
         async with fake_registry() as registry:
             registry.put("1", *image([LAYER]))
@@ -285,7 +285,7 @@ def test_a_layer_that_is_too_large_is_not_even_asked_for(tmp_path):
     run(scenario)
 
 
-def test_most_informative_error_of_several_servers_is_reported(tmp_path):
+def test_not_found_from_the_registry_is_reported_rather_than_a_mirror_error(tmp_path):
     async def scenario() -> None:
         async with fake_registry() as registry:
             mirrors = {registry.host: ["http://127.0.0.1:1"]}

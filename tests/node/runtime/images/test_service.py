@@ -99,18 +99,18 @@ ENCODED = base64.b64encode(b"name:pass:word\0").decode()
         ({"username": "a", "server_address": "quay.io"}, RegistryCredentials()),
     ],
 )
-def test_credentials_are_for_the_registry_they_name(auth, credentials):
+def test_cri_auth_config_applies_only_to_its_server_address(auth, credentials):
     assert credentials_for("docker.io", cri.AuthConfig(**auth)) == credentials
 
 
 @pytest.mark.parametrize("auth", ["*", base64.b64encode(b"name").decode(), base64.b64encode(b"\xff").decode()])
-def test_credentials_that_cannot_be_read_are_refused(auth):
+def test_malformed_cri_auth_config_is_rejected(auth):
     with pytest.raises(CriCallError, match="the registry's credentials"):
         credentials_for("docker.io", cri.AuthConfig(auth=auth))
 
 
 @pytest.mark.skipif(os.getuid() != 0, reason="needs root, to enter network namespaces")
-def test_pulls_in_another_network_block_nothing_and_end_with_their_caller(tmp_path):
+def test_pulls_in_another_network_namespace_block_no_threads_and_can_be_cancelled(tmp_path):
     async def main() -> None:
         async with asyncio.timeout(120), fake_registry() as registry:
 

@@ -56,7 +56,7 @@ def test_a_pulled_image_has_its_layers_names_and_configuration(tmp_path):
     run(scenario)
 
 
-def test_images_that_share_layers_fetch_them_once_at_the_same_time_too(tmp_path):
+def test_concurrent_pulls_download_a_shared_layer_once(tmp_path):
     async def scenario(registry: FakeRegistry) -> None:
         for tag, upper in (("1", TOP), ("2", OTHER)):
             registry.put(tag, *image([BASE, upper]))
@@ -96,7 +96,7 @@ def test_layers_are_deleted_with_the_last_image_or_container_that_needs_them(tmp
     run(scenario)
 
 
-def test_a_tag_that_moves_leaves_the_old_image_without_it(tmp_path):
+def test_pulling_a_moved_tag_untags_the_old_image(tmp_path):
     async def scenario(registry: FakeRegistry) -> None:
         store = ImageStore(tmp_path)
         registry.put("1", *image([BASE]))
@@ -110,7 +110,7 @@ def test_a_tag_that_moves_leaves_the_old_image_without_it(tmp_path):
     run(scenario)
 
 
-def test_a_download_that_breaks_off_goes_on_where_it_was(tmp_path):
+def test_interrupted_layer_download_resumes_with_a_range_request(tmp_path):
     async def scenario(registry: FakeRegistry) -> None:
         asked = []
 
@@ -158,7 +158,7 @@ def test_content_with_a_wrong_digest_is_rejected_and_leaves_nothing(tmp_path, an
     run(scenario)
 
 
-def test_a_redirect_is_followed_as_it_is_written(tmp_path):
+def test_signed_redirect_url_is_followed_without_re_encoding(tmp_path):
     """Object stores sign the URL, so that another spelling of the same is refused."""
     signed = "?path=a%2Fb%3ac&by=x+y%7e&Signature=%2B~/="
 
@@ -201,7 +201,7 @@ def test_a_cancelled_pull_leaves_nothing_and_the_next_one_succeeds(tmp_path):
     run(scenario)
 
 
-def test_a_pull_that_waits_for_a_cancelled_one_does_the_work_itself(tmp_path):
+def test_second_pull_of_an_image_completes_when_the_first_is_cancelled(tmp_path):
     async def scenario(registry: FakeRegistry) -> None:
         waiting = []
 
@@ -244,7 +244,7 @@ def test_a_pull_that_waits_for_a_cancelled_one_does_the_work_itself(tmp_path):
     ],
     ids=["password", "identity token", "registry token", "wrong password", "nobody", "stale token"],
 )
-def test_tokens_are_fetched_with_the_credentials(tmp_path, credentials, refusal):
+def test_registry_bearer_token_is_fetched_with_the_pull_credentials(tmp_path, credentials, refusal):
     async def scenario(registry: FakeRegistry) -> None:
         registry.token = "secret"
         registry.put("1", *image([BASE]))
@@ -275,7 +275,7 @@ def test_mirrors_are_asked_first_without_credentials(tmp_path):
     run(scenario)
 
 
-def test_of_an_index_the_digest_is_the_indexs_own(tmp_path):
+def test_repo_digest_of_an_image_index_is_the_index_digest(tmp_path):
     async def scenario(registry: FakeRegistry) -> None:
         manifest, blobs = image([BASE])
         registry.put("plain", manifest, blobs)
@@ -293,7 +293,7 @@ def test_of_an_index_the_digest_is_the_indexs_own(tmp_path):
     run(scenario)
 
 
-def test_image_requested_by_digest_may_be_for_another_platform(tmp_path):
+def test_platform_is_checked_only_for_a_manifest_reached_through_an_index(tmp_path):
     async def scenario(registry: FakeRegistry) -> None:
         manifest, blobs = image([BASE], architecture="s390x")
         registry.put("1", manifest, blobs)
@@ -305,7 +305,7 @@ def test_image_requested_by_digest_may_be_for_another_platform(tmp_path):
     run(scenario)
 
 
-def test_remains_of_a_killed_process_are_deleted(tmp_path):
+def test_garbage_collection_deletes_partial_downloads_and_orphan_layers(tmp_path):
     store = ImageStore(tmp_path)
     archive = oci_archive(tmp_path / "a.tar", *image([BASE]))
     asyncio.run(store.load(archive))

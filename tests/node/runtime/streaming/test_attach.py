@@ -30,7 +30,7 @@ def test_stdin_once_ends_the_program_and_all_output_is_streamed_and_logged(share
     shared.run(scenario, "sort", stdin=True, stdin_once=True)
 
 
-def test_input_may_come_from_one_client_after_another(shared):
+def test_container_stdin_stays_open_for_successive_attach_clients(shared):
     async def scenario(runtime, container):
         for text in (b"one\n", b"two\n"):
             url = await runtime.client.attach_url(container, BOTH)
@@ -92,7 +92,7 @@ def test_a_container_that_has_ended_cannot_be_attached_to(shared):
 
 
 @pytest.mark.parametrize("has_terminal", [False, True], ids=["pipes", "terminal"])
-def test_a_killed_runtime_costs_neither_input_nor_terminal(shared, has_terminal):
+def test_attach_stdin_and_tty_work_after_a_runtime_restart(shared, has_terminal):
     streams = ("stdin", "stdout", "resize") if has_terminal else ("stdin", "stdout", "stderr")
 
     async def scenario(runtime, sandbox, sandbox_id):

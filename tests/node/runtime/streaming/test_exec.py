@@ -31,7 +31,7 @@ def root(runtime, container: str) -> Path:
     return runtime.home / "root/containers" / container / "rootfs"
 
 
-def test_a_command_has_its_container_s_environment_and_directory(shared):
+def test_exec_inherits_the_container_env_and_working_directory(shared):
     async def scenario(runtime, container):
         url = await runtime.client.exec_url(
             container, ["sh", "-c", "echo $COLOUR; pwd; echo oops >&2"], StreamOptions()
@@ -77,7 +77,7 @@ def test_old_protocol_clients_get_failures_as_text(shared):
     shared.run(scenario)
 
 
-def test_twenty_megabytes_go_in_and_come_out_unchanged(shared):
+def test_exec_streams_20_mb_through_stdin_and_stdout_unchanged(shared):
     """What `kubectl cp` needs: binary-safe, and an exact end of input."""
 
     async def scenario(runtime, container):
@@ -91,7 +91,7 @@ def test_twenty_megabytes_go_in_and_come_out_unchanged(shared):
     shared.run(scenario)
 
 
-def test_input_that_the_command_does_not_want_holds_nothing_up(shared):
+def test_exec_finishes_although_the_command_leaves_stdin_unread(shared):
     async def scenario(runtime, container):
         url = await runtime.client.exec_url(container, ["head", "-c", "3"], StreamOptions(stdin=True))
         async with remote_command(url, "stdin", "stdout", "stderr") as command:
@@ -102,7 +102,7 @@ def test_input_that_the_command_does_not_want_holds_nothing_up(shared):
     shared.run(scenario)
 
 
-def test_a_terminal_has_a_size_that_changes_and_understands_control_c(shared):
+def test_exec_tty_handles_resize_and_ctrl_c(shared):
     async def scenario(runtime, container):
         script = (
             "trap 'stty size' WINCH; trap 'exit 5' INT; "
@@ -120,7 +120,7 @@ def test_a_terminal_has_a_size_that_changes_and_understands_control_c(shared):
     shared.run(scenario)
 
 
-def test_a_shell_ends_when_its_terminal_s_client_has_left(shared):
+def test_exec_shell_with_a_tty_exits_when_the_client_disconnects(shared):
     async def scenario(runtime, container):
         url = await runtime.client.exec_url(container, ["sh", "-c", "echo $$; exec sh"], ON_TERMINAL)
         async with remote_command(url, "stdin", "stdout", "resize") as command:
@@ -134,7 +134,7 @@ def test_a_shell_ends_when_its_terminal_s_client_has_left(shared):
     shared.run(scenario)
 
 
-def test_a_command_without_a_terminal_outlives_its_client(shared):
+def test_exec_without_a_tty_keeps_running_after_the_client_disconnects(shared):
     async def scenario(runtime, container):
         script = "echo up; cat; sleep 0.2; touch done"
         url = await runtime.client.exec_url(container, ["sh", "-c", script], StreamOptions(stdin=True))
@@ -160,7 +160,7 @@ def test_command_gets_a_broken_pipe_when_its_client_stops_reading(shared):
     shared.run(scenario)
 
 
-def test_command_ends_with_its_container(shared):
+def test_exec_process_is_killed_when_the_container_stops(shared):
     async def scenario(runtime, container):
         url = await runtime.client.exec_url(container, ["sh", "-c", "echo up; sleep 1000"], StreamOptions())
         async with remote_command(url, "stdout", "stderr") as command:
@@ -194,7 +194,7 @@ def test_unsupported_protocol_version_gets_the_supported_list(shared):
 
 
 @pytest.mark.parametrize("said", [b"GET / HTTP/1.1\r\n\r\n", b"\x80\x03\x00\x01\x00\xff\xff\xff", b""])
-def test_client_that_violates_the_protocol_is_disconnected_alone(shared, said):
+def test_protocol_violation_disconnects_only_the_offending_client(shared, said):
     async def scenario(runtime, container):
         urls = [await runtime.client.exec_url(container, ["true"], StreamOptions()) for _ in range(2)]
         parts = urlsplit(urls[0])
@@ -210,7 +210,7 @@ def test_client_that_violates_the_protocol_is_disconnected_alone(shared, said):
     shared.run(scenario)
 
 
-def test_a_killed_runtime_ends_the_streams_and_its_successor_has_new_ones(shared):
+def test_runtime_kill_resets_exec_streams_and_exec_works_after_restart(shared):
     async def scenario(runtime, sandbox, sandbox_id):
         container = await runtime.launch(sandbox_id, sandbox, "m", "sleep", "1000")
         url = await runtime.client.exec_url(container, ["sh", "-c", "echo up; sleep 1000"], StreamOptions())
@@ -285,7 +285,7 @@ async def _say(*, is_late: bool) -> None:
         following.cancel()
 
 
-def test_a_program_finds_its_terminal_s_size_as_it_starts():
+def test_exec_tty_size_is_set_before_the_command_starts():
     asyncio.run(_look())
 
 

@@ -41,7 +41,7 @@ async def echoing(address: str):
         yield server.sockets[0].getsockname()[1]
 
 
-def test_many_connections_go_side_by_side_and_halves_close_on_their_own(shared):
+def test_port_forward_handles_concurrent_connections_with_half_close(shared):
     async def scenario(runtime, container):
         async def talk(connection, port, number):
             data, error = await dial(connection, port, number)
@@ -58,7 +58,7 @@ def test_many_connections_go_side_by_side_and_halves_close_on_their_own(shared):
     shared.run(scenario)
 
 
-def test_both_streams_may_come_at_once(shared):
+def test_data_and_error_streams_can_be_opened_concurrently(shared):
     async def scenario(runtime, container):
         async with forwarding(runtime) as (connection, address), echoing(address) as port:
             about = {"port": str(port), "requestID": "7"}
@@ -71,7 +71,7 @@ def test_both_streams_may_come_at_once(shared):
     shared.run(scenario)
 
 
-def test_when_the_program_has_finished_there_will_be_no_errors(shared):
+def test_error_stream_ends_empty_when_the_pod_closes_the_connection(shared):
     """kubectl up to 1.31 waits for both streams to end before it closes its own side."""
 
     async def scenario(runtime, container):

@@ -40,7 +40,7 @@ def test_streaming_url_is_valid_for_a_minute():
     asyncio.run(main())
 
 
-def test_unused_urls_are_limited_and_expire():
+def test_unused_streaming_urls_are_limited_in_number_and_expire():
     clock = HandClock(0.0)
     server = StreamServer(clock=clock, rng=random.Random(1), idle_s=10)
     urls = {server.register_session("exec", Session()) for _ in range(OFFERS_MAX)}

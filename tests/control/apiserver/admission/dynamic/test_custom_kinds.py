@@ -18,7 +18,7 @@ async def create(api, document, place=GADGETS):
 
 
 @scenario
-async def test_webhooks_see_and_change_custom_objects_in_the_version_they_understand(tmp_path):
+async def test_webhooks_get_custom_objects_converted_to_the_version_of_their_rule(tmp_path):
     async with local_api() as api, webhook_server(tmp_path) as server:
         await define(api.as_user(ADMIN), definition(*TWO))
 

@@ -64,7 +64,7 @@ async def test_rules_and_selectors_choose_the_webhooks_to_call(tmp_path, given, 
 
 
 @world
-async def test_a_match_condition_that_fails_refuses(api, client, server):
+async def test_match_condition_evaluation_error_rejects_the_request_with_403(api, client, server):
     conditions = [{"name": "c", "expression": "object.nope == 1"}]
     hook = {"clientConfig": server.config("/x"), "rules": [CONFIG_MAPS], "matchConditions": conditions}
     await install(api, "validating", hook)
@@ -94,7 +94,7 @@ async def test_equivalent_match_converts_to_the_version_of_the_webhook(api, clie
 
 
 @world
-async def test_admission_configuration_bypasses_webhooks(api, client, server):
+async def test_webhooks_are_not_called_for_webhook_configuration_objects(api, client, server):
     server.handlers["/x"] = saying(allowed=False)
     await install(api, "validating", {"clientConfig": server.config("/x"), "rules": [ANY]})
     await install(api, "mutating", {"clientConfig": server.config("/x"), "rules": [ANY]})

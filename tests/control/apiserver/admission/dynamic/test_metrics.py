@@ -10,7 +10,7 @@ from tests.control.apiserver.writes.client import Client, refused
 
 
 @scenario
-async def test_calls_are_counted_under_upstreams_names(tmp_path):
+async def test_admission_webhook_calls_are_counted_under_upstream_metric_names(tmp_path):
     registry = CollectorRegistry()
     async with local_core() as core, webhook_server(tmp_path) as server:
         core.hook_observers.append(WebhookMetrics(registry).record_call)

@@ -38,7 +38,7 @@ SIDECAR = """Object{
 
 
 @scenario
-async def test_the_documentations_sidecar_is_merged_into_a_pod():
+async def test_documented_sidecar_policy_injects_an_init_container():
     async with local_api() as api:
         condition = {"name": "no-sidecar", "expression": "!object.spec.?initContainers.orValue([]).exists(c, true)"}
         await install(api, policy(SIDECAR, rules=[PODS], matchConditions=[condition]))
@@ -127,7 +127,7 @@ async def test_reinvoked_policy_sees_later_changes():
 
 
 @scenario
-async def test_parameters_and_variables_are_seen():
+async def test_mutation_expression_can_use_params_and_variables():
     async with local_api() as api:
         client = Client(api)
         await client.create("configmaps", {"metadata": {"name": "values"}, "data": {"suffix": "-x"}})
@@ -156,7 +156,7 @@ ERRORS = {
 
 @pytest.mark.parametrize("case", ERRORS)
 @scenario
-async def test_policies_that_cannot_work_are_refused_when_they_are_written(case):
+async def test_invalid_mutating_admission_policy_is_rejected_with_422(case):
     definition, path, message = ERRORS[case]
     async with local_api() as api:
         error = await refused(put(api, "mutatingadmissionpolicies", definition))

@@ -43,7 +43,7 @@ async def test_webhook_receives_the_whole_request(api, client, server):
 
 
 @world
-async def test_subresource_requests_are_sent_with_their_own_kind(api, client, server):
+async def test_scale_and_binding_requests_send_the_subresource_object_to_the_webhook(api, client, server):
     double = [{"op": "replace", "path": "/spec/replicas", "value": 4}]
     server.handlers |= {"/scale": saying(patch=double), "/bind": saying()}
     rules = [ANY | {"resources": ["deployments/scale"]}]

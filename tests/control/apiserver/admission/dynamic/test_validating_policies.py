@@ -139,7 +139,7 @@ async def test_policies_allow_and_deny_requests(case):
 
 @pytest.mark.parametrize(("reason", "code"), [("Forbidden", 403), ("RequestEntityTooLarge", 413)])
 @scenario
-async def test_a_rule_chooses_the_reason(reason, code):
+async def test_validation_reason_sets_the_status_code_of_the_denial(reason, code):
     async with local_api() as api:
         await install(api, policy({"expression": "false", "reason": reason}))
         error = await refused(Client(api).create("configmaps", CONFIG_MAP))
@@ -156,7 +156,7 @@ async def test_updates_and_deletions_see_the_old_object(api, client):
 
 
 @world
-async def test_actions_warn_and_audit(api, client):
+async def test_warn_and_audit_actions_add_a_warning_and_audit_annotations(api, client):
     definition = policy("false", auditAnnotations=[{"key": "who", "valueExpression": "string(object.metadata.name)"}])
     await install(api, definition, validationActions=["Warn", "Audit"])
     body = json.dumps(CONFIG_MAP).encode()
@@ -190,7 +190,7 @@ async def test_a_policy_without_a_binding_does_nothing(api, client):
 
 
 @world
-async def test_a_binding_narrows_where_a_policy_holds(api, client):
+async def test_binding_namespace_selector_limits_where_the_policy_applies(api, client):
     await client.create("namespaces", {"metadata": {"name": "strict", "labels": {"env": "prod"}}})
     await install(api, policy("false"), matchResources={"namespaceSelector": {"matchLabels": {"env": "prod"}}})
     await client.create("configmaps", CONFIG_MAP)
@@ -236,7 +236,7 @@ async def test_unknown_parameter_kind_is_reported(api, client):
 
 
 @world
-async def test_policies_do_not_hold_for_the_configuration_of_admission(api, client):
+async def test_policies_do_not_apply_to_admission_policies_and_their_bindings(api, client):
     rule = {"apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*"], "operations": ["*"]}
     await install(api, policy("false", rules=[rule]))
     for plural, name in (("validatingadmissionpolicybindings", "b"), ("validatingadmissionpolicies", "p")):
@@ -315,7 +315,7 @@ ERRORS = {
 
 @pytest.mark.parametrize("case", ERRORS)
 @scenario
-async def test_policies_that_cannot_work_are_refused_when_they_are_written(case):
+async def test_invalid_validating_admission_policy_is_rejected_on_write(case):
     definition, path, message = ERRORS[case]
     async with local_api() as api:
         error = await refused(put(api, "validatingadmissionpolicies", definition))
@@ -361,7 +361,7 @@ async def test_unknown_fields_are_reported_in_the_policy_status(expression):
 
 
 @world
-async def test_the_status_of_a_policy_follows_its_spec(api, client):
+async def test_spec_update_refreshes_observed_generation_and_type_checking_status(api, client):
     await put(api, "validatingadmissionpolicies", policy("object.spec.nope == 1", rules=[DEPLOYMENTS]))
     change = [{"op": "replace", "path": "/spec/validations/0/expression", "value": "true"}]
     request = Request(

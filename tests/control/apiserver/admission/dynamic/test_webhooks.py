@@ -17,7 +17,7 @@ from tests.control.apiserver.writes.client import POD, Client, refused
 
 
 @world
-async def test_a_webhook_may_refuse(api, client, server):
+async def test_validating_webhook_denial_rejects_the_request_with_its_code_and_message(api, client, server):
     server.handlers["/no"] = saying(allowed=False, status={"message": "not today", "code": 403, "reason": "Forbidden"})
     await install(api, "validating", {"clientConfig": server.config("/no"), "rules": [CONFIG_MAPS]})
     error = await refused(client.create("configmaps", CONFIG_MAP))
@@ -79,7 +79,7 @@ async def test_webhook_is_reinvoked_after_later_changes(api, client, server):
 
 
 @world
-async def test_plugins_run_again_after_webhook_changes(api, client, server):
+async def test_defaulting_and_built_in_plugins_run_again_after_a_webhook_mutation(api, client, server):
     sidecar = [{"op": "add", "path": "/spec/containers/-", "value": {"name": "side", "image": "s"}}]
     server.handlers["/side"] = saying(patch=sidecar)
     limits = {"type": "Container", "default": {"cpu": "1"}, "defaultRequest": {"cpu": "1"}}
@@ -92,7 +92,7 @@ async def test_plugins_run_again_after_webhook_changes(api, client, server):
 
 
 @world
-async def test_webhook_changes_are_validated(api, client, server):
+async def test_invalid_patch_from_a_mutating_webhook_fails_the_request(api, client, server):
     server.handlers["/bad"] = saying(patch=[{"op": "replace", "path": "/spec/containers/0/name", "value": "No Name"}])
     server.handlers["/odd"] = saying(patch=[{"op": "add", "path": "/spec/containers/0/ports", "value": 7}])
     server.handlers["/gone"] = saying(patch=[{"op": "remove", "path": "/spec/nope"}])

@@ -172,7 +172,7 @@ async def test_nginx_answers_as_the_built_in_proxy() -> None:
 
 @scenario
 @with_nginx
-async def test_a_new_configuration_costs_no_request() -> None:
+async def test_nginx_reload_drops_no_request_or_websocket() -> None:
     port, statuses = free_port(IP), []
     async with (
         worlds(gateway("front", listener()), route("r", rule(to="v1"))) as world,
@@ -236,7 +236,7 @@ async def test_each_https_listener_has_its_certificate(tmp_path: Path) -> None:
 
 @scenario
 @with_nginx
-async def test_a_port_moves_between_nginx_and_the_built_in_proxy_without_a_refusal() -> None:
+async def test_switching_between_nginx_and_the_built_in_proxy_fails_no_request() -> None:
     async with gateway_cluster(nginx=NGINX or "") as cluster:
         await cluster.serve("web")
         listeners = [{"name": "http", "port": 8080, "protocol": "HTTP"}]
@@ -333,7 +333,7 @@ async def test_a_configuration_that_nginx_refuses_is_an_error() -> None:
         ([route("r", rule(to=["v1", "v2"]))], ""),
     ],
 )
-def test_what_nginx_does_not_support_is_named(objects: list[Any], missing: str) -> None:
+def test_route_features_unsupported_by_nginx_are_reported(objects: list[Any], missing: str) -> None:
     [(address, routes)] = World(gateway("front", listener()), *objects).table.items()
     found = unsupported_feature(address, routes)
     assert re.search(missing, found) if missing else found == ""

@@ -14,7 +14,7 @@ CHUNKED = "Transfer-Encoding: chunked"
 SIZES = [size + step for size in (1, 16 << 10, 64 << 10, 256 << 10, 512 << 10) for step in (-1, 0, 1)]
 
 
-def test_a_connection_to_a_backend_serves_the_next_request_after_a_body_of_any_size():
+def test_backend_connection_is_reused_after_a_response_body_of_any_size():
     connections = []
 
     async def handle(reader, writer):
@@ -56,7 +56,7 @@ async def test_pipelined_requests_are_answered_in_order():
     ids=["more than a response", "close"],
 )
 @scenario
-async def test_connection_in_an_unknown_state_is_not_reused(first: bytes):
+async def test_backend_connection_is_not_reused_after_extra_bytes_or_connection_close(first: bytes):
     responses = [OK, first]
 
     async def handle(reader, writer):
@@ -71,7 +71,7 @@ async def test_connection_in_an_unknown_state_is_not_reused(first: bytes):
 
 @pytest.mark.parametrize(("method", "status"), [("GET", b"200"), ("POST", b"502")])
 @scenario
-async def test_only_an_idempotent_request_is_repeated_if_its_reused_connection_ends(method: str, status: bytes):
+async def test_only_idempotent_requests_are_retried_when_a_reused_backend_connection_closes(method: str, status: bytes):
     async def handle(reader, writer):
         await head(reader)
         writer.write(OK)
@@ -83,7 +83,7 @@ async def test_only_an_idempotent_request_is_repeated_if_its_reused_connection_e
 
 
 @scenario
-async def test_an_endpoint_that_does_not_complete_connections_costs_no_request():
+async def test_connect_timeout_fails_over_to_the_next_endpoint():
     async def handle(reader, writer):
         while await head(reader):
             writer.write(OK)
@@ -126,7 +126,7 @@ async def test_a_backend_that_does_not_read_the_body_times_out():
 
 
 @scenario
-async def test_interim_responses_pass_and_head_gets_no_invented_length():
+async def test_early_hints_are_forwarded_and_head_responses_get_no_added_content_length():
     async def handle(reader, writer):
         await head(reader)
         writer.write(b"HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\nHTTP/1.1 200 OK\r\n\r\n")
@@ -139,7 +139,7 @@ async def test_interim_responses_pass_and_head_gets_no_invented_length():
 
 
 @scenario
-async def test_a_client_that_expects_100_gets_it():
+async def test_expect_100_continue_is_answered_with_100():
     async def handle(reader, writer):
         await head(reader)
         await reader.readexactly(1)
@@ -154,7 +154,7 @@ async def test_a_client_that_expects_100_gets_it():
 
 @pytest.mark.parametrize("begun", [b"", b"HTTP/1.1 200 OK\r\n\r\npart"], ids=["before", "within the response"])
 @scenario
-async def test_a_client_that_leaves_ends_its_request_at_the_backend(begun: bytes):
+async def test_client_disconnect_closes_the_backend_connection(begun: bytes):
     asked, ended = asyncio.Event(), asyncio.Event()
 
     async def handle(reader, writer):
@@ -193,7 +193,7 @@ BLANKS = b" " * 300
     ids=range(10),
 )
 @scenario
-async def test_invalid_messages_and_long_blanks_are_refused(sent: bytes, response: bytes, status: bytes):
+async def test_malformed_messages_and_long_whitespace_runs_are_rejected(sent: bytes, response: bytes, status: bytes):
     async def handle(reader, writer):
         if CHUNKED.encode() in await head(reader):
             await reader.readuntil(b"0\r\n\r\n")
@@ -204,7 +204,7 @@ async def test_invalid_messages_and_long_blanks_are_refused(sent: bytes, respons
 
 
 @scenario
-async def test_a_tunnel_loses_no_byte_at_its_start_or_end():
+async def test_upgraded_connection_relays_all_bytes_including_early_data():
     received = asyncio.get_running_loop().create_future()
 
     async def handle(reader, writer):

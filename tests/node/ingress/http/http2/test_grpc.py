@@ -74,7 +74,7 @@ async def calling() -> AsyncIterator[tuple[grpc.aio.Channel, Echo]]:
 
 
 @scenario
-async def test_calls_return_messages_and_trailers():
+async def test_proxied_unary_call_returns_its_message_and_trailers():
     async with calling() as (channel, _):
         one: Any = channel.unary_unary("/e.Echo/One")
         for size in (0, 5, 3_000_000):
@@ -84,7 +84,7 @@ async def test_calls_return_messages_and_trailers():
 
 
 @scenario
-async def test_a_stream_goes_on_in_both_directions():
+async def test_bidirectional_grpc_stream_is_proxied():
     async with calling() as (channel, _):
         stream: Any = channel.stream_stream("/e.Echo/Many")()
         for number in range(50):
@@ -106,7 +106,7 @@ async def test_a_stream_that_the_server_ends_first_keeps_its_messages_and_status
 
 
 @scenario
-async def test_errors_arrive_as_they_are():
+async def test_grpc_status_code_and_message_of_the_backend_reach_the_client():
     async with calling() as (channel, _):
         with pytest.raises(grpc.aio.AioRpcError) as refused:
             await channel.unary_unary("/e.Echo/Fail")(b"")
@@ -125,7 +125,7 @@ async def test_a_cancelled_stream_is_cancelled_at_the_server():
 
 
 @scenario
-async def test_a_server_that_is_gone_is_unavailable():
+async def test_unreachable_backend_results_in_grpc_unavailable():
     options = [("grpc.default_authority", "h"), ("grpc.enable_http_proxy", 0)]
     async with (
         proxying(GRPC, web=[Endpoint("127.79.1.9", 9)]) as port,

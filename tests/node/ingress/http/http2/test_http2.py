@@ -92,7 +92,7 @@ async def connected() -> AsyncIterator[Client]:
     ],
 )
 @scenario
-async def test_a_request_is_answered_or_refused_without_effect_on_the_next(fields: dict[str, str], expected: str):
+async def test_invalid_request_is_rejected_without_breaking_the_http2_connection(fields: dict[str, str], expected: str):
     async with connected() as client:
         client.send(1, GET | fields)
         assert await client.response(1) == expected
@@ -102,7 +102,7 @@ async def test_a_request_is_answered_or_refused_without_effect_on_the_next(field
 
 @pytest.mark.parametrize(("size", "expected"), [(4, "closed 1"), (5, "200"), (6, "closed 1")])
 @scenario
-async def test_a_body_has_the_declared_length(size: int, expected: str):
+async def test_body_that_differs_from_content_length_closes_the_connection(size: int, expected: str):
     async with connected() as client:
         client.send(1, GET | {":method": "POST", "content-length": "5"}, is_last=False)
         client.data(1, bytes(size))
@@ -110,14 +110,14 @@ async def test_a_body_has_the_declared_length(size: int, expected: str):
 
 
 @scenario
-async def test_a_stream_that_only_servers_may_open_ends_the_connection():
+async def test_even_stream_id_from_a_client_closes_the_connection():
     async with connected() as client:
         client.send(2, GET)
         assert await client.response(2) == "closed 1"
 
 
 @scenario
-async def test_an_invalid_length_is_refused():
+async def test_malformed_content_length_is_rejected():
     async with connected() as client:
         client.send(1, GET | {"content-length": "+5"})
         assert await client.response(1) in ("closed 1", "reset 1")  # It depends on the version of h2.
@@ -125,7 +125,7 @@ async def test_an_invalid_length_is_refused():
 
 @pytest.mark.parametrize("length", [0, 100], ids=["data beyond a length of 0", "trailers after a short body"])
 @scenario
-async def test_a_body_of_another_length_reaches_no_other_request(length: int):
+async def test_content_length_mismatch_cannot_smuggle_a_request_to_the_backend(length: int):
     paths = []
 
     async def handle(reader, writer):
@@ -147,7 +147,7 @@ async def test_a_body_of_another_length_reaches_no_other_request(length: int):
 
 
 @scenario
-async def test_a_client_that_expects_100_gets_it():
+async def test_expect_100_continue_is_answered_with_100():
     async with connected() as client:
         client.send(1, POST | {"expect": "100-continue"}, is_last=False)
         assert await client.response(1) == "100"
@@ -156,7 +156,7 @@ async def test_a_client_that_expects_100_gets_it():
 
 
 @scenario
-async def test_pings_and_goaway_of_a_client_end_no_request():
+async def test_client_pings_and_goaway_do_not_abort_a_running_request():
     async with program("a") as a, forwarding(a) as port, connection(port) as (reader, writer):
         client = Client(reader, writer)
         client.send(1, POST, is_last=False)
@@ -168,7 +168,7 @@ async def test_pings_and_goaway_of_a_client_end_no_request():
 
 
 @scenario
-async def test_a_smaller_header_table_is_confirmed():
+async def test_smaller_hpack_table_size_is_acknowledged_with_a_size_update():
     async with program("a") as a, forwarding(a) as port, connection(port) as (reader, writer):
         writer.write(
             frames.PREFACE
@@ -199,7 +199,7 @@ def response(stream_id: int, **fields: str) -> bytes:
 
 @pytest.mark.parametrize("is_early", [True, False], ids=["before the response", "for the next request"])
 @scenario
-async def test_goaway_of_a_backend_costs_no_request(is_early: bool):
+async def test_goaway_from_a_backend_fails_no_request(is_early: bool):
     def respond(stream_id: int) -> bytes:
         goaway = frames.encode_goaway(1, frames.ErrorCode.NO_ERROR)
         return goaway if stream_id > 1 else (goaway if is_early else b"") + response(1)
@@ -215,14 +215,16 @@ async def test_goaway_of_a_backend_costs_no_request(is_early: bool):
     ids=["silence", "line break"],
 )
 @scenario
-async def test_a_backend_without_a_valid_response_is_reported(respond: Callable[[int], bytes], status: bytes):
+async def test_silent_backend_results_in_504_and_an_invalid_response_in_502(
+    respond: Callable[[int], bytes], status: bytes
+):
     timeout_s = 0.05 if status == b"504" else 20
     async with h2_backend(respond) as endpoint, forwarding(endpoint, protocol="H2C", read_timeout_s=timeout_s) as port:
         assert (await exchange(port, request()))[9:12] == status
 
 
 @scenario
-async def test_a_request_opens_another_connection_if_the_one_that_has_just_opened_is_full():
+async def test_second_backend_connection_is_opened_at_max_concurrent_streams():
     async def handle(reader, writer):
         writer.write(frames.encode_settings({SettingCodes.MAX_CONCURRENT_STREAMS: 1}))
         await reader.read()

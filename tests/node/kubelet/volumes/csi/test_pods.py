@@ -23,7 +23,7 @@ class Driver(StrictDriver):
         return csi.NodeGetInfoResponse(node_id="n1")
 
 
-def test_a_volume_grows_and_its_driver_dies_while_a_pod_writes(tmp_path):
+def test_csi_volume_stays_writable_through_expansion_and_a_driver_restart(tmp_path):
     async def scenario(w: World) -> None:
         w.more["sync_s"] = 0.2
         (tmp_path / "data").mkdir()

@@ -50,7 +50,7 @@ def services(registrar, driver):
     return {"pluginregistration.Registration": registrar, "csi.v1.Node": driver}
 
 
-def test_a_driver_is_in_the_csinode_while_its_socket_is_there(tmp_path):
+def test_driver_is_listed_in_the_csinode_while_its_registration_socket_exists(tmp_path):
     async def main():
         async with local_api() as api:
             admin = Client(api.as_user(ADMIN), field_manager="test")
@@ -91,7 +91,7 @@ def test_a_driver_is_in_the_csinode_while_its_socket_is_there(tmp_path):
     asyncio.run(main())
 
 
-def test_a_driver_is_asked_again_how_many_volumes_it_can_attach(tmp_path):
+def test_csinode_allocatable_count_is_refreshed_periodically_from_the_driver(tmp_path):
     async def main():
         about = msgspec.convert({"spec": {"nodeAllocatableUpdatePeriodSeconds": 10}}, CSIDriver)
         clock, driver = HandClock(), Driver()
@@ -117,7 +117,7 @@ def test_a_driver_is_asked_again_how_many_volumes_it_can_attach(tmp_path):
     asyncio.run(main())
 
 
-def test_a_new_node_of_an_old_name_gets_a_csinode_with_its_drivers():
+def test_recreated_node_owns_a_csinode_with_its_drivers():
     async def main():
         async with local_api() as api:
             admin = Client(api.as_user(ADMIN), field_manager="test")

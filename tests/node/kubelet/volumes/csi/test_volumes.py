@@ -169,7 +169,9 @@ def test_a_volume_is_staged_once_and_published_to_each_pod(root, tmp_path):
 @pytest.mark.parametrize("abilities", [ALL, ()], ids=["stages", "does not stage"])
 @pytest.mark.parametrize("is_done", [True, False], ids=["answer lost", "request lost"])
 @pytest.mark.parametrize("victim", ["driver", "kubelet"])
-def test_crash_at_any_call_is_recovered(tmp_path, victim, is_done, abilities, mode):
+def test_volume_setup_and_teardown_recover_from_a_driver_or_kubelet_crash_at_any_call(
+    tmp_path, victim, is_done, abilities, mode
+):
     async def life(root, driver) -> None:
         """A volume comes to a pod and goes; whatever fails is tried again, by a new kubelet if the old one died."""
         node, pod = Node(root, driver), user()
@@ -219,7 +221,7 @@ def test_volumes_of_a_pod_deleted_while_the_kubelet_was_down_are_released(root, 
     asyncio.run(main())
 
 
-def test_files_that_a_driver_has_left_are_not_deleted(root, tmp_path):
+def test_files_left_in_the_mount_path_after_unpublish_are_not_deleted(root, tmp_path):
     async def main():
         driver = StrictDriver(tmp_path / "data")
         node = Node(root, driver)
@@ -238,7 +240,7 @@ def test_files_that_a_driver_has_left_are_not_deleted(root, tmp_path):
 
 @pytest.mark.parametrize("mode", [{}, BLOCK], ids=["files", "device"])
 @pytest.mark.parametrize("is_restarted", [False, True])
-def test_a_pod_ends_though_a_driver_cannot_unstage_its_volume_yet(root, tmp_path, is_restarted, mode):
+def test_failed_node_unstage_volume_does_not_block_pod_cleanup_and_is_retried(root, tmp_path, is_restarted, mode):
     async def main():
         driver = StrictDriver(tmp_path / "data")
         node, found = Node(root, driver, with_attachment()), behind(**mode)
@@ -267,7 +269,7 @@ def test_a_pod_ends_though_a_driver_cannot_unstage_its_volume_yet(root, tmp_path
     asyncio.run(main())
 
 
-def test_a_volume_that_could_not_be_unstaged_stays_while_a_later_pod_has_it(root, tmp_path):
+def test_volume_with_a_failed_unstage_stays_staged_while_a_new_pod_uses_it(root, tmp_path):
     async def main():
         driver = StrictDriver(tmp_path / "data")
         node, found = Node(root, driver), behind()
@@ -291,7 +293,7 @@ def test_a_volume_that_could_not_be_unstaged_stays_while_a_later_pod_has_it(root
 
 @pytest.mark.parametrize("mode", [{}, BLOCK], ids=["files", "device"])
 @pytest.mark.parametrize(("code", "ends"), [("INVALID_ARGUMENT", []), ("DEADLINE_EXCEEDED", ["UnstageVolume"])])
-def test_a_volume_is_unstaged_unless_the_driver_has_refused_to_stage_it(root, tmp_path, code, ends, mode):
+def test_failed_stage_is_followed_by_unstage_only_if_its_outcome_is_uncertain(root, tmp_path, code, ends, mode):
     async def main():
         node = Node(
             root, StrictDriver(tmp_path / "data", dies_at=2, is_done=False, death=CsiConnectionError(code, "no"))
@@ -327,7 +329,9 @@ def test_attachable_volume_is_awaited_and_reported_in_use(root, tmp_path):
 
 
 @pytest.mark.parametrize(("code", "age_s", "is_rejected"), [(8, 200, True), (8, 100, False), (13, 200, False)])
-def test_a_pod_whose_volume_finds_no_room_on_the_node_is_rejected(root, tmp_path, code, age_s, is_rejected):
+def test_pod_is_rejected_with_volume_attachment_limit_exceeded_when_the_node_is_full(
+    root, tmp_path, code, age_s, is_rejected
+):
     async def main():
         api = Api(attachRequired=True, nodeAllocatableUpdatePeriodSeconds=10)
         api.is_attaching = False
@@ -347,7 +351,7 @@ def test_a_pod_whose_volume_finds_no_room_on_the_node_is_rejected(root, tmp_path
     asyncio.run(main())
 
 
-def test_a_volume_whose_driver_needs_no_attachment_any_more_can_be_detached(root, tmp_path):
+def test_volume_leaves_volumes_in_use_when_attach_required_becomes_false(root, tmp_path):
     async def main():
         api = Api(attachRequired=True)
         api.is_attaching = False
@@ -384,7 +388,7 @@ def test_volume_leaves_volumes_in_use_after_an_api_outage(root, tmp_path, is_kil
 
 
 @pytest.mark.parametrize("mode", [{}, BLOCK], ids=["files", "device"])
-def test_a_volume_for_one_pod_is_given_to_the_next_when_the_first_has_ended(root, tmp_path, mode):
+def test_read_write_once_pod_volume_is_mounted_for_a_second_pod_only_after_release(root, tmp_path, mode):
     async def main():
         node, found = Node(root, StrictDriver(tmp_path / "data")), behind(accessModes=["ReadWriteOncePod"], **mode)
         await node.volumes.set_up(user("u1"), {"v": found})
@@ -398,7 +402,7 @@ def test_a_volume_for_one_pod_is_given_to_the_next_when_the_first_has_ended(root
     asyncio.run(main())
 
 
-def test_a_volume_that_has_grown_is_expanded_under_the_pod(root, tmp_path):
+def test_resized_volume_is_expanded_on_the_node_while_the_pod_runs(root, tmp_path):
     async def main():
         node = Node(root, StrictDriver(tmp_path / "data"))
         await node.volumes.set_up(user(), {"v": behind()})
@@ -434,7 +438,7 @@ def pending(size, asked, state="NodeResizePending", had="1Gi"):
     return found
 
 
-def test_a_claim_follows_its_growth_on_the_node(root, tmp_path):
+def test_pvc_status_reports_node_expansion_progress_and_the_new_capacity(root, tmp_path):
     async def main():
         node = Node(root, StrictDriver(tmp_path / "data"))
         await node.volumes.set_up(user(), {"v": pending("3Gi", "4Gi")})
@@ -458,7 +462,7 @@ def test_a_claim_follows_its_growth_on_the_node(root, tmp_path):
         ("UNAVAILABLE", "2Gi", []),
     ],
 )
-def test_a_claim_that_cannot_grow_on_its_node_may_ask_for_less(root, tmp_path, code, asked, states):
+def test_failed_node_expansion_sets_node_resize_error_or_infeasible_on_the_pvc(root, tmp_path, code, asked, states):
     async def main():
         driver = StrictDriver(tmp_path / "data")
 
@@ -477,7 +481,7 @@ def test_a_claim_that_cannot_grow_on_its_node_may_ask_for_less(root, tmp_path, c
     asyncio.run(main())
 
 
-def test_a_volume_that_cannot_grow_in_use_is_used_as_it_is(root, tmp_path):
+def test_volume_is_published_unexpanded_if_the_driver_refuses_online_expansion(root, tmp_path):
     async def main():
         driver = StrictDriver(tmp_path / "data")
 
@@ -558,7 +562,7 @@ def test_driver_with_volume_mount_group_support_gets_the_fs_group(root, tmp_path
     asyncio.run(main())
 
 
-def test_missing_driver_is_awaited_and_driver_errors_are_quoted(root, tmp_path):
+def test_unregistered_driver_is_retried_and_mount_errors_include_the_driver_message(root, tmp_path):
     async def main():
         node = Node(
             root, StrictDriver(tmp_path / "data", dies_at=2, death=CsiConnectionError("INVALID_ARGUMENT", "no"))
@@ -575,7 +579,7 @@ def test_missing_driver_is_awaited_and_driver_errors_are_quoted(root, tmp_path):
     asyncio.run(main())
 
 
-def test_container_sees_the_files_of_the_driver(root, tmp_path):
+def test_container_mount_uses_the_csi_publish_path(root, tmp_path):
     async def main():
         node = Node(root, StrictDriver(tmp_path / "data"))
         mounted = {"name": "c", "image": "i", "volumeMounts": [{"name": "v", "mountPath": "/data"}]}
@@ -598,7 +602,7 @@ def test_container_sees_the_files_of_the_driver(root, tmp_path):
         ({}, "ReadWriteOncePod", None, ""),
     ],
 )
-def test_a_volume_of_one_pod_is_mounted_with_its_label_if_the_driver_can(driver, mode, policy, label):
+def test_read_write_once_pod_volume_gets_an_selinux_mount_label_if_the_driver_supports_it(driver, mode, policy, label):
     about = msgspec.convert({"metadata": {"name": NAME}, "spec": driver}, CSIDriver)
     mounted = {"name": "c", "volumeMounts": [{"name": "v", "mountPath": "/data"}]}
     security = {"seLinuxOptions": {"level": "s0:c1,c2"}, "seLinuxChangePolicy": policy}

@@ -36,7 +36,7 @@ def mounted(tmp_path, monkeypatch):
     return mount
 
 
-def test_only_a_disk_with_nothing_on_it_gets_a_file_system(mounted):
+def test_only_a_blank_writable_disk_is_formatted_before_mounting(mounted):
     assert mounted() == ["mkfs.xfs", "mount"]
     assert mounted(XFS + b"\0", "TYPE=xfs\n") == ["fsck", "mount"]
     assert mounted(XFS + b"\0", "TYPE=xfs\n", "noatime", "ro") == ["mount"]
@@ -45,13 +45,13 @@ def test_only_a_disk_with_nothing_on_it_gets_a_file_system(mounted):
             mounted(b"", blkid, *options)
 
 
-def test_disk_with_an_interrupted_mkfs_has_no_file_system(mounted):
+def test_disk_with_an_interrupted_mkfs_is_formatted_again(mounted):
     assert mounted(XFS + b"\1", "TYPE=xfs\n") == ["mkfs.xfs", "mount"]
     with pytest.raises(OSError, match=r"^mkfs\.xfs timed out after 0\.1s$"):
         mounted(hangs="mkfs.xfs", timeout_s=0.1)
 
 
-def test_only_errors_that_fsck_has_left_keep_a_disk_from_being_mounted(mounted):
+def test_mount_fails_only_if_fsck_leaves_errors_uncorrected(mounted):
     for code in (1, 12):  # mended; made with features that fsck does not know
         assert mounted(blkid="TYPE=ext4\n", fsck=code) == ["fsck", "mount"]
     with pytest.raises(OSError, match=r"^fsck failed: exit status 4"):

@@ -124,14 +124,14 @@ def test_chap_credentials_are_passed_to_iscsiadm(machine):
     asyncio.run(main())
 
 
-def test_a_missing_program_is_named_with_its_package(machine, monkeypatch):
+def test_missing_iscsiadm_error_names_the_package_to_install(machine, monkeypatch):
     monkeypatch.setenv("PATH", "/none")
     with pytest.raises(CsiDriverError, match="there is no iscsiadm on the node: apt-get install open-iscsi"):
         asyncio.run(machine[0].volumes.set_up(inline(), {}))
 
 
 @pytest.mark.parametrize("lie", [{"targetPortal": "../../cron.d/x"}, {"iscsiInterface": "../x"}, {"iqn": f"{IQN}/.."}])
-def test_no_name_leads_iscsiadm_to_other_files(machine, lie):
+def test_invalid_iscsi_server_name_is_rejected_before_iscsiadm_runs(machine, lie):
     node, _ = machine
     with pytest.raises(CsiDriverError, match="is not the name of an iSCSI server"):
         asyncio.run(node.volumes.set_up(inline(**lie), {}))

@@ -34,7 +34,7 @@ def annotated(**annotations: str) -> dict[str, str]:
         ({}, {"other.fake.minik8s.io/exit-code": "4"}, 0, FakeBehaviour()),
     ],
 )
-def test_container_follows_the_annotations_of_its_pod(of_container, of_pod, attempt, expected):
+def test_fake_container_behaviour_is_set_by_pod_and_container_annotations(of_container, of_pod, attempt, expected):
     assert behaviour_from_annotations("c", attempt, of_container, of_pod) == expected
 
 

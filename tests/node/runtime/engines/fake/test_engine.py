@@ -86,7 +86,7 @@ def test_container_runs_until_stopped_and_logs_that_it_is_simulated(tmp_path):
     run(tmp_path, scenario)
 
 
-def test_container_exits_as_annotated(tmp_path):
+def test_fake_container_exits_with_the_annotated_exit_code(tmp_path):
     async def scenario(runtime: Runtime, group):
         ended = await runtime.ended(await runtime.launch({"fake.minik8s.io/exit-code": "3"}))
         assert (ended.exit_code, ended.reason) == (3, "Error")
@@ -94,7 +94,7 @@ def test_container_exits_as_annotated(tmp_path):
     run(tmp_path, scenario)
 
 
-def test_containers_use_the_cluster_time(tmp_path):
+def test_exit_after_seconds_annotation_follows_the_cluster_clock(tmp_path):
     async def scenario(runtime: Runtime, group):
         container = await runtime.launch({"fake.minik8s.io/exit-after-seconds": "3600"})
         cluster_timers.set_clock_offset(86400)
@@ -126,7 +126,7 @@ def test_container_that_cannot_start_reports_the_reason(tmp_path):
     run(tmp_path, scenario)
 
 
-def test_containers_outlive_their_runtime(tmp_path):
+def test_fake_containers_survive_a_runtime_restart(tmp_path):
     async def scenario(runtime: Runtime, group):
         container, log = await runtime.launch(), tmp_path / "logs/m/0.log"
         await until(lambda: log.read_text())
@@ -140,7 +140,7 @@ def test_containers_outlive_their_runtime(tmp_path):
     run(tmp_path, scenario)
 
 
-def test_images_of_registries_that_cannot_exist_cannot_be_pulled(tmp_path):
+def test_fake_pull_fails_only_for_registries_in_the_invalid_domain(tmp_path):
     images = FakeEngine(RuntimeStateStore(tmp_path), EngineOptions(), SystemClock()).image_service
     for name in ("postgres:16", "registry.example:5000/a/b@sha256:0", "invalid"):
         assert images.pull_image(cri.PullImageRequest(image=cri.ImageSpec(image=name))).image_ref

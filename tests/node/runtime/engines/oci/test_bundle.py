@@ -16,7 +16,7 @@ from minik8s.wire.cri import api_pb2 as cri
 
 
 @pytest.mark.parametrize("config", [None, "", '{"linux": {"cgroupsPath": "/pods/c1"}}'])
-def test_a_container_without_its_files_still_has_a_cgroup_of_its_own(tmp_path, config):
+def test_cgroup_path_falls_back_to_a_default_if_config_json_is_unusable(tmp_path, config):
     home = tmp_path / "c1"
     home.mkdir()
     if config is not None:
@@ -24,7 +24,7 @@ def test_a_container_without_its_files_still_has_a_cgroup_of_its_own(tmp_path, c
     assert cgroup_path(home) == ("/pods/c1" if config else "/minik8s/c1")
 
 
-def test_account_files_of_an_image_are_read_up_to_a_size_limit(tmp_path):
+def test_huge_etc_passwd_in_an_image_is_read_only_up_to_a_size_limit(tmp_path):
     home, layer = tmp_path / "c1", tmp_path / "layer"
     home.mkdir()
     (layer / "etc").mkdir(parents=True)
@@ -39,7 +39,7 @@ def test_account_files_of_an_image_are_read_up_to_a_size_limit(tmp_path):
     assert json.loads((home / "config.json").read_text())["process"]["user"]["uid"] == 1000
 
 
-def test_the_oci_runtime_gets_the_hooks_and_nodes_of_devices(tmp_path):
+def test_cdi_hooks_and_device_nodes_are_written_to_the_oci_spec(tmp_path):
     pod, config = cri.PodSandboxConfig(), cri.ContainerConfig(command=["sh"])
     for part in (pod, config):
         part.linux.security_context.namespace_options.pid = cri.NamespaceMode.CONTAINER
@@ -63,7 +63,7 @@ def test_the_oci_runtime_gets_the_hooks_and_nodes_of_devices(tmp_path):
         ("SIGRTMIN+31", 15), ("SIGRTMIN-1", 15), ("0", 15), ("999", 15), ("_DFL", 15), ("nonsense", 15),
     ],
 )  # fmt: skip
-def test_an_image_names_its_stop_signal(name, number):
+def test_image_stop_signal_is_parsed_to_a_signal_number(name, number):
     assert signal_number(name) == number
 
 

@@ -17,7 +17,7 @@ HOST = ["CAP_CHOWN", "CAP_NET_ADMIN", "CAP_SYS_ADMIN"]
         (["net_admin", "CAP_CHOWN"], ["ALL"], ["CAP_NET_ADMIN", "CAP_CHOWN"]),
     ],
 )
-def test_all_is_applied_before_named_capabilities(add, drop, expected):
+def test_adding_or_dropping_all_capabilities_is_applied_before_named_ones(add, drop, expected):
     assert granted_capabilities(Capability(add_capabilities=add, drop_capabilities=drop), HOST) == expected
 
 

@@ -14,7 +14,7 @@ POD = PodAttachment(
 )
 
 
-def test_plugins_are_called_in_order_and_taken_down_in_reverse():
+def test_cni_plugins_run_in_order_for_add_and_in_reverse_for_del():
     network = cni.parse(
         '{"cniVersion": "1.0.0", "name": "n", "plugins": ['
         '{"type": "bridge", "ipam": {}}, {"type": "portmap", "capabilities": {"portMappings": true, "dns": false}}]}'
@@ -33,18 +33,18 @@ def test_plugins_are_called_in_order_and_taken_down_in_reverse():
     assert [plugin for plugin, _ in cni.plugin_requests(network, "DEL", POD)] == ["portmap", "bridge"]
 
 
-def test_a_single_plugin_is_a_list_of_one():
+def test_single_plugin_config_is_parsed_as_a_one_plugin_conflist():
     network = cni.parse('{"name": "n", "type": "ptp"}')
     assert [plugin["type"] for plugin in network.plugins] == ["ptp"]
 
 
-def test_the_newest_version_that_both_know_counts():
+def test_newest_supported_version_in_cni_versions_is_selected():
     for offered, version in ((["0.4.0", "1.1.0", "9.0.0"], "1.1.0"), (["9.0.0"], "1.0.0"), (None, "1.0.0")):
         document = {"name": "n", "type": "ptp", "cniVersion": "1.0.0", "cniVersions": offered}
         assert cni.parse(json.dumps(document)).version == version
 
 
-def test_annotations_limit_the_traffic_of_a_pod(tmp_path):
+def test_bandwidth_annotation_is_passed_to_the_cni_bandwidth_plugin(tmp_path):
     pod = cri.PodSandboxConfig(annotations={"kubernetes.io/ingress-bandwidth": "1M"})
     attachment = OciSandbox("s1", tmp_path, pod)._network_attachment()
     network = cni.parse('{"name": "n", "type": "bandwidth", "capabilities": {"bandwidth": true}}')
@@ -79,14 +79,14 @@ def test_environment_variables_follow_the_cni_specification():
     }
 
 
-def test_the_default_network_has_each_of_the_node_s_ranges():
+def test_default_cni_network_has_a_range_and_route_for_each_pod_cidr():
     bridge, portmap = cni.default_network("10.1.0.0/24, fd00::/64", "/state").plugins
     assert bridge["ipam"]["ranges"] == [[{"subnet": "10.1.0.0/24"}], [{"subnet": "fd00::/64"}]]
     assert bridge["ipam"]["routes"] == [{"dst": "0.0.0.0/0"}, {"dst": "::/0"}]
     assert portmap["type"] == "portmap"
 
 
-def test_addresses_are_those_inside_the_pod():
+def test_pod_ips_in_a_cni_result_exclude_host_interface_addresses():
     interfaces = [{"name": "cni0"}, {"name": "eth0", "sandbox": "/run/ns"}]
     ips = [
         {"address": "10.1.0.1/24", "interface": 0},
@@ -115,5 +115,5 @@ def test_configuration_without_a_version_uses_the_legacy_result_format():
         (b"", b"", "no error message"),
     ],
 )
-def test_a_plugin_s_error_is_passed_on(stdout, stderr, said):
+def test_cni_plugin_error_message_is_included_in_the_failure(stdout, stderr, said):
     assert cni.error_message("bridge", stdout, stderr) == f'plugin type="bridge" failed: {said}'

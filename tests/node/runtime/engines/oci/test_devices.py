@@ -4,7 +4,7 @@ from minik8s.node.runtime.engines.oci.devices import container_devices
 from minik8s.wire.cri.api_pb2 import Device
 
 
-def test_a_privileged_container_has_its_volumes_devices_beside_those_of_the_host() -> None:
+def test_privileged_container_gets_requested_devices_in_addition_to_host_devices() -> None:
     requested = [
         Device(container_path="/opt/0", host_path="/dev/null", permissions="r"),
         Device(container_path="/dev/zero", host_path="/dev/full", permissions="r"),

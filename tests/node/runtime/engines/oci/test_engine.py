@@ -24,7 +24,7 @@ _NEW_MOUNTS, _PRIVATE = 0x20000, 0x4000 | 1 << 18  # CLONE_NEWNS, MS_REC | MS_PR
 
 
 @pytest.mark.skipif(os.getuid() != 0 or not shutil.which("runc"), reason="needs root and runc")
-def test_a_new_runtime_leaves_alone_what_another_s_containers_need(tmp_path):
+def test_runtime_cleanup_keeps_image_layers_used_by_containers_of_another_runtime(tmp_path):
     store = ImageStore(tmp_path / "images")
     archive = oci_archive(tmp_path / "a.tar", *image([tar(entry("a"))], Cmd=["a"]))
     (loaded,) = asyncio.run(store.load(archive))
@@ -73,7 +73,7 @@ def test_volumes_that_an_image_declares_are_mounted(tmp_path):
 
 
 @pytest.mark.skipif(os.getuid() != 0 or not shutil.which("runc"), reason="needs root and runc")
-def test_a_container_s_status_has_the_user_and_groups_of_its_program(tmp_path):
+def test_container_status_reports_uid_gid_and_supplemental_groups(tmp_path):
     store = ImageStore(tmp_path / "images")
     layer = tar(entry("etc/passwd", b"app:x:1000:1000::/:/bin/sh\n"), entry("etc/group", b"more:x:50000:app\n"))
     (loaded,) = asyncio.run(store.load(oci_archive(tmp_path / "a.tar", *image([layer], Cmd=["a"], User="app"))))
@@ -92,7 +92,7 @@ def test_a_container_s_status_has_the_user_and_groups_of_its_program(tmp_path):
 
 
 @pytest.mark.skipif(os.getuid() != 0 or not shutil.which("runc"), reason="needs root and runc")
-def test_a_container_s_root_is_unmounted_even_if_runc_cannot_delete_it(tmp_path):
+def test_container_rootfs_is_unmounted_even_if_runc_delete_fails(tmp_path):
     engine = OciEngine(RuntimeStateStore(tmp_path), EngineOptions(), SystemClock())
     home = tmp_path / "containers/c1"
     (home / "rootfs").mkdir(parents=True)

@@ -55,7 +55,7 @@ def tree(root: Path) -> dict[str, tuple[object, ...]]:
     return found
 
 
-def test_a_copy_is_what_an_overlay_shows(tmp_path: Path, layers: list[Path]) -> None:
+def test_rootfs_copied_from_layers_equals_the_overlay_mount(tmp_path: Path, layers: list[Path]) -> None:
     mounted, copied = home(tmp_path / "a", layers), home(tmp_path / "b", layers)
     overlay.mount(mounted)
     try:
@@ -67,7 +67,7 @@ def test_a_copy_is_what_an_overlay_shows(tmp_path: Path, layers: list[Path]) -> 
     assert tree(copied / "rootfs") == seen
 
 
-def test_only_a_read_only_root_shares_files_with_the_image(tmp_path: Path, layers: list[Path]) -> None:
+def test_only_a_read_only_rootfs_is_hard_linked_to_the_image_layers(tmp_path: Path, layers: list[Path]) -> None:
     own, shared = home(tmp_path / "a", layers), home(tmp_path / "b", layers)
     image_copies.copy_rootfs(own)
     image_copies.copy_rootfs(shared, with_links=True)
@@ -97,7 +97,7 @@ def test_image_is_copied_where_overlays_are_unsupported(tmp_path: Path, layers: 
 
 @pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("runc") or not shutil.which("busybox"), reason="needs what scripts/setup installs")
-def test_containers_run_from_copies(overlaid: Path) -> None:
+def test_containers_run_from_a_copied_rootfs_where_overlayfs_is_unsupported(overlaid: Path) -> None:
     async def run() -> None:
         async with running_oci(overlaid) as runtime:
             pod = runtime.sandbox_config("p")

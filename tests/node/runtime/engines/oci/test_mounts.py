@@ -17,7 +17,7 @@ def options(mounts: Mounts) -> dict[str, list[str]]:
     return {entry["destination"]: entry["options"] for entry in mounts.entries}
 
 
-def test_outer_volumes_come_first_and_replace_the_pod_s_files():
+def test_parent_mounts_precede_nested_mounts_and_volumes_override_etc_hosts():
     mounts = render(
         Mount(container_path="/data/sub", host_path="/b"),
         Mount(container_path="/data/", host_path="/a", readonly=True),
@@ -29,7 +29,7 @@ def test_outer_volumes_come_first_and_replace_the_pod_s_files():
     assert options(mounts)["/data"] == ["rbind", "rprivate", "ro"]
 
 
-def test_a_volume_at_dev_takes_all_below_it():
+def test_volume_mounted_at_dev_replaces_all_default_dev_mounts():
     assert [place for place in options(render(Mount(container_path="/dev", host_path="/dev"))) if "dev" in place] == [
         "/dev"
     ]
@@ -49,7 +49,7 @@ def test_mount_propagation_sets_the_root_propagation(propagation, option, root):
     assert mounts.root_propagation == root
 
 
-def test_a_read_only_root_has_read_only_files_but_shared_memory():
+def test_read_only_rootfs_makes_etc_hosts_read_only_but_not_dev_shm():
     found = options(render(is_readonly=True))
     assert (found["/etc/hosts"][-1], found["/dev/shm"][-1]) == ("ro", "rw")
 

@@ -36,7 +36,7 @@ def test_network_sysctls_are_rejected_with_host_network():
 
 
 @pytest.mark.skipif(os.getuid() != 0, reason="needs root: makes a namespace")
-def test_a_value_that_the_kernel_refuses_is_reported_with_its_setting(tmp_path):
+def test_sysctl_value_rejected_by_the_kernel_is_reported_with_the_sysctl_name(tmp_path):
     try:
         with pytest.raises(
             CriCallError, match='cannot set sysctl "kernel/shm_rmid_forced" to "many": Invalid argument'

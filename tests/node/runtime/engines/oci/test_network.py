@@ -39,7 +39,7 @@ def plugin_inputs(tmp_path: Path) -> list[str]:
     return [json.loads(line).get("prevResult", {}).get("from", "") for line in lines]
 
 
-def test_each_plugin_gets_the_previous_result(tmp_path, network):
+def test_each_cni_plugin_gets_the_result_of_the_previous_plugin(tmp_path, network):
     record = tmp_path / "cni.json"
     assert network.attach_pod(POD, record) == ("10.0.0.2",)
     network.check_pod(POD, record)
@@ -51,7 +51,7 @@ def test_each_plugin_gets_the_previous_result(tmp_path, network):
     assert plugin_inputs(tmp_path) == ["", "first", "second", "second", "second", "second"]
 
 
-def test_remains_of_a_failed_add_can_be_deleted(tmp_path, network):
+def test_cni_del_can_be_retried_to_clean_up_after_a_failed_add(tmp_path, network):
     record = tmp_path / "cni.json"
     (tmp_path / "fail-second").touch()
     with pytest.raises(CniError, match='plugin type="second" failed: out of order'):
@@ -64,7 +64,7 @@ def test_remains_of_a_failed_add_can_be_deleted(tmp_path, network):
     assert not record.exists()
 
 
-def test_built_in_plugin_deletes_its_network_even_after_a_stock_one_is_installed(tmp_path, network):
+def test_built_in_cni_plugin_handles_del_even_after_the_upstream_one_is_installed(tmp_path, network):
     record = tmp_path / "cni.json"
     addresses = {"subnet": "10.4.1.0/24", "dataDir": str(tmp_path / "addresses")}
     write(tmp_path / "conf/00-b.conf", {"name": "b", "type": "host-local", "cniVersion": "1.0.0", "ipam": addresses})
@@ -88,7 +88,7 @@ def test_first_config_file_is_used_and_a_broken_one_is_reported(tmp_path, networ
     ("version", "error"),
     [("1.1.0", ""), ("9.0.0", "the built-in CNI plugin host-local does not support CNI version 9.0.0")],
 )
-def test_a_node_whose_plugins_do_not_know_the_version_is_not_ready(tmp_path, network, version, error):
+def test_network_is_not_ready_if_a_plugin_does_not_support_the_cni_version(tmp_path, network, version, error):
     addresses = {"subnet": "10.4.1.0/24", "dataDir": str(tmp_path / "addresses")}
     write(tmp_path / "conf/00-b.conf", {"name": "b", "type": "host-local", "cniVersion": version, "ipam": addresses})
     assert network.network_error().partition(":")[0] == error

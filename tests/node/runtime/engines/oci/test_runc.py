@@ -112,7 +112,7 @@ def pod_of(runtime: RuntimeProcess, name: str) -> cri.PodSandboxConfig:
 
 
 @pytest.mark.parametrize("plugins", [OWN, STOCK], ids=["own plugins", "stock plugins"])
-def test_pods_reach_each_other_and_the_node_their_ports(tmp_path, plugins):
+def test_pods_reach_each_other_and_host_ports_are_reachable_from_the_node(tmp_path, plugins):
     if plugins == STOCK and not (Path(STOCK, "bridge").exists() and shutil.which("iptables")):
         pytest.skip("needs Debian's containernetworking-plugins and iptables")
 
@@ -252,7 +252,7 @@ def test_partly_created_network_is_torn_down(tmp_path):
     asyncio.run(main())
 
 
-def test_a_pod_whose_shared_processes_were_ended_gets_another_sandbox(tmp_path, program):
+def test_sandbox_is_not_ready_after_its_shared_pid_namespace_has_ended(tmp_path, program):
     async def main() -> None:
         async with running(tmp_path, program=program) as (_, runtime):
             pod = runtime.sandbox_config("web")
@@ -270,7 +270,7 @@ def test_a_pod_whose_shared_processes_were_ended_gets_another_sandbox(tmp_path, 
     asyncio.run(main())
 
 
-def test_a_runtime_handler_selects_the_program_that_runs_the_containers(tmp_path):
+def test_runtime_handler_selects_the_oci_runtime_binary(tmp_path):
     wrapper = tmp_path / "wrapper"
     wrapper.write_text(f'#!/bin/sh\necho "$*" >> {tmp_path}/calls\nexec runc "$@"\n')
     wrapper.chmod(0o755)
@@ -295,7 +295,7 @@ def test_a_runtime_handler_selects_the_program_that_runs_the_containers(tmp_path
     asyncio.run(main())
 
 
-def test_images_are_volumes_too(tmp_path):
+def test_image_volume_is_mounted_whole_or_by_sub_path(tmp_path):
     async def main() -> None:
         async with running(tmp_path) as (_, runtime):
             pod = pod_of(runtime, "web")
@@ -312,7 +312,7 @@ def test_images_are_volumes_too(tmp_path):
     asyncio.run(main())
 
 
-def test_missing_requirements_are_reported(tmp_path):
+def test_missing_cni_plugin_is_reported_and_blocks_sandbox_creation(tmp_path):
     async def main() -> None:
         async with asyncio.timeout(120), new_node(tmp_path) as node:
             (tmp_path / "net.d").mkdir()
@@ -338,7 +338,7 @@ def test_missing_requirements_are_reported(tmp_path):
         ("runc", "'runc' is not NAME=VALUE"),
     ],
 )
-def test_a_wrong_runtime_handler_is_refused_at_the_start(tmp_path, handlers, message):
+def test_invalid_runtime_handlers_flag_is_rejected_at_startup(tmp_path, handlers, message):
     command = [sys.executable, "-c", "from minik8s.cli.main import main; main()", "runtime", "--engine", "oci"]
     flags = ["--listen", f"unix://{tmp_path}/sock", "--root", str(tmp_path / "root"), "--runtime-handlers", handlers]
     done = subprocess.run([*command, *flags], capture_output=True, text=True, check=False)

@@ -21,18 +21,18 @@ from minik8s.wire.cri.api_pb2 import ContainerConfig, DNSConfig, HugepageLimit, 
         ("", "", "", "a", "a"),
     ],
 )
-def test_a_command_replaces_the_image_s_and_args_its_cmd(entrypoint, cmd, command, args, expected):
+def test_command_overrides_the_image_entrypoint_and_args_override_its_cmd(entrypoint, cmd, command, args, expected):
     image = ImageConfig(entrypoint=tuple(entrypoint.split()), cmd=tuple(cmd.split()))
     config = ContainerConfig(command=command.split(), args=args.split())
     assert command_line(config, image) == expected.split()
 
 
-def test_without_a_command_there_is_no_container():
+def test_container_without_a_command_or_entrypoint_is_rejected():
     with pytest.raises(CriCallError, match="no command specified"):
         command_line(ContainerConfig(), ImageConfig())
 
 
-def test_only_limits_that_are_asked_for_are_set():
+def test_oci_spec_sets_only_the_requested_resource_limits():
     assert render_resources(LinuxContainerResources()) == {}
     resources = LinuxContainerResources(
         memory_limit_in_bytes=5,
@@ -61,12 +61,12 @@ def test_limits_without_a_cgroup_controller_are_omitted() -> None:
     }
 
 
-def test_a_kernel_that_does_not_count_swap_is_not_asked_to_limit_it() -> None:
+def test_swap_limit_is_omitted_without_swap_accounting() -> None:
     resources = LinuxContainerResources(memory_limit_in_bytes=5, memory_swap_limit_in_bytes=6)
     assert render_resources(resources, ("swap",)) == {"memory": {"limit": 5}}
 
 
-def test_a_pod_knows_its_name_and_its_name_servers():
+def test_etc_hosts_and_resolv_conf_are_rendered_from_the_pod_config():
     assert etc_files.render_hosts("web", ["10.0.0.2"]).endswith("\n10.0.0.2\tweb\n")
     dns = DNSConfig(servers=["10.0.0.10", "1.1.1.1"], searches=["a", "b"], options=["ndots:5"])
     assert (
@@ -75,7 +75,7 @@ def test_a_pod_knows_its_name_and_its_name_servers():
     assert etc_files.render_resolv_conf(DNSConfig()) == ""
 
 
-def test_system_calls_follow_capabilities():
+def test_default_seccomp_profile_allows_syscalls_according_to_capabilities():
     def allowed(*capabilities: str) -> set[str]:
         rules = seccomp.runtime_default_profile(capabilities, "x86_64")["syscalls"]
         return {

@@ -22,16 +22,16 @@ GROUP = "root:x:0:\napp:x:1001:\nlog:x:4:syslog,app\nempty:x:9\n"
         ("555:app", ProcessUser(555, 1001, [1001])),
     ],
 )
-def test_a_user_is_found(user, expected):
+def test_user_name_or_uid_is_resolved_from_passwd_and_group_files(user, expected):
     assert resolve_user(user, PASSWD, GROUP) == expected
 
 
-def test_groups_of_the_pod_come_on_top_once():
+def test_supplemental_groups_merge_with_image_groups_unless_the_policy_is_strict():
     assert resolve_user("app", PASSWD, GROUP, [7, 4]).groups == [1001, 4, 7]
     assert resolve_user("app", PASSWD, GROUP, [7], is_strict=True).groups == [1001, 7]
 
 
-def test_image_without_account_files_uses_numeric_ids():
+def test_image_without_etc_passwd_uses_numeric_uid_and_gid():
     assert resolve_user("1000:5", "", "") == ProcessUser(1000, 5, [5])
 
 
@@ -44,7 +44,7 @@ def test_unknown_user_name_is_reported(user, message):
         resolve_user(user, PASSWD, GROUP)
 
 
-def test_user_of_the_pod_overrides_that_of_the_image():
+def test_run_as_user_overrides_the_image_user():
     number = Int64Value(value=5)
     context = LinuxContainerSecurityContext
     assert requested_user(context(), "") == "0"

@@ -26,7 +26,7 @@ def engine_in(home: Path, monkeypatch: pytest.MonkeyPatch, *program: str) -> roo
     return rooted.RootlessImageEngine(state, None)  # type: ignore[arg-type]  # no container is made
 
 
-def test_restarted_runtime_finds_the_running_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_restarted_runtime_finds_and_stops_the_sandbox_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def scenario() -> None:
         engine = engine_in(tmp_path, monkeypatch, "sleep", "1000")
         opening = asyncio.create_task(engine.open_pod("p", AROUND))
@@ -47,14 +47,16 @@ def test_network_failure_reports_the_reason(tmp_path: Path, monkeypatch: pytest.
         asyncio.run(engine.open_pod("p", AROUND))
 
 
-def test_a_network_that_never_comes_is_given_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_pod_network_setup_times_out_with_an_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(rooted, "START_TIMEOUT_S", 0.05)
     engine = engine_in(tmp_path, monkeypatch, "sleep", "1000")
     with pytest.raises(ProgramStartError, match=r"in 0\.05 s"):
         asyncio.run(engine.open_pod("p", AROUND))
 
 
-def test_process_that_cannot_be_recorded_is_killed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_sandbox_process_is_killed_if_its_pid_file_cannot_be_written(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     started: list[subprocess.Popen[bytes]] = []
     engine = engine_in(tmp_path, monkeypatch, "sleep", "1000")
     start: Any = rooted.run_as_namespace_root.start
@@ -69,7 +71,7 @@ def test_process_that_cannot_be_recorded_is_killed(tmp_path: Path, monkeypatch: 
     assert started[0].returncode
 
 
-def test_pod_has_one_first_process_even_with_concurrent_starts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_concurrent_pod_starts_create_only_one_sandbox_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     started: list[subprocess.Popen[bytes]] = []
     may_go_on = threading.Event()
     engine = engine_in(tmp_path, monkeypatch, "sleep", "1000")

@@ -13,5 +13,5 @@ def test_loopback_listeners_are_private_to_the_pod() -> None:
         assert hidden.getsockname()[1] not in found
 
 
-def test_a_process_that_is_gone_listens_on_nothing() -> None:
+def test_exited_process_has_no_listening_ports() -> None:
     assert listening_ports(2**22 + 1) == set()

@@ -17,7 +17,7 @@ from minik8s.node.runtime.engines.rootless_images.start import resolve_in_root
         pytest.param("/loop/x", "loop/x", id="a loop"),
     ],
 )
-def test_paths_are_found_below_the_root(tmp_path: Path, path: str, found: str) -> None:
+def test_symlinks_in_an_image_resolve_inside_the_rootfs(tmp_path: Path, path: str, found: str) -> None:
     for directory in ("var", "opt", "run"):
         (tmp_path / directory).mkdir()
     (tmp_path / "var/run").symlink_to("/run")

@@ -59,6 +59,6 @@ def test_gateway_address_is_reserved_and_ranges_are_used_in_order():
         {"subnet": "10.4.1.0/24", "rangeEnd": "10.4.2.9"},
     ],
 )
-def test_invalid_range_is_reported(wrong):
+def test_invalid_ipam_range_is_rejected(wrong):
     with pytest.raises(CniError, match="invalid range set"):
         host_local.parse_range(wrong)

@@ -108,7 +108,7 @@ def network(kind: str, version: str, state: Path, *, has_routes: bool = True, **
         ("bridge", "1.0.0", {"bridge": "b1", "isDefaultGateway": True, "has_routes": False}),
     ],
 )
-def test_built_in_plugins_behave_like_the_stock_ones(tmp_path, kind, version, more):
+def test_built_in_cni_plugins_give_the_same_results_as_the_upstream_plugins(tmp_path, kind, version, more):
     def life(place: Place) -> list[Any]:
         state = tmp_path / place.directory.name
         document = network(kind, version, state, **more)
