@@ -197,6 +197,7 @@ MODULES: dict[str, str] = {
     "cli.selection": "cli.options.cluster_selection",
     "cli.startup": "cluster.startup.wait_until_ready",
     "cli.supervisor": "cluster.processes.supervisor",
+    "cli.sweep_pages": "old_definitions",
     "cli.table": "cli.options.table",
     "cli.teardown": "cluster.teardown",
     "cli.together": "cli.shared_process",
@@ -1258,7 +1259,10 @@ NAMES: dict[str, dict[str, str]] = {
     "cli.envtest": {"programs": "cli.envtest.program_command_lines"},
     "cli.history": {"row": "cli.history.format_version_row"},
     "cli.kube_apiserver": {"translate": "cli.kube_apiserver.translate_arguments"},
-    "cli.kubelet": {"components_of": "cli.kubelet.host_component_watcher"},
+    "cli.kubelet": {
+        "components_of": "cli.kubelet.host_component_watcher",
+        "pairs": "cli.options.option_types.parse_key_value_pairs",
+    },
     "cli.nodes": {"Nodes": "node.simulated_nodes.SimulatedNodes"},
     "cli.options.admission": {"admission": "cli.options.admission.build_admission_config"},
     "cli.options.aggregation": {
@@ -1298,9 +1302,16 @@ NAMES: dict[str, dict[str, str]] = {
     "cli.options.registry": {"limit_flags": "cli.options.registry.image_limit_flags"},
     "cli.options.request": {"request_flags": "cli.options.request.request_filter_flags"},
     "cli.options.table": {"aligned": "cli.options.table.format_table"},
-    "cli.status": {"NodeStatus": "cluster.status.NodeStatus", "render": "cli.status.render_status_tables"},
+    "cli.status": {
+        "NodeStatus": "cluster.status.NodeStatus",
+        "Status": "cluster.status.ClusterStatus",
+        "gather": "cluster.status.collect_cluster_status",
+        "gather_joined": "cluster.status.collect_joined_node_status",
+        "render": "cli.status.render_status_tables",
+    },
     "cli.store_client": {"store_client": "cli.store_client.with_store_client"},
     "cli.token": {"fingerprint": "cluster.machines.tokens.ca_fingerprint"},
+    "cli.up": {"Launch": "cluster.launch.ClusterLauncher"},
     "cli.why": {
         "as_json": "cli.why.format_diagnosis_json",
         "as_text": "cli.why.format_diagnosis_text",
@@ -1444,6 +1455,14 @@ NAMES: dict[str, dict[str, str]] = {
         "routes": "cluster.directory.addresses.route_destinations",
         "usual_port": "cluster.directory.addresses.preferred_or_free_port",
     },
+    "cluster.directory.certificate_renewal": {
+        "Certificate": "cluster.directory.certificate_renewal.CertificateFile",
+        "certificate": "cluster.directory.certificate_renewal.parse_certificate",
+        "certificates": "cluster.directory.certificate_renewal.list_certificates",
+        "is_over": "cluster.directory.certificate_renewal.is_expired",
+        "renew": "cluster.directory.certificate_renewal.renew_certificates",
+        "renew_due": "cluster.directory.certificate_renewal.renew_due_certificates",
+    },
     "cluster.directory.certificates": {
         "Certificates": "cluster.directory.certificates.ClusterCertificates",
         "is_component": "cluster.directory.certificates.is_component_user",
@@ -1479,6 +1498,7 @@ NAMES: dict[str, dict[str, str]] = {
     "cluster.directory.requested_settings": {
         "Wanted": "cluster.directory.requested_settings.RequestedSettings",
         "check_advertised": "cluster.directory.requested_settings.check_advertise_address",
+        "locked": "cluster.processes.component_locks.lock_data_directory",
         "settle": "cluster.directory.requested_settings.resolve_settings",
     },
     "cluster.doctor": {
@@ -1580,6 +1600,7 @@ NAMES: dict[str, dict[str, str]] = {
         "plan": "cluster.plan.components.build_cluster_plan",
         "recording": "cluster.plan.components.history_recorder_task",
         "renewal": "cluster.plan.components.certificate_renewal_task",
+        "task": "cluster.plan.tasks.build_task",
     },
     "cluster.plan.network": {
         "host_link": "cluster.plan.network.host_interface_name",
@@ -1630,7 +1651,9 @@ NAMES: dict[str, dict[str, str]] = {
         "audit_log": "cluster.processes.component_locks.audit_log_path",
         "cut_file": "cluster.processes.component_locks.partition_lock_path",
         "down_file": "cluster.processes.component_locks.keep_down_lock_path",
+        "hold": "kit.process.file_locks.hold_shared_lock",
         "identity_file": "cluster.processes.component_locks.leader_identity_path",
+        "is_held": "kit.process.file_locks.is_locked",
         "locked": "cluster.processes.component_locks.lock_data_directory",
         "time_dir": "cluster.processes.component_locks.clock_offset_directory",
     },
@@ -1665,7 +1688,13 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "cluster.processes.start": {"start": "cluster.processes.start.start_supervisor"},
     "cluster.processes.supervisor": {
+        "Plan": "cluster.processes.supervisor_state.SupervisorPlan",
+        "State": "cluster.processes.supervisor_state.SupervisorState",
+        "Task": "cluster.processes.supervisor_state.SupervisedTask",
+        "cap_logs": "cluster.processes.logs.rotate_large_logs",
+        "claim": "cluster.processes.supervisor_state.reserve_host_wide_name",
         "is_running": "cluster.processes.supervisor_state.is_running",
+        "preload": "cluster.processes.child.preload_modules",
         "read_state": "cluster.processes.supervisor_state.read_state",
     },
     "cluster.processes.supervisor_handover": {
@@ -2008,6 +2037,11 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "control.apiserver.builtin_objects.bootstrap_rbac": {
         "improved": "control.apiserver.builtin_objects.bootstrap_rbac.merge_missing_defaults"
+    },
+    "control.apiserver.builtin_objects.initial_objects": {
+        "FirstObject": "control.apiserver.builtin_objects.initial_objects.InitialObject",
+        "create": "control.apiserver.builtin_objects.initial_objects.create_in_batches",
+        "of_fairness": "control.apiserver.builtin_objects.initial_objects.default_flow_control_objects",
     },
     "control.apiserver.cel.authorization": {
         "Authorizer": "control.apiserver.cel.authorization.CelAuthorizer",
@@ -2421,6 +2455,9 @@ NAMES: dict[str, dict[str, str]] = {
         "has_address": "control.apiserver.resources.servicecidr.is_allocatable_address",
         "networks_of": "control.apiserver.resources.servicecidr.service_networks",
     },
+    "control.apiserver.resources.validatingadmissionpolicy": {
+        "default_match": "control.apiserver.rules.admission_policy_spec.default_match_resources"
+    },
     "control.apiserver.rest.content_negotiation": {
         "Shape": "control.apiserver.rest.content_negotiation.ResponseFormat",
         "accepts": "control.apiserver.rest.content_negotiation.accepts_parameters",
@@ -2440,6 +2477,7 @@ NAMES: dict[str, dict[str, str]] = {
         "aggregated": "control.apiserver.rest.discovery.aggregated_discovery",
         "documents": "control.apiserver.rest.discovery.legacy_documents",
         "group_path": "control.apiserver.rest.discovery.group_version_path",
+        "verbs_of": "control.apiserver.request.endpoints_and_verbs.supported_verbs",
     },
     "control.apiserver.rest.discovery_documents": {
         "Documents": "control.apiserver.rest.discovery_documents.DiscoveryDocuments",
@@ -3078,6 +3116,7 @@ NAMES: dict[str, dict[str, str]] = {
     "control.controllers.workloads.disruption": {
         "BudgetCounts": "control.controllers.workloads.disruption.DisruptionBudgetCounts",
         "Measure": "control.controllers.workloads.disruption.DisruptionBudgetCounts",
+        "NoScale": "control.controllers.workloads.expected_pod_counts.WorkloadScaleUnknown",
         "measure": "control.controllers.workloads.disruption.compute_budget_counts",
     },
     "control.controllers.workloads.expected_pod_counts": {
@@ -3546,7 +3585,10 @@ NAMES: dict[str, dict[str, str]] = {
         "Schema": "kubectl.apply_patch.MergeSchema",
         "merged": "kubectl.apply_patch.apply_merge_patch",
     },
-    "kubectl.commands.apply": {"Document": "kubectl.manifests.Document"},
+    "kubectl.commands.apply": {
+        "Document": "kubectl.manifests.Document",
+        "difference": "kubectl.write_requests.compute_patch",
+    },
     "kubectl.commands.cp": {
         "CopyEndpoint": "kubectl.commands.cp.CopyLocation",
         "Document": "kubectl.manifests.Document",
@@ -3585,6 +3627,7 @@ NAMES: dict[str, dict[str, str]] = {
         "Flag": "kubectl.connection.command_line.FlagDefinition",
         "Flags": "kubectl.connection.command_line.FlagValues",
         "Words": "kubectl.connection.command_line.PositionalArguments",
+        "duration_s": "api.syntax.duration.parse_duration_s",
         "first_word": "kubectl.connection.command_line.command_name_index",
     },
     "kubectl.connection.credentials": {
@@ -3874,6 +3917,12 @@ NAMES: dict[str, dict[str, str]] = {
         "ListenerSetReport": "node.ingress.gateway.status_reports.ListenerSetStatusReport",
     },
     "node.ingress.gateway.streams": {"StreamProxy": "node.ingress.gateway.streams.TcpTlsProxy"},
+    "node.ingress.http.backend_tls_verification": {
+        "BackendIdentity": "node.ingress.http.backend_tls_verification.ExpectedBackendIdentity",
+        "fault": "node.ingress.http.backend_tls_verification.certificate_error",
+        "verify": "node.ingress.http.backend_tls_verification.verify_peer",
+        "verifying_context": "node.ingress.http.backend_tls_verification.verifying_tls_context",
+    },
     "node.ingress.http.body": {"Body": "node.ingress.http.body.RequestBody"},
     "node.ingress.http.exchange": {
         "BodyContent": "node.ingress.http.exchange.IncomingRequestBody",
@@ -3982,6 +4031,8 @@ NAMES: dict[str, dict[str, str]] = {
         "Failure": "node.kubelet.lifecycle.plan.StartFailure",
         "PULL_ERROR": "node.kubelet.lifecycle.plan.PULL_ERROR",
         "PULL_ERROR_S": "node.kubelet.lifecycle.plan.PULL_ERROR_S",
+        "Plan": "node.kubelet.lifecycle.plan.PodActionPlan",
+        "Stage": "node.kubelet.lifecycle.plan.PodStage",
         "begins_again": "node.kubelet.lifecycle.pod_actions.restarts_all_containers",
         "decide": "node.kubelet.lifecycle.pod_actions.compute_pod_actions",
         "former_status": "node.kubelet.lifecycle.pod_actions.last_container_status",
@@ -4094,7 +4145,10 @@ NAMES: dict[str, dict[str, str]] = {
         "HostsFiles": "node.kubelet.pods.hosts_files.EtcHostsWriter",
         "HostsKeeper": "node.kubelet.pods.hosts_files.EtcHostsWriter",
     },
-    "node.kubelet.pods.launcher": {"Launcher": "node.kubelet.pods.launcher.PodLauncher"},
+    "node.kubelet.pods.launcher": {
+        "Launcher": "node.kubelet.pods.launcher.PodLauncher",
+        "reference": "node.kubelet.spec.pod_containers.event_reference",
+    },
     "node.kubelet.pods.mirrors": {
         "MirrorReporter": "node.kubelet.pods.mirrors.MirrorPodStatusReporter",
         "Mirrors": "node.kubelet.pods.mirrors.MirrorPodManager",
@@ -4416,7 +4470,10 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "node.routes.kernel_routes": {"Roads": "node.routes.kernel_routes.KernelRoutes"},
     "node.routes.link_watcher": {"followed": "node.routes.link_watcher.watch_links"},
-    "node.routes.routes": {"RouteKeeper": "node.routes.routes.NodeRouteController"},
+    "node.routes.routes": {
+        "RouteKeeper": "node.routes.routes.NodeRouteController",
+        "gateways": "node.routes.desired_routes.gateways_by_pod_cidr",
+    },
     "node.runtime.cdi": {"OciEdits": "node.runtime.cdi.OciContainerEdits"},
     "node.runtime.container_output": {
         "ContainerOutput": "node.runtime.container_output.ContainerOutputCopier",
@@ -4745,6 +4802,9 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "store.backups.restore_member_data": {
         "Salvaged": "store.backups.restore_member_data.StoppedMemberState",
+        "check": "store.backups.restore_member_data.check_backup",
+        "from_backup": "store.backups.restore_member_data.create_from_backup",
+        "from_members": "store.backups.restore_member_data.create_from_members",
         "read": "store.backups.restore_member_data.read_stopped_member",
         "write": "store.backups.restore_member_data.write_member_data",
     },
@@ -4945,6 +5005,12 @@ NAMES: dict[str, dict[str, str]] = {
         "remember": "sweep.known_findings.remember_findings",
     },
     "sweep.observation.changes": {"store_watch": "sweep.observation.changes.watch_store"},
+    "sweep.observation.comparable_objects": {
+        "Names": "sweep.observation.comparable_objects.NamePatterns",
+        "fields": "sweep.observation.comparable_objects.comparable_fields",
+        "state": "sweep.observation.comparable_objects.comparable_state",
+        "usual": "sweep.observation.comparable_objects.values_in_most_runs",
+    },
     "sweep.observation.cpu_times": {"RunningTime": "sweep.observation.cpu_times.UncontendedTimeMeter"},
     "sweep.observation.outcomes": {
         "creations": "sweep.observation.outcomes.count_creations",
@@ -4982,6 +5048,11 @@ NAMES: dict[str, dict[str, str]] = {
     "sweep.verdict.races": {
         "races": "sweep.verdict.races.find_races",
         "reverse": "sweep.verdict.races.invert_differences",
+    },
+    "sweep.verdict.reproduction": {
+        "Trial": "sweep.verdict.reproduction.ReproductionTrial",
+        "Trials": "sweep.verdict.reproduction.ReproductionTracker",
+        "probability": "sweep.verdict.reproduction.probability_at_least",
     },
     "sweep.verdict.results": {
         "NotTried": "sweep.verdict.results.SkippedSweepPart",
