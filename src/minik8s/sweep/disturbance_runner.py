@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from math import inf
 from time import monotonic
@@ -31,7 +31,7 @@ from minik8s.sweep.verdict.results import SkippedSweepPart, SweepResult, describ
 from minik8s.sweep.verdict.schedule import PlannedRun, RunSchedule, with_samples_first
 
 _RACES = "undisturbed runs with more time"
-_GROW_EVERY_S = 2.0
+_GROW_EVERY_S = 1.0
 
 
 @dataclass
@@ -53,6 +53,8 @@ class DisturbanceRunner:
     undisturbed: UndisturbedRuns | None = None
     permissions: Permissions | None = None
     second_faults: RecoveryFaultPlanner | None = None
+    cpus: CpuIdleMeter = field(default_factory=CpuIdleMeter)
+    """One that has measured the undisturbed runs tells at once whether more clusters fit."""
 
     def __post_init__(self) -> None:
         self._trials = ReproductionTracker(self.learned.baseline, self.learned.runs, self.planned)
@@ -76,11 +78,11 @@ class DisturbanceRunner:
         if any(self._complete.exemptions.is_failure(differences) for _, differences in effects):
             schedule.queue_attempts(PlannedRun(None) for _ in range(UNDISTURBED_RUNS))
         tasks: dict[Future[RunOutcome], PlannedRun] = {}
-        cpus, report_s, grow_s = CpuIdleMeter(), monotonic(), monotonic() + _GROW_EVERY_S
+        report_s = grow_s = monotonic()
         while schedule.unfinished_attempts and (now_s := monotonic()) < self.deadline_s:
             if now_s >= grow_s:
                 grow_s = now_s + _GROW_EVERY_S
-                schedule.add_clusters_if_idle(cpus.idle_share())
+                schedule.add_clusters_if_idle(self.cpus.idle_share())
             tasks |= {self.pool.submit(self._task_for_attempt(each)): each for each in schedule.start_attempts(now_s)}
             for _ in range(len(tasks) - len(self.pool.threads) if self.clusters_max else 0):
                 self.pool.add_worker()

@@ -25,6 +25,7 @@ from minik8s.sweep.disturbances.disturbance import CHANGED, KINDS, Disturbance, 
 from minik8s.sweep.disturbances.faults_during_recovery import SECOND_FAULT, RecoveryFaultPlanner
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document
+from minik8s.sweep.observation.cpu_times import CpuIdleMeter
 from minik8s.sweep.observation.differences import Exemptions
 from minik8s.sweep.observation.end_state_problems import UNFINISHED
 from minik8s.sweep.observation.finding_ids import WILDCARD, id_matches
@@ -101,7 +102,7 @@ class Sweep:
 
     def run_with_pool(self, pool: ClusterPool) -> SweepResult:
         """Run the sweep in a pool of clusters."""
-        result = self.result
+        result, cpus = self.result, CpuIdleMeter()
         try:
             learned = self._learn_baseline(pool)
         except SweepError as error:
@@ -128,6 +129,7 @@ class Sweep:
             undisturbed,
             permissions,
             RecoveryFaultPlanner(undisturbed) if has_second_faults and not self.only else None,
+            cpus,
         )
         with self._keep_partial_result():
             disturbing.try_all_disturbances()
