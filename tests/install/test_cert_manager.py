@@ -29,3 +29,16 @@ def test_a_certificate_becomes_a_secret_whose_ca_is_injected() -> None:
 def test_a_webhook_that_names_a_missing_certificate_is_refused() -> None:
     with pytest.raises(InstallError, match="greeter-system/greeter-serving-cert, but the manifests contain no such"):
         with_certificates([each for each in DOCUMENTS if each["kind"] != "Certificate"], "default", issue)
+
+
+def test_a_mounted_serving_certificate_that_nothing_provides_is_issued() -> None:
+    plain = [
+        each | {"metadata": each["metadata"] | {"annotations": {}}}
+        for each in DOCUMENTS
+        if not each["apiVersion"].startswith("cert-manager.io/")
+    ]
+    documents = with_certificates(plain, "default", issue)
+    (secret,) = (each for each in documents if each["kind"] == "Secret")
+    assert secret["metadata"] == {"name": "webhook-server-cert", "namespace": "greeter-system"}
+    assert base64.b64decode(secret["data"]["tls.crt"]) == b"greeter-webhook-service.greeter-system.svc"
+    assert [config["caBundle"] for each in documents for config in client_configs(each)] == ["Y2E=", "Y2E="]

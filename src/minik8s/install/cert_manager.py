@@ -5,10 +5,17 @@ One certificate authority stands for all issuers.
 
 import base64
 import copy
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from minik8s.install.errors import InstallError
-from minik8s.install.manifest_lookup import Document, api_group_of, client_configs, namespace_and_name
+from minik8s.install.manifest_lookup import (
+    Document,
+    api_group_of,
+    called_services,
+    client_configs,
+    namespace_and_name,
+    workloads,
+)
 
 Issue = Callable[[str, Sequence[str]], tuple[bytes, bytes, bytes]]
 """Returns a certificate, its key and the certificate of its CA, given a unique name and the hosts."""
@@ -23,6 +30,7 @@ def with_certificates(documents: Sequence[Document], namespace: str, issue: Issu
     """
     secrets: dict[tuple[str, str], Document] = {}
     sources: dict[tuple[str, str], str] = {}  # annotation and its value → CA
+    documents = _with_implied_certificate(documents, namespace)
     for document in documents:
         if (api_group_of(document), document["kind"]) == (_GROUP, "Certificate"):
             own, name = namespace_and_name(document, namespace)
@@ -37,6 +45,39 @@ def with_certificates(documents: Sequence[Document], namespace: str, issue: Issu
         and not (each["kind"] == "Secret" and namespace_and_name(each, namespace) in secrets)
     ]
     return [*secrets.values(), *others]
+
+
+def _with_implied_certificate(documents: Sequence[Document], namespace: str) -> Sequence[Document]:
+    """Add a Certificate if a pod mounts one that nothing provides. Projects for OLM leave that to it."""
+    present = {namespace_and_name(each, namespace) for each in documents if each["kind"] == "Secret"}
+    missing = [place for place in _serving_secrets(documents, namespace) if place not in present]
+    configs = [config for each in documents for config in client_configs(each)]
+    has_source = any(api_group_of(each) == _GROUP for each in documents) or any(c.get("caBundle") for c in configs)
+    if has_source or not (missing and configs):
+        return documents
+    own, name = missing[0]
+    hosts = sorted({f"{service}.{place}.svc" for place, service, _ in called_services(documents)})
+    certificate = {
+        "apiVersion": f"{_GROUP}/v1",
+        "kind": "Certificate",
+        "metadata": {"name": name, "namespace": own},
+        "spec": {"secretName": name, "dnsNames": hosts},
+    }
+    documents = copy.deepcopy(documents)
+    for metadata in (each["metadata"] for each in documents if any(client_configs(each))):
+        metadata["annotations"] = {_FROM_CERTIFICATE: f"{own}/{name}"} | (metadata.get("annotations") or {})
+    return [certificate, *documents]
+
+
+def _serving_secrets(documents: Sequence[Document], namespace: str) -> Iterator[tuple[str, str]]:
+    """Yield the Secrets that pods mount where controller-runtime looks for its certificate."""
+    for workload in workloads(documents):
+        pod = workload["spec"]["template"]["spec"]
+        mounts = (mount for each in pod["containers"] for mount in each.get("volumeMounts") or ())
+        names = {each["name"] for each in mounts if each["mountPath"].rstrip("/").endswith("/serving-certs")}
+        for volume in pod.get("volumes") or ():
+            if volume["name"] in names and (secret := volume.get("secret")) and not secret.get("optional"):
+                yield namespace_and_name(workload, namespace)[0], secret["secretName"]
 
 
 def _certificate_secret(spec: Document, namespace: str, issue: Issue) -> Document:
