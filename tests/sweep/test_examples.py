@@ -170,6 +170,7 @@ def test_each_disturbance_class_is_applied_without_findings_for_a_correct_operat
         "labeled",
         "defaulted",
         "namespace-deleted",
+        "foreground-deletion",
         "namesake",
         "long-name",
         "node-lost",

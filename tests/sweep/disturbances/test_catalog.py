@@ -88,7 +88,8 @@ def test_all_disturbance_classes_are_planned_from_the_undisturbed_runs() -> None
     created = "create:statefulsets:default/web:1"
     assert planned(undisturbed(has_changes=True, has_previous_release=True)) == [
         *("idle-restart", "upgraded", "deleted:StatefulSet:default/web", "edited:StatefulSet:default/web"),
-        *("sidecar", "labeled", "defaulted", f"denied:{created}", "namespace-deleted", f"early-deletion:{created}"),
+        *("sidecar", "labeled", "defaulted", f"denied:{created}", "namespace-deleted", "foreground-deletion"),
+        f"early-deletion:{created}",
         *(f"recreated:{created}", f"early-change:{created}:spec.replicas=2", "namesake", "long-name"),
         *("pod-evicted:Pod:default/web-0", "pod-crashed", "pod-slow", "node-lost"),
         *("unreadable:start/watch:websites:/:1", "changed:websites.example.com:default/web:spec.replicas=2"),
@@ -252,8 +253,8 @@ def test_object_created_only_by_a_later_spec_change_is_reported_as_missing() -> 
 def test_a_program_that_stops_working_after_an_early_change_is_found(has_recovered: bool) -> None:
     run = Mock(undisturbed=undisturbed(), outcome=RunOutcome())
     missing = Difference("missing", 0, ObjectId(("StatefulSet", "default", "web")))
-    run.events.return_value, run.documents.return_value, run.differences.return_value = [], [WEBSITE], [missing]
-    run.recover.return_value = has_recovered
+    run.events.return_value, run.changed_objects.return_value, run.differences.return_value = [], [WEBSITE], [missing]
+    run.wait_for_recovery.return_value = has_recovered
     change = EarlyChange(parse_disturbance("early-change:create:statefulsets:default/web:1:spec.replicas=2"), run)
     change.mark_disturbed()
     assert change.judge_step(StepEnd(0, 1, [WEBSITE]), []) == ([] if has_recovered else [missing])
@@ -329,7 +330,7 @@ def test_a_kind_with_many_disturbances_does_not_use_up_the_budget() -> None:
 def test_an_evicted_pod_may_stay_missing_unless_its_resource_stays_ready(phase: str, kind: str) -> None:
     run, website = Mock(undisturbed=undisturbed(), outcome=RunOutcome()), WEBSITE | {"status": {"phase": phase}}
     eviction = EvictedPod(parse_disturbance("pod-evicted:Pod:default/web-0"), run)
-    run.events.return_value, run.documents.return_value, run.recover.return_value = [], [website], False
+    run.events.return_value, run.changed_objects.return_value, run.wait_for_recovery.return_value = [], [website], False
     run.differences.return_value = [Difference("missing", 0, eviction.target)]
     found = eviction.judge_step(StepEnd(0, 1, [website]), [Difference("unrepaired", 0, eviction.target)])
     assert [each.kind for each in found] == [kind]

@@ -126,3 +126,14 @@ def test_likeliest_spec_change_is_replicas_and_otherwise_the_image() -> None:
     assert likely_change({"spec": {"size": 1, "image": "a:1", "replicas": 1}}, SCHEMA) == "spec.replicas=2"
     assert likely_change({"spec": {"size": 1, "image": "a:1"}}, SCHEMA) == 'spec.image="a:12"'
     assert not likely_change({"spec": {}}, SCHEMA)
+
+
+def test_a_kind_without_a_spec_has_its_fields_at_the_top() -> None:
+    schema = {"properties": {"metadata": {}, "status": {"properties": {}}, "region": {"type": "string"}}}
+    document = {"kind": "Copy", "metadata": {"name": "a"}, "region": "eu"}
+    assert all_changes(document, schema) == ['region="eu2"', "region=null"]
+
+
+def test_images_of_a_built_in_kind_are_found_without_a_schema() -> None:
+    document = {"spec": {"containers": [{"name": "main", "image": "web"}]}}
+    assert [path for path, _ in broken_images(document, {})] == [("spec", "containers", "0", "image")]

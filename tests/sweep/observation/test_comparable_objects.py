@@ -71,3 +71,8 @@ def test_the_order_of_strings_counts_in_a_spec_and_not_in_a_status() -> None:
         {"status": {"namespaces": ["a"]}}
     )
     assert comparable_fields({"spec": {"args": ["a", "b"]}}) != comparable_fields({"spec": {"args": ["b", "a"]}})
+
+
+def test_a_variable_that_is_set_twice_differs_only_in_its_second_item() -> None:
+    once, twice = (comparable_fields({"spec": {"env": [{"name": name} for name in names]}}) for names in ("AB", "ABB"))
+    assert twice.keys() - once.keys() == {"spec.env[B#2].name"}

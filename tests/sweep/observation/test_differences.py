@@ -77,3 +77,9 @@ def test_an_ignored_field_does_not_hide_a_missing_object() -> None:
 def test_ignore_pattern_without_a_kind_is_rejected() -> None:
     with pytest.raises(ValueError, match="is not a kind"):
         Exemptions(["status.phase"])
+
+
+def test_becoming_ready_does_no_harm() -> None:
+    path, target = "status.conditions[Available].status", ObjectId(("Website", "default", "web"))
+    changes = (Difference("changed", 0, target, path, *values) for values in (("", '"True"'), ('"True"', "")))
+    assert [*map(is_harmful, changes)] == [False, True]

@@ -108,3 +108,10 @@ def test_same_missing_object_in_several_namespaces_is_one_effect() -> None:
 def test_probability_of_a_chance_result_is_calculated() -> None:
     assert round(probability_at_least(0, 3, 0.1), 9) == 1
     assert round(probability_at_least(2, 3, 0.5), 9) == 0.5
+
+
+def test_a_forbidden_request_needs_no_repetition() -> None:
+    tried, outcome = trials(*["Running"] * 5), run()
+    outcome.forbidden = [Difference("forbidden", 0, ObjectId(("services", "", "")), "patch")]
+    tried.add_first_run(SLOW, outcome)
+    assert (repeat(tried), [cause.disturbance for cause, _, _ in tried.confirmed_causes]) == ([], [SLOW])

@@ -15,6 +15,7 @@ from minik8s.sweep.disturbances.early_user_changes import EarlyChange, EarlyDele
 from minik8s.sweep.disturbances.external_changes import DeletedObject, EditedObject, EvictedPod
 from minik8s.sweep.disturbances.failing_pods import FailingPods, LostNode
 from minik8s.sweep.disturbances.faults_during_recovery import SECOND_FAULT, SECOND_KINDS
+from minik8s.sweep.disturbances.foreground_deletion import ForegroundDeletion
 from minik8s.sweep.disturbances.injection import Injection
 from minik8s.sweep.disturbances.kills import IdleRestart, KillAfterWrite
 from minik8s.sweep.disturbances.namespaces_and_long_names import DeletedNamespace, LongName, SameNameInOtherNamespace
@@ -34,6 +35,7 @@ CLASSES: tuple[type[Injection], ...] = (
     MutatedObjects,
     DeniedCreation,
     DeletedNamespace,
+    ForegroundDeletion,
     EarlyDeletion,
     RecreatedResource,
     EarlyChange,
@@ -52,6 +54,7 @@ ALL_KINDS = tuple(dict.fromkeys([*KINDS, *INJECTIONS]))
 GROUPS = {each.group: [kind for kind in ALL_KINDS if INJECTIONS[kind].group == each.group] for each in CLASSES}
 _LIKELIEST = (
     *("upgraded", "idle-restart", "namespace-deleted", "long-name", "namesake", "sidecar", "deleted", "edited"),
+    "foreground-deletion",
     *("error", "lost", "killed", "conflict", "pod-evicted", "early-deletion", "recreated", "updated", "changed"),
     *("slow", "node-lost", "pod-crashed", "failing", "late", "restarted"),
 )
@@ -62,7 +65,7 @@ _PLACE = r":(?P<resource>[^:]+):(?P<namespace>[^:/]*)/(?P<name>.*?)"
 _PATTERNS = {
     "request": rf":(?P<start>start/)?(?P<verb>\w+){_PLACE}:(?P<number>[1-9]\d*)",
     "object": _PLACE,
-    "change": r":(?P<change>spec[.=+].*)",
+    "change": r":(?P<change>[A-Za-z_][\w-]*[.=+].*)",
 }
 _SECOND = re.compile(rf"\+(?=(?:{'|'.join(SECOND_KINDS)}):)")
 

@@ -11,6 +11,7 @@ from minik8s.sweep.disturbances.schema_changes import (
     broken_images,
     format_change,
     merge_patch,
+    object_schema,
     value_at,
     version_schema,
 )
@@ -40,6 +41,11 @@ class ChangedField(ExternalChangeInjection):
                     schema = version_schema(definition, version)
                     for path, other in (*alternative_values(document, schema), *broken_images(document, schema)):
                         yield Disturbance(CHANGED, moment, format_change(path, other))
+        for each in undisturbed.primary_objects if undisturbed.has_changes else ():
+            if not object_schema(each, undisturbed.definitions):  # A built-in kind has no schema here.
+                place = undisturbed.resource_of(each["kind"]), each["metadata"]["namespace"], each["metadata"]["name"]
+                for change in broken_images(each, {}):
+                    yield Disturbance(CHANGED, DisturbanceTarget("", *place, 1), format_change(*change))
 
     def after_first_step(self) -> bool:
         moment, kubectl = self.disturbance.moment, self.run.cluster.kubectl

@@ -37,9 +37,9 @@ class ObjectClient:
         """Change an object, unless it does not exist."""
         self._send_request("PATCH", self._object_path(document), merge_patch)
 
-    def delete(self, document: Document, *, is_forced: bool = False) -> None:
+    def delete(self, document: Document, *, is_forced: bool = False, propagation: str = "Background") -> None:
         """Begin the deletion of an object and its dependents, unless it does not exist."""
-        query = "?propagationPolicy=Background" + "&gracePeriodSeconds=0" * is_forced
+        query = f"?propagationPolicy={propagation}" + "&gracePeriodSeconds=0" * is_forced
         self._send_request("DELETE", self._object_path(document) + query)
 
     def evict(self, pod: Document) -> None:

@@ -18,11 +18,12 @@ _SEPARATORS = frozenset(".=")
 _UNSET_DEPTH = 2
 """How many objects that are not set may lie above a field that is added."""
 _REFERENCES = ("name", "namespace", "kind", "apiVersion", "key")
+_NOT_DESIRED = ("apiVersion", "kind", "metadata", "status")
 
 
 def all_changes(document: Document, schema: Document) -> list[str]:
     """Return a change for each field that can be given another value, be added to, or be left out."""
-    spec = document.get("spec"), _property_schema(schema, "spec"), ("spec",)
+    spec = _desired_state(document, schema)
     values = [*alternative_values(document, schema), *_string_changes(*spec)]
     added = [
         format_change(path, value).replace("=", "+=", 1) for path, value in _possible_additions(*spec, _UNSET_DEPTH)
@@ -36,13 +37,12 @@ def all_changes(document: Document, schema: Document) -> list[str]:
 
 def broken_images(document: Document, schema: Document) -> Iterator[tuple[Path, str]]:
     """Yield the path of each image in the spec of an object, with an image that cannot be pulled."""
-    texts = _string_changes(document.get("spec"), _property_schema(schema, "spec"), ("spec",))
-    return ((path, BROKEN_IMAGE) for path, _ in texts if is_image_field(path[-1]))
+    return ((path, BROKEN_IMAGE) for path in _image_paths(*_desired_state(document, schema)))
 
 
 def likely_change(document: Document, schema: Document) -> str:
     """Return a change that a program probably reacts to: of a number of replicas, an image or another field; or ""."""
-    spec = document.get("spec"), _property_schema(schema, "spec"), ("spec",)
+    spec = _desired_state(document, schema)
     values = [
         each for each in (*alternative_values(document, schema), *_string_changes(*spec)) if value_at(document, each[0])
     ]
@@ -93,7 +93,7 @@ def alternative_values(document: Document, schema: Document) -> Iterator[tuple[P
     These include optional fields that are not set, but not those of pods. Other strings are left out: the schema does
     not say what they mean.
     """
-    yield from _value_changes(document.get("spec"), _property_schema(schema, "spec"), ("spec",), is_pod=False)
+    yield from _value_changes(*_desired_state(document, schema), is_pod=False)
 
 
 def version_schema(definition: Document, version: str) -> Document:
@@ -149,6 +149,22 @@ def _merge_values(whole: Any, added: Any) -> Any:
     return whole + added if isinstance(whole, list) and isinstance(added, list) else added
 
 
+def _desired_state(document: Document, schema: Document) -> tuple[Any, Document, Path]:
+    """Return the spec of an object with its schema and its path. Kinds without a spec have their fields at the top."""
+    properties = schema.get("properties") or {}
+    if "spec" in document or "spec" in properties:
+        return document.get("spec"), _property_schema(schema, "spec"), ("spec",)
+    value, own = ({name: one[name] for name in one if name not in _NOT_DESIRED} for one in (document, properties))
+    return value, schema | {"properties": own}, ()
+
+
+def _image_paths(value: Any, schema: Document, path: Path) -> Iterator[Path]:
+    if isinstance(value, str) and is_image_field(path[-1]):
+        yield path
+    for part in _child_fields(value, schema, path):
+        yield from _image_paths(*part)
+
+
 def _child_fields(value: Any, schema: Document, path: Path) -> Iterator[tuple[Any, Document, Path]]:
     """Yield the fields of an object, or the first item of a list, each with its schema and its path."""
     if isinstance(value, dict):
@@ -171,7 +187,7 @@ def _string_changes(value: Any, schema: Document, path: Path) -> Iterator[tuple[
 
 
 def _possible_additions(value: Any, schema: Document, path: Path, depth: int) -> Iterator[tuple[Path, Any]]:
-    if (added := addable_entries(path[-1], schema)) is not None:
+    if path and (added := addable_entries(path[-1], schema)) is not None:
         yield path, added
     elif value is not None or (depth >= 0 and not schema.get("required")):
         for part in _child_fields(value, schema, path):

@@ -118,7 +118,11 @@ class UpdatedSpec(ExternalChangeInjection):
         return apply_change(document, self.disturbance.change) if is_target else document
 
     def _has_other_spec(self, differences: Sequence[Difference]) -> bool:
-        return any(each.object == self._target_id and each.path.startswith("spec.") for each in differences)
+        return any(map(self._is_in_own_spec, differences))
+
+    def _is_in_own_spec(self, difference: Difference) -> bool:
+        is_in_spec = difference.path.partition(".")[0] not in ("", "metadata", "status")
+        return is_in_spec and difference.object == self._target_id
 
     def _find_crash(self) -> list[Difference]:
         usual = [line for run in self.run.undisturbed.runs for line in run.error_log]
@@ -126,7 +130,7 @@ class UpdatedSpec(ExternalChangeInjection):
 
     def _lack_of_effect(self) -> list[Difference]:
         differences = self.run.differences()
-        own = [each for each in differences if each.object == self._target_id and each.path.startswith("spec.")]
+        own = [*filter(self._is_in_own_spec, differences)]
         if not own or own != differences or self.disturbance.change.endswith("=null"):
             return []
         return [Difference("ineffective", 0, self._target_id, ".".join(parse_change(self.disturbance.change)[0]))]

@@ -132,6 +132,12 @@ def named_items(items: list[Any]) -> Iterator[tuple[str, Any]]:
             if len(set(names)) == len(names):
                 yield from zip(names, items, strict=True)
                 return
+    if all(isinstance(item, dict) and "name" in item for item in items):  # A variable can be set twice.
+        counts = Counter[str]()
+        for item in items:
+            counts[name := str(item["name"])] += 1
+            yield name if counts[name] == 1 else f"{name}#{counts[name]}", item
+        return
     yield from ((str(number), item) for number, item in enumerate(items))
 
 

@@ -28,6 +28,7 @@ _DERIVED = frozenset({"Pod", "ReplicaSet", "Job"})
 _HELM_REVISION = "sh.helm.release.v1."
 _STATE = re.compile(r"(phase|state|ready|available|replicas|onditions\[[^\]]*\]\.status)$", re.IGNORECASE)
 """The fields of a status that tell whether an object works."""
+_READINESS = ("status.conditions[Ready].status", "status.conditions[Available].status")
 _HISTORY = re.compile(r"onditions\[|\.lastState\.|reason$", re.IGNORECASE)
 """The fields of a status that tell how an object has come to its state."""
 _NUMBER = re.compile(r"\d+")
@@ -111,6 +112,8 @@ def is_harmful(difference: Difference) -> bool:
         return difference.kind not in REMARKS
     if path.startswith(("metadata.annotations.", "metadata.labels.")):
         return bool(expected) and _NUMBER.sub("0", expected) != _NUMBER.sub("0", actual)
+    if path in _READINESS and actual == '"True"':  # The undisturbed runs have not come as far.
+        return False
     if not path.startswith("status.") or _STATE.search(path):
         return True
     is_count = is_number_change(difference) and bool(actual)

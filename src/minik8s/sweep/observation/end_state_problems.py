@@ -131,7 +131,7 @@ def status_text(document: Document) -> str:
     parts = [_phase_of(document), *(f"{each['type']}={each.get('status')}" for each in conditions)]
     text = ", ".join(filter(None, parts)) or ("no phase or conditions" if document.get("status") else "no status")
     messages = [each["message"] for each in conditions if each.get("status") != "True" and each.get("message")]
-    return f"{text} ({messages[0]})" if messages and not is_ready(document) else text
+    return f"{text} ({' '.join(str(messages[0]).split())})" if messages and not is_ready(document) else text
 
 
 def _status_of(document: Document) -> Document:

@@ -131,7 +131,11 @@ class ReproductionTracker:
         if (disturbance, effect) not in self._known:
             self._known.add((disturbance, effect))
             group = self._groups.setdefault(effect, _EffectGroup(self._by_chance[effect]))
-            group.trials.append(ReproductionTrial(disturbance, effect, differences, outcome))
+            trial = ReproductionTrial(disturbance, effect, differences, outcome)
+            if main_difference(differences).kind == "forbidden" and not group.cause:
+                group.cause = trial  # One such request proves that the permission is missing.
+            else:
+                group.trials.append(trial)
 
     def _judge_trial(self, trial: ReproductionTrial) -> bool:
         """Decide about a disturbance when all its repetitions have ended. Returns whether it is a cause."""
