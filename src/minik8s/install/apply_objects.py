@@ -12,7 +12,14 @@ from minik8s.cluster.directory.cluster import Cluster
 from minik8s.install.cert_manager import with_certificates
 from minik8s.install.errors import InstallError
 from minik8s.install.installation_plan import InstallationPlan
-from minik8s.install.manifest_lookup import CRD, WEBHOOK_CONFIGURATIONS, Document, namespace_and_name, workloads
+from minik8s.install.manifest_lookup import (
+    CRD,
+    WEBHOOK_CONFIGURATIONS,
+    Document,
+    called_services,
+    namespace_and_name,
+    workloads,
+)
 from minik8s.kit.crypto.tls import CertificateAuthority
 
 FOLDER = "install"
@@ -57,14 +64,26 @@ def install(
             "program and load the operator's image with `minik8s image load`"
         )
     documents = _prepare_documents(cluster, installation)
+    if cluster.record.engine == "fake":
+        documents = without_unserved_apis(documents, installation.unserved)
     webhooks = [each for each in documents if each["kind"] in WEBHOOK_CONFIGURATIONS]
     others = [each for each in documents if each["kind"] not in WEBHOOK_CONFIGURATIONS]
     if unknown := apply(cluster, others, installation.namespace):
         report(f"not installed, as the cluster does not have their kinds: {', '.join(unknown)}")
     if installation.unserved and cluster.record.engine == "fake":
-        report(f"webhooks that are not called, as no program serves their Service: {', '.join(installation.unserved)}")
+        report(f"webhooks and APIs that are left out, as no program serves them: {', '.join(installation.unserved)}")
     before_webhooks()
     _run_kubectl_apply(cluster, webhooks)
+
+
+def without_unserved_apis(documents: Sequence[Document], unserved: Sequence[str]) -> list[Document]:
+    """Leave out the APIServices of Services that nothing serves. They would block the deletion of every namespace."""
+    return [
+        each
+        for each in documents
+        if each["kind"] != "APIService"
+        or not any(f"{namespace}/{name}" in unserved for namespace, name, _ in called_services([each]))
+    ]
 
 
 def delete_webhooks(cluster: TargetCluster, installation: InstallationPlan) -> None:
