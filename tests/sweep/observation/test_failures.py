@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.observation.failures import RepeatedFailures, error_lines
+from minik8s.sweep.observation.failures import RepeatedFailures, error_lines, essence_of_json_line
 
 
 def after(*attempts: tuple[float, int]) -> list[int]:
@@ -74,3 +74,20 @@ def test_a_report_shows_each_new_error_once_without_its_stack() -> None:
         "Error: UPGRADE FAILED: another operation is in progress",
     ]
     assert error_lines(log, usual=["11:59:00 ERROR no metrics"]) == [log[1], log[-1]]
+
+
+@pytest.mark.parametrize(
+    ("line", "essence"),
+    [
+        ('{"level": "error", "msg": "Reconciler error", "error": "no pod"}', "Reconciler error: no pod"),
+        ('{"message": "Failed.", "exc_info": "Traceback\\n  File\\nKeyError: 1\\nbody"}', "Failed: KeyError: 1"),
+        ('{"message": "Failed"}', '{"message": "Failed"}'),
+        ("[1]", "[1]"),
+    ],
+)
+def test_a_line_of_a_json_log_is_shown_as_its_message_and_error(line: str, essence: str) -> None:
+    assert essence_of_json_line(line) == essence
+
+
+def test_a_debug_line_that_mentions_a_failure_is_no_error() -> None:
+    assert error_lines(['{"message": "patch: failure=false", "severity": "debug"}']) == []

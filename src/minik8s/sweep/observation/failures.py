@@ -1,5 +1,6 @@
 """Recognizes the failures of a program in its log and its requests, and those that it keeps repeating. Pure."""
 
+import json
 import re
 from collections.abc import Hashable, Iterable, Sequence
 from itertools import chain
@@ -13,7 +14,9 @@ _ERROR_LEVEL = re.compile(
     r"|^\[[EC] \d|^[\w.]*[a-z](Error|Exception)(:|$)"
 )
 """As the loggers of Go, Python, Java and Rust mark an error, and as they print an exception."""
+_DEBUG_LEVEL = re.compile(r"""\bDEBUG\b|(level|severity)"?[=:] ?"?debug""")
 _ERROR_WORD = re.compile(r"(?<!\b0 )(error|fail)|exception|cannot|unable|panic", re.IGNORECASE)
+_EXCEPTION = re.compile(r"[\w.]+(Error|Exception)\b")
 _STACK_FRAME = re.compile(r"\s|Traceback |[\w./-]+\.[\w(*).\[\]]+(\(.*\))?$")
 _VARIABLE = re.compile(r"[0-9a-f-]{36}|\b[0-9a-f]*\d[0-9a-f]*\b|\d+")
 _RETRY = re.compile(r"will try again in (\d+)|Will retry\.")
@@ -42,6 +45,20 @@ def error_lines(log: Iterable[str], usual: Iterable[str] = ()) -> list[str]:
     return [line for pattern, line in errors.items() if pattern not in known]
 
 
+def essence_of_json_line(line: str) -> str:
+    """Return the message of a line of a JSON log, with its error or the end of its traceback; or the line itself."""
+    try:
+        record = json.loads(line)
+    except (ValueError, RecursionError):
+        return line
+    if not isinstance(record, dict) or not (message := record.get("msg") or record.get("message")):
+        return line
+    traceback = str(record.get("exc_info") or "").splitlines()
+    exceptions = [each for each in traceback if not _STACK_FRAME.match(each) and _EXCEPTION.match(each)]
+    cause = record.get("error") or record.get("err") or "".join((exceptions or traceback)[-1:])
+    return f"{str(message).removesuffix('.')}: {cause}" if cause else line
+
+
 def last_error(log: Sequence[str]) -> str:
     """Return why a program has ended: its panic, its last error, or else its last line."""
     panics = (line for line in log if line.startswith(("panic: ", "fatal error: ")))
@@ -49,7 +66,8 @@ def last_error(log: Sequence[str]) -> str:
 
 
 def _is_error_line(line: str) -> bool:
-    return bool(_ERROR_LEVEL.search(line) or _ERROR_WORD.search(line)) and not _STACK_FRAME.match(line)
+    has_error_word = _ERROR_WORD.search(line) and not _DEBUG_LEVEL.search(line)
+    return bool(_ERROR_LEVEL.search(line) or has_error_word) and not _STACK_FRAME.match(line)
 
 
 def _line_pattern(line: str) -> str:

@@ -9,7 +9,7 @@ from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.sweep.disturbances.catalog import describe_cause
 from minik8s.sweep.disturbances.disturbance import UNANSWERED, Disturbance
 from minik8s.sweep.observation.differences import Difference, main_difference
-from minik8s.sweep.observation.failures import is_refused
+from minik8s.sweep.observation.failures import essence_of_json_line, is_refused
 from minik8s.sweep.observation.outcomes import RunOutcome
 
 _BEFORE, _AFTER = 3, 6
@@ -151,7 +151,7 @@ def _describe_change(one: Difference) -> str:
 
 def shorten_line(line: str) -> str:
     """Return a line of a log at a readable length. Values of Secrets must be hidden before."""
-    line = " ".join(line.split())
+    line = " ".join(essence_of_json_line(line).split())
     half = _LINE_CHARACTERS_MAX // 2  # Loggers put the error first or last.
     return line if len(line) <= _LINE_CHARACTERS_MAX else f"{line[:half]} … {line[-half:]}"
 
