@@ -339,3 +339,9 @@ def test_an_evicted_pod_may_stay_missing_unless_its_resource_stays_ready(phase: 
 def test_an_enumeration_of_kubernetes_gets_another_valid_value() -> None:
     fields = ("imagePullPolicy", "Always"), ("protocol", "TCP"), ("text", "TCP")
     assert [alternative_string(*each, {"type": "string"}) for each in fields] == ["IfNotPresent", "UDP", "TCP2"]
+
+
+def test_the_namespace_in_the_manifest_of_a_cluster_scoped_object_is_ignored() -> None:
+    runs = undisturbed()
+    runs.runs[0].phases[0][0] = WEBSITE | {"metadata": {"name": "web"}}
+    assert [each["metadata"]["namespace"] for each in runs.manifest_objects] == [""]

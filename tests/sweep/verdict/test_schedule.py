@@ -56,3 +56,9 @@ def test_more_clusters_start_only_while_the_cpus_are_idle_and_runs_wait() -> Non
 def test_another_cluster_takes_the_place_of_a_repetition_that_waits() -> None:
     runs = schedule(4, 80, 80, clusters_max=10)
     assert [len([*runs.start_attempts(now_s)]) for now_s in (0, 5, 10, 20, 30)] == [4, 0, 4, 1, 0]
+
+
+def test_the_second_attempt_of_a_disturbance_comes_before_later_disturbances() -> None:
+    runs = schedule(1, 9, 0)
+    runs.queue_attempts([PlannedRun(LOST, is_second=True)])
+    assert [each.is_second for each in runs.start_attempts(0)] == [True]

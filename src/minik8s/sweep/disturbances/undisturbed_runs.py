@@ -40,14 +40,12 @@ class UndisturbedRuns:
     def manifest_objects(self) -> list[Document]:
         """The objects of the manifest. Those that belong to a namespace name it."""
         stored = {_kind_and_name(each): each["metadata"].get("namespace", "") for each in self.runs[0].phases[0]}
-        return [
-            each
-            | {
-                "metadata": each["metadata"]
-                | {"namespace": _namespace_of(each) or stored.get(_kind_and_name(each), "")}
-            }
-            for each in self.manifest
-        ]
+
+        def namespace(document: Document) -> str:
+            own = stored.get(_kind_and_name(document))
+            return "" if own == "" else _namespace_of(document) or own or ""  # A cluster-scoped object may name one.
+
+        return [each | {"metadata": each["metadata"] | {"namespace": namespace(each)}} for each in self.manifest]
 
     @cached_property
     def primary_objects(self) -> list[Document]:

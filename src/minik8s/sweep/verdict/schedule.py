@@ -64,10 +64,10 @@ class RunSchedule:
     def queue_attempts(self, attempts: Iterable[PlannedRun]) -> None:
         """Let runs wait for a cluster."""
         for each in attempts:
-            if each.is_repetition and not each.waits_for_recovery:  # It is short, and completes a finding.
-                self._repetitions.appendleft(each)
-            else:
-                (self._repetitions if each.is_repetition else self._first_runs).append(each)
+            queue = self._repetitions if each.is_repetition else self._first_runs
+            # Findings wait for these runs: for a short repetition, and for all earlier disturbances.
+            is_urgent = each.is_second or (each.is_repetition and not each.waits_for_recovery)
+            (queue.appendleft if is_urgent else queue.append)(each)
 
     def add_clusters_if_idle(self, idle_share: float) -> None:
         """Let more runs work at the same time if the CPUs are idle although runs wait for a cluster."""
