@@ -70,7 +70,7 @@ ORDER = {
     """,
     "cluster/addons": "* gateway_api",
     "control/apiserver": """
-        columns resource metrics storage encryption bodies
+        table_columns resource metrics storage encryption bodies
         request cel rules schemas resources removed_versions resource_registry
         version_conversion fields reads
         webhooks authn authz
@@ -79,7 +79,7 @@ ORDER = {
         virtual_resources aggregation rest grpc
         builtin_objects core server
     """,
-    "control/apiserver/admission": "* dynamic enabled_plugins assembly",
+    "control/apiserver/admission": "* dynamic enabled_plugins chain_builder",
     "control/cloud": "context provider providers * manager",
     "control/controllers": """
         shared access autoscaling garbage_collection namespaces nodes volumes devices network workloads manager
@@ -87,16 +87,17 @@ ORDER = {
     "control/storage": "context storage_class_parameters topology snapshot_kinds * manager",
     "control/scheduler": """
         affinity pod_info config devices * plugins queueing_hints extenders profile volume_binder device_binder
-        node_results scheduling_attempts scheduler
+        node_fit_explanations scheduling_attempts scheduler
     """,
     "install": """
-        errors objects rendering cert_manager containers installation project discovery
-        applying enter_sandbox sandbox_process sandbox pod_files local_pod running
+        errors manifest_lookup manifest_rendering cert_manager container_replacement installation_plan project
+        manifest_discovery
+        apply_objects enter_sandbox sandbox_process sandbox pod_files local_pod operator_runner
     """,
     "kit": "linux time data crypto net process rootless rpc spdy",
     "kubectl": """
-        connection manifests data_entries kustomize resource_arguments output
-        * create attaching describers commands completion_words root click_command fork_server
+        connection manifests configmap_secret_data kustomize resource_arguments output
+        * create container_attach describers commands completion_words root click_command fork_server
     """,
     "node/dns": "* handlers resolver server dns",
     "node/ingress": "http reverse_proxy ingresses gateway ingress",
@@ -104,20 +105,24 @@ ORDER = {
     "node/ingress/http": "* http1 http2",
     "node/kubelet": """
         runtime spec lifecycle logs probes volumes images devices pods node pod_eviction pod_admission server config
-        parts * kubelet
+        subsystems * kubelet
     """,
     "node/kubelet/volumes": "* iscsi csi",
     "node/proxy": "* proxy",
-    "node/runtime": "errors addresses state id_prefixes images cdi engines * streaming service server",
+    "node/runtime": "errors pod_addresses state id_prefixes images cdi engines * streaming service server",
     "node/runtime/engines": "* fake oci mount_namespace namespace process rootless_images process_or_image",
     "node/runtime/engines/oci": "cni plugins *",
-    "store": "errors encoding initial_cluster state raft consensus backups services local servers member verify",
+    "store": """
+        errors protobuf_encoding initial_cluster state raft consensus backups services in_process_store servers member
+        verify
+    """,
     "store/raft": """
-        errors cluster_configuration config election frames snapshots journal messages pysync peers pacing core * node
+        errors cluster_configuration config election frames snapshots journal messages pysyncobj_loader peers
+        replication_pacing core * node
     """,
     "sweep": """
         observation setup disturbances runs verdict reports
-        kept_runs learning disturbing * sweep known_findings decorator
+        baseline_cache baseline_learning disturbance_runner * sweep known_findings decorator
     """,
     "testing": "* cluster plugin",
 }

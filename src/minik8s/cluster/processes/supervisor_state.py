@@ -34,7 +34,9 @@ class SupervisedTask(msgspec.Struct, frozen=True, kw_only=True):
     parts: list[str] = []  # the components in this process, if there are several
     every_s: float = 0.0  # of a periodic task; 0: that of the plan
     uses_fork_server: bool = False  # its modules are imported at the same time as those of other tasks
-    is_first_member: bool = False  # of the store, which would start a new one without its data (member_data.py)
+    is_first_member: bool = (
+        False  # of the store, which would start a new one without its data (store_data_loss_guard.py)
+    )
 
     @property
     def component_names(self) -> list[str]:

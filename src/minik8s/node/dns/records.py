@@ -1,6 +1,6 @@
 """Builds the DNS records for names of the cluster, according to the Kubernetes DNS specification 1.1.0 and CoreDNS.
 
-Pure: takes a name and a type, and returns a RecordSet with what directory.py finds. Names keep the case of the query.
+Pure: takes a name and a type, and returns a RecordSet with what name_lookup.py finds. Names keep the case of the query.
 """
 
 import ipaddress

@@ -5,7 +5,7 @@
     pleg.py (events of the runtime)    ──poke────▶     │
     heartbeat.py (Node, Lease, pod CIDR)               └──▶ StatusManager, Mirrors ──status──▶ API
     server/http.py (logs, exec, metrics)
-    host_parts.py (volumes, devices, images, eviction), or simulated_parts.py
+    host_subsystems.py (volumes, devices, images, eviction), or simulated_subsystems.py
 
 Containers keep running when the kubelet exits. The next kubelet finds them by their labels and continues.
 """

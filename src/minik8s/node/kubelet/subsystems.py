@@ -1,6 +1,6 @@
 """The interface between a kubelet and those of its parts that differ between real and simulated nodes.
 
-kubelet.py chooses host_parts.py or simulated_parts.py once. No other code asks which kind of node it runs on.
+kubelet.py chooses host_subsystems.py or simulated_subsystems.py once. No other code asks which kind of node it runs on.
 """
 
 import random

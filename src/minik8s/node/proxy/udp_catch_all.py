@@ -2,7 +2,7 @@
 
 In the cluster's network every address is local, so one socket gets all datagrams. The kernel reports the original
 destination of each. For each destination a socket is bound to that address, so that responses have the right source.
-datagrams.py forwards them.
+udp_forwarding.py forwards them.
 """
 
 import asyncio

@@ -1,6 +1,6 @@
 """The kubelet's HTTPS server, for the API server on behalf of kubectl, and for monitoring.
 
-Logs are served here, streams by streams.py, metrics by stats.py. access.py authorizes requests.
+Logs are served here, streams by streams.py, metrics by stats.py. authorization.py authorizes requests.
 """
 
 import os

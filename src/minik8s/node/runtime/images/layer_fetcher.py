@@ -35,7 +35,7 @@ class LayerSource(Protocol):
 
 
 class LayerFetcher:
-    """Adds missing layers of images to the image content (content.py)."""
+    """Adds missing layers of images to the image content (content_store.py)."""
 
     def __init__(self, content: ContentStore, limits: ImageLimits) -> None:
         self._content = content

@@ -1,6 +1,6 @@
 """The image store of a node: pulls, loads, finds and removes images, and keeps the layers that containers use.
 
-An image exists when all its layers are unpacked and verified. layers.py adds the layers, records.py manages the
+An image exists when all its layers are unpacked and verified. layer_fetcher.py adds the layers, records.py manages the
 directory.
 """
 

@@ -68,7 +68,7 @@ def _mount_with_relative_paths(home: Path, *, is_readonly: bool) -> None:
         # A read-only overlay needs at least two layers: the second one is the empty `upper`.
         data = f"lowerdir={lower}:../upper" if is_readonly else f"lowerdir={lower},upperdir=../upper,workdir=../work"
         if kernel.is_in_user_namespace():
-            data += ",userxattr"  # the kind of attributes that layer.py can set
+            data += ",userxattr"  # the kind of attributes that layer_unpacking.py can set
         kernel.mount("overlay", "../rootfs", "overlay", data=data)
 
     kernel.in_new_thread(mount_here)
